@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 COMMENT_START = "<!-- test:"
-FENCE = re.compile(r"( *)(`{3,})\s*([\w-]*)")
+FENCE = re.compile(r"( *)(`{3,}|~{3,})\s*([\w-]*)")
 SHELL_LANGUAGES = ("sh", "bash", "shell")
-BLOCK_OPTIONS = ("file", "background", "fails", "retry", "skip")
+BLOCK_OPTIONS = ("file", "background", "fails", "retry", "skip", "elsewhere")
 ACTIONS = ("stop", "run", "start", "postgres", "redis")
 
 
@@ -50,6 +50,29 @@ class Action:
     line: int
     name: str
     arguments: str
+
+
+@dataclass
+class Block:
+    """A fenced block, with the options from the comments before it."""
+
+    line: int
+    heading: str
+    language: str
+    lines: list[str]
+    options: dict[str, str]
+    is_generated: bool
+
+    @property
+    def text(self):
+        return "\n".join(self.lines) + "\n"
+
+    @property
+    def is_step(self):
+        """Whether the page's own test uses the block."""
+        if "skip" in self.options or "elsewhere" in self.options:
+            return False
+        return "file" in self.options or self.language in ("console", *SHELL_LANGUAGES)
 
 
 def is_complete(command):
@@ -96,30 +119,43 @@ def shell_commands(first_line, lines):
     return commands
 
 
-def block_step(line, language, lines, options):
-    """What to do for a code block, or None."""
-    if "skip" in options:
-        if len(options["skip"].split()) < 2:
-            raise PageError(line, "Say why the test skips this block.")
-        return None
-    if "file" in options:
-        return File(line, options["file"], "\n".join(lines) + "\n")
-    if language == "console":
-        return Commands(line, console_commands(line + 1, lines), options)
-    if language in SHELL_LANGUAGES:
-        return Commands(line, shell_commands(line + 1, lines), options)
-    if options:
-        raise PageError(line, f"`{next(iter(options))}` needs a console or sh block.")
-    if any(text.startswith("$ ") for text in lines):
-        raise PageError(line, "This block has commands. Mark it as `console`, so that they are tested.")
-    return None
+def check_block(block):
+    if "skip" in block.options:
+        if len(block.options["skip"].split()) < 2:
+            raise PageError(block.line, "Say why the test skips this block.")
+        return
+    if block.is_step or "elsewhere" in block.options:
+        return
+    if block.options:
+        raise PageError(block.line, f"`{next(iter(block.options))}` needs a console or sh block.")
+    if any(text.startswith("$ ") for text in block.lines):
+        raise PageError(block.line, "This block has commands. Mark it as `console`, so that they are tested.")
+
+
+def block_step(block):
+    if "file" in block.options:
+        return File(block.line, block.options["file"], block.text)
+    read_commands = console_commands if block.language == "console" else shell_commands
+    return Commands(block.line, read_commands(block.line + 1, block.lines), block.options)
 
 
 def read_steps(path: Path):
+    steps = []
+    for part in read_parts(path):
+        if isinstance(part, Action):
+            steps.append(part)
+        elif part.is_step:
+            steps.append(block_step(part))
+    return steps
+
+
+def read_parts(path: Path):
+    """The page's actions and blocks, from top to bottom."""
     text = path.read_text()
     visible_text = re.sub(r"<!--.*?-->", "", text, flags=re.DOTALL)
     lines = enumerate(text.splitlines(), 1)
-    steps, options = [], {}
+    parts, options = [], {}
+    heading, is_generated = "", False
     for number, line in lines:
         if line.lstrip().startswith(COMMENT_START):
             comment = line.lstrip().removeprefix(COMMENT_START)
@@ -130,7 +166,7 @@ def read_steps(path: Path):
                 comment += "\n" + more
             name, arguments = re.match(r"\s*(\S*)\s*(.*?)\s*-->", comment, re.DOTALL).groups()
             if name in ACTIONS:
-                steps.append(Action(number, name, arguments))
+                parts.append(Action(number, name, arguments))
             elif name in BLOCK_OPTIONS:
                 options[name] = arguments
             else:
@@ -139,16 +175,21 @@ def read_steps(path: Path):
                 raise PageError(number, f"The page does not tell the reader to name this file {arguments}.")
         elif fence := FENCE.match(line):
             indent, ticks, language = fence.groups()
-            block = []
+            content = []
             for _, inner in lines:
                 if inner.strip() == ticks:
                     break
-                block.append(inner.removeprefix(indent))
-            # The README's `sh` blocks build the project. They have a test of their own.
-            is_build = path.name == "README.md" and language in SHELL_LANGUAGES and not options
-            if not is_build and (step := block_step(number, language, block, options)):
-                steps.append(step)
+                content.append(inner.removeprefix(indent))
+            block = Block(number, heading, language, content, options, is_generated)
+            check_block(block)
+            parts.append(block)
             options = {}
+        elif line.startswith("#"):
+            heading = line.lstrip("# ").replace("`", "")
+        elif line.startswith("<!-- generated from"):
+            is_generated = True
+        elif line.startswith("<!-- end -->"):
+            is_generated = False
     if options:
         raise PageError(len(text.splitlines()), f"No block follows `{next(iter(options))}`.")
-    return steps
+    return parts

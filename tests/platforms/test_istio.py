@@ -1,7 +1,6 @@
 """Latchkey under the real Istio, in its three forms."""
 
 import json
-import re
 import unittest
 
 import recording
@@ -126,7 +125,7 @@ class ChartGatewayUnderIstio(AtGateway, unittest.TestCase):
         self.addCleanup(self.mesh.configure)
         site.replace_pod()
         self.assert_refused("--stage 2", "VirtualService")
-        self.cluster.apply(re.search(r"```yaml\n(.*?)```", manual.MANUAL, re.DOTALL)[1])
+        self.cluster.apply(manual.snippet("docs/platforms.md", "Let the pod see the servers", "yaml"))
         site.wait_for_dump("outbound|7070||latchkey.latchkey")
         site.switch_on()
         self.assertNotIn("proxy-100-continue", site.findings("warning"))

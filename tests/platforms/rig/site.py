@@ -5,19 +5,26 @@ import json
 import os
 import re
 import secrets
+import sys
 
 from . import REPOSITORY, program, registry, run, shop, until
 from .pods import Pod
 
-MANUAL = (REPOSITORY / "docs/platforms.md").read_text()
-RULES = json.loads(re.search(r"```json\n(.*?)```", MANUAL, re.DOTALL)[1])
+sys.path.append(str(REPOSITORY / "tests/pages"))
+
+from snippets import snippet, snippets
+
+RULES = json.loads(snippet("docs/platforms.md", "Without a running Envoy", "json"))
+COPY_SECRETS = {
+    "envoy-gateway.md": snippet("docs/envoy-gateway.md", "3. Copy the secrets", "sh"),
+    "istio.md": snippet("docs/istio.md", "3. Copy the secrets", "sh"),
+}
+ADD_FILTER = {
+    "envoy-gateway.md": snippets("docs/envoy-gateway.md", "4. Add the filter", "sh"),
+    "istio.md": snippets("docs/istio.md", "4. Add the filter", "sh"),
+}
+APPLY_STAGES = snippet("docs/envoy-gateway.md", "6. Enforce", "sh").splitlines()
 SERVER_PORT = 7070
-
-
-def commands(page, heading):
-    """The blocks of commands under this heading of a guide."""
-    section = (REPOSITORY / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 
 def start_server(cluster, with_proxy=None):
@@ -71,7 +78,7 @@ class Site:
         (self.folder / "bin").mkdir(parents=True)
         (self.folder / "bin/latchkey").symlink_to(program("PROGRAM"))
         (self.folder / "bin/kubectl").symlink_to(program("KUBERNETES") / "kubectl")
-        self.functions, *self.steps = commands(self.page, "4. Add the filter")
+        self.functions, *self.steps = ADD_FILTER[self.page]
         self.is_installed = False
         self.choose()
 
@@ -95,11 +102,11 @@ class Site:
         return run("bash", "-euo", "pipefail", "-c", script.replace(" && ", "\n"), cwd=self.folder, env=variables, check=check)
 
     def apply_stage(self, number):
-        self.shell(f"manifests --stage {number} --output latchkey-{number}.yaml && kubectl apply -f latchkey-{number}.yaml")
+        self.shell(APPLY_STAGES[number - 1])
 
     def copy_secrets(self):
         if not self.cluster.kubectl("get", f"--namespace={self.namespace}", "secret", "latchkey-filter", "--ignore-not-found"):
-            self.shell(commands(self.page, "3. Copy the secrets")[0])
+            self.shell(COPY_SECRETS[self.page])
 
     def prepare(self):
         self.copy_secrets()

@@ -25,15 +25,39 @@ pub fn pages() -> anyhow::Result<Vec<(PathBuf, String)>> {
     Ok(pages)
 }
 
-/// The blocks of shell commands between `heading` and the next heading.
+/// The blocks in `language` between `heading` and the next heading. Use all of them.
+///
+/// `tests/pages/inventory.py` looks for these calls, so write their arguments as literals.
 ///
 /// # Errors
-/// If the heading is missing, or has no commands.
-pub fn commands<'a>(page: &'a str, heading: &str) -> anyhow::Result<Vec<&'a str>> {
-    let found = page.split_once(&format!("## {heading}\n"));
-    let (_, rest) = found.with_context(|| format!("no heading `{heading}`"))?;
-    let blocks = rest.split("\n##").next().unwrap_or_default().split("```sh\n").skip(1);
-    let blocks: Vec<_> = blocks.filter_map(|it| it.split("```").next()).collect();
-    ensure!(!blocks.is_empty(), "no commands under `{heading}`");
+/// If the page has no such block.
+pub fn snippets(page: &str, heading: &str, language: &str) -> anyhow::Result<Vec<String>> {
+    let text = std::fs::read_to_string(Path::new(ROOT).join(page)).context(page.to_owned())?;
+    let mut lines = text.lines();
+    let mut is_in_section = false;
+    let mut blocks = Vec::new();
+
+    while let Some(line) = lines.next() {
+        if line.starts_with('#') {
+            is_in_section = line.trim_start_matches(['#', ' ']).replace('`', "") == heading;
+        }
+        let Some(block_language) = line.strip_prefix("```") else { continue };
+        let content: Vec<_> = lines.by_ref().take_while(|inner| *inner != "```").collect();
+        if is_in_section && block_language == language {
+            blocks.push(content.join("\n") + "\n");
+        }
+    }
+
+    ensure!(!blocks.is_empty(), "{page} has no {language} block under `{heading}`");
     Ok(blocks)
+}
+
+/// The only block of [`snippets`].
+///
+/// # Errors
+/// If the page has no such block, or several.
+pub fn snippet(page: &str, heading: &str, language: &str) -> anyhow::Result<String> {
+    let blocks = snippets(page, heading, language)?;
+    ensure!(blocks.len() == 1, "{page} has several {language} blocks under `{heading}`");
+    Ok(blocks.concat())
 }

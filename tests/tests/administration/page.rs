@@ -3,12 +3,12 @@
 use anyhow::{Context as _, ensure};
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
+use latchkey_tests::manual::snippet;
 use latchkey_tests::tools::{fetched, fetched_or_skip};
 
 use crate::site::{Paid, REJECTS, SQLITE, Site, on, with_postgres};
 
 const SERVER: &str = include_str!("../../../docs/server.md");
-const STORES: &str = include_str!("../../../docs/store-details.md");
 const BACKUPS: &str = include_str!("../../../docs/backups.md");
 const DATA: &str = include_str!("../../../docs/data.md");
 
@@ -29,7 +29,11 @@ fn commands(page: &str, heading: &str) -> anyhow::Result<String> {
 
 /// Runs a section's commands, after a line that says where things are.
 fn follow(site: &Site<'_>, before: &str, page: &str, heading: &str) -> anyhow::Result<String> {
-    let printed = site.run(&format!("PASSWORD=secret\n{before}\n{}", commands(page, heading)?))?;
+    run(site, before, &commands(page, heading)?)
+}
+
+fn run(site: &Site<'_>, before: &str, script: &str) -> anyhow::Result<String> {
+    let printed = site.run(&format!("PASSWORD=secret\n{before}\n{script}"))?;
     ensure!(!printed.contains("ERR"), "{printed}");
     Ok(printed)
 }
@@ -80,7 +84,7 @@ async fn every_command_works_as_it_stands() {
             moves(site, &mut url, &redis.url("")).await?;
             let client =
                 format!("redis-cli() {{ '{}' -p {} \"$@\"; }}", redis_cli.display(), redis.port);
-            follow(site, &client, STORES, "Redis and Valkey")?;
+            run(site, &client, &snippet("docs/store-details.md", "Redis and Valkey", "sh")?)?;
             redis.kill();
             redis.restart().await;
             site.stage.server.end().await?;
@@ -94,7 +98,7 @@ async fn every_command_works_as_it_stands() {
         follow(site, &client, SERVER, "2. Create a database")?;
         moves(site, &mut url, &postgres.url("latchkey", "sslmode=disable")).await?;
         postgres.run("REASSIGN OWNED BY latchkey TO postgres").await;
-        follow(site, &client, STORES, "Tables of another owner")?;
+        run(site, &client, &snippet("docs/store-details.md", "Tables of another owner", "sh")?)?;
         recovers(site, &paid, async || drop(postgres.run("TRUNCATE latchkey.entries").await))
             .await?;
         Ok(())

@@ -1,7 +1,7 @@
 //! An operator's commands, pasted into a terminal. Unlike a page's test, this one answers a prompt.
 
 use anyhow::{Context as _, ensure};
-use latchkey_tests::manual::commands;
+use latchkey_tests::manual::snippet;
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, check_problem, check_status, pay, play};
 use latchkey_tests::stage::SECRET;
 use latchkey_tests::tools::{Tools, output, program};
@@ -22,8 +22,8 @@ latchkey token revoke "$(python3 -c 'import json; print(json.load(open("report.j
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_decides_keys_in_a_terminal() {
-    let page = include_str!("../../../docs/doubts.md");
-    let lines = format!("{DECISIONS}{}", commands(page, "Decide many keys").unwrap()[0]);
+    let release = snippet("docs/doubts.md", "Decide many keys", "sh").unwrap();
+    let lines = format!("{DECISIONS}{release}");
     play(
         |_| Ok(()),
         async |act| {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use latchkey_tests::browser::Browser;
-use latchkey_tests::manual::{ROOT, commands};
+use latchkey_tests::manual::{ROOT, snippet};
 use latchkey_tests::processes::{Process, Watchdog};
 use latchkey_tests::tools::{output, program};
 use latchkey_tests::wait::DEADLINE;
@@ -46,7 +46,7 @@ fn check_use_it_starts_the_demos_program() -> anyhow::Result<()> {
     let clone = tempfile::tempdir()?;
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().context("no target folder")?;
     std::os::unix::fs::symlink(target, clone.path().join("target"))?;
-    let script = commands(README, "Use it")?.concat();
+    let script = snippet("README.md", "Use it", "sh")?;
     let (preparation, _) = script.split_once("latchkey up").context("no `latchkey up`")?;
     let mut find = program(Path::new("sh"));
     find.current_dir(&clone).args(["-ec", &format!("{preparation}command -v latchkey")]);
@@ -58,7 +58,8 @@ fn check_use_it_starts_the_demos_program() -> anyhow::Result<()> {
 #[test]
 fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
     let screen: String = README.split_inclusive('\n').take(SCREEN_LINES).collect();
-    let commands = commands(&screen, "Try it")?.concat();
+    let commands = snippet("README.md", "Try it", "sh")?;
+    assert!(screen.contains(&commands), "the commands are not on the first screen");
     let commands = commands.lines().filter_map(|it| it.split('#').next()).map(str::trim);
     let (in_ci, others): (Vec<_>, Vec<_>) = commands
         .partition(|it| CI.lines().any(|line| line.trim().strip_prefix("step ") == Some(*it)));

@@ -160,8 +160,7 @@ def check(version):
     wait("the autoscaler's 3 pods", lambda: len(get("pods")["items"]) == 3)
     passed("installs all options, and the autoscaler gets 3 restricted pods")
 
-    page = (Path(__file__).parents[3] / "docs/platforms.md").read_text()
-    restore = page.split("### Backups with the chart")[1].split("```")[1].removeprefix("sh")
+    restore = guide.snippet("docs/platforms.md", "Backups with the chart", "sh")
     run("env", "BACKUP=/backups/monday.sqlite", "bash", "-ec", restore.replace("--namespace latchkey", f"--namespace {namespace}"))
     expected = get("cronjob/latchkey-backup")["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     expected["containers"][0]["args"] = ["store", "restore", "/backups/monday.sqlite"]

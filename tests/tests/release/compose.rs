@@ -12,8 +12,6 @@ use latchkey_tests::tools::{Tools, fetched, program, redis_server};
 
 use crate::{RELEASE, can_run, exposure, for_this_machine, output};
 
-const PAGE: &str = include_str!("../../../docs/server-details.md");
-
 /// A user with all rights in a network of their own, whose processes end with the first one.
 pub(crate) const ALONE: [&str; 8] =
     ["unshare", "--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"];
@@ -23,7 +21,8 @@ fn the_commands_for_compose_lead_to_a_replay() -> anyhow::Result<()> {
     if !can_run(&[&ALONE[..], &["true"]].concat(), "the commands for Compose") {
         return Ok(());
     }
-    let commands = for_this_machine(&manual::commands(PAGE, "Docker Compose")?.concat());
+    let blocks = manual::snippets("docs/server-details.md", "Docker Compose", "sh")?;
+    let commands = for_this_machine(&blocks.concat());
     let public = "curl -i http://localhost:10000/payments -H x-api-key:acme-demo-key -d amount=1";
     let commands = format!("{commands}\n{public}\necho\npython3 {} compose", exposure::SCRIPT);
 

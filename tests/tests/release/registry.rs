@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use latchkey_tests::tools::fetched;
+use latchkey_tests::manual::snippet;
+use latchkey_tests::tools::{fetched, fetched_or_skip};
 use serde_json::{Value, json};
 
 use crate::{RELEASE, VERSION, for_this_machine, output, packer};
@@ -52,4 +53,27 @@ fn the_chart_compose_and_the_images_name_the_registry_of_the_build() -> anyhow::
     let compose = fs::read_to_string(release.join("compose.yaml"))?;
     assert!(compose.contains(&image) && !compose.contains("pull_policy"), "{compose}");
     assert_images_are_named(&release, registry)
+}
+
+/// A folder takes the place of the registry.
+#[test]
+fn the_manuals_commands_push_both_images_with_their_version() -> anyhow::Result<()> {
+    let Some(skopeo) = fetched_or_skip("skopeo", "the commands that push the images") else {
+        return Ok(());
+    };
+    let registry = tempfile::tempdir()?;
+    let commands = for_this_machine(&snippet("docs/server-details.md", "Images", "sh")?);
+    let commands = commands.replace("docker://", "oci:").replace("target/dist/", "");
+
+    // A downloaded skopeo has no file with a policy for signatures, and our images have none.
+    let script = commands.replace("skopeo ", "\"$SKOPEO\" --insecure-policy ");
+    let mut shell = Command::new("sh");
+    shell.current_dir(&*RELEASE).env("SKOPEO", &skopeo).env("REGISTRY", registry.path());
+    output(shell.args(["-ec", &script]))?;
+
+    for image in ["latchkey", "filter"] {
+        let name = format!("oci:{}/{image}:{VERSION}", registry.path().display());
+        output(Command::new(&skopeo).args(["inspect", &name]))?;
+    }
+    Ok(())
 }

@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, ensure};
 use futures_util::future::{join_all, try_join_all};
 use latchkey_tests::client::Request;
+use latchkey_tests::manual::snippet;
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, check_problem, is_in_progress, play};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::second_tab;
@@ -37,11 +38,8 @@ fn patient(setup: &mut Setup) {
 #[test]
 fn the_page_shows_only_rust_that_runs() {
     let program = include_str!("../../../../docs/examples/pay.rs");
-    let (_, block) =
-        include_str!("../../../../docs/outcomes.md").split_once("```rust\n").expect("a block");
-    let (code, rest) = block.split_once("```").expect("the block's end");
-    assert!(program.contains(code), "{code}");
-    assert!(!rest.contains("```"), "a second block, which nothing runs: {rest}");
+    let code = snippet("docs/outcomes.md", "Rust", "rust").unwrap();
+    assert!(program.contains(&code), "{code}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,6 +6,7 @@ import os
 import re
 import socket
 import subprocess
+import sys
 import threading
 import time
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -15,9 +16,19 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "pages"))
+
+from snippets import snippet
+
 HERE = Path(__file__).resolve().parent
-PAGE = (HERE.parents[3] / "docs/recipes.md").read_text()
-RECIPES = dict(re.findall(r"\n### (.*?)\n.*?```json\n(.*?)```", PAGE, re.DOTALL))
+RECIPES = {
+    "django-oscar": snippet("docs/recipes.md", "django-oscar", "json"),
+    "Equal requests without a key": snippet("docs/recipes.md", "Equal requests without a key", "json"),
+    "Vendure": snippet("docs/recipes.md", "Vendure", "json"),
+    "Stripe": snippet("docs/recipes.md", "Stripe", "json"),
+    "pretix": snippet("docs/recipes.md", "pretix", "json"),
+    "A webhook races the return page": snippet("docs/recipes.md", "A webhook races the return page", "json"),
+}
 PATIENCE_S = 120
 
 

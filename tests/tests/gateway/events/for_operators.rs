@@ -3,6 +3,7 @@
 use anyhow::{Context as _, ensure};
 use hyper::Method;
 use latchkey_tests::client::Request;
+use latchkey_tests::manual::snippet;
 use latchkey_tests::scenario::{
     Act, EVERY_MODE, Mode, Variant, any_mode, check_number, check_status, number_responses,
     play_scripted,
@@ -206,11 +207,7 @@ async fn a_github_event_without_its_webhook_is_replayed_only_if_its_id_alone_nam
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_manuals_lines_for_another_sender_run_each_event_once() -> anyhow::Result<()> {
-    let (_, section) = include_str!("../../../../docs/event-details.md")
-        .split_once("## Other senders")
-        .context("no section")?;
-    let lines =
-        section.split("```").nth(1).and_then(|it| it.strip_prefix("json")).context("no lines")?;
+    let lines = snippet("docs/event-details.md", "Other senders", "json")?;
     let rule = orders(serde_json::from_str(&format!("{{{lines}}}"))?);
     play_scripted(any_mode(), rule, async |act, upstream, _| {
         number_responses(upstream, "events");

@@ -7,6 +7,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::{Method, Request, Response};
 use latchkey_tests::browser::Browser;
+use latchkey_tests::manual::snippet;
 use latchkey_tests::scenario::play;
 use latchkey_tests::scripted::{lead_to, path};
 use latchkey_tests::stage::Setup;
@@ -17,15 +18,8 @@ use tokio::sync::watch;
 use super::site;
 use crate::rules::profiles::orders;
 
-const RECIPE: &str = include_str!("../../../../docs/forms.md");
-
 /// The gateway's API key, which a form cannot send in a header.
 const QUERY: &str = "?key=acme-demo-key";
-
-fn block(language: &str) -> &'static str {
-    let (_, rest) = RECIPE.split_once(&format!("```{language}\n")).unwrap();
-    rest.split_once("```").unwrap().0
-}
 
 /// A shop that does what the recipe says. It always renders the same key, like a page from the browser's history.
 struct Shop {
@@ -35,7 +29,8 @@ struct Shop {
 
 impl Shop {
     async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response<String> {
-        let form = block("html").replace("{{ key }}", "0b6e3f1c").replace("{{ csrf_token }}", "t");
+        let form = snippet("docs/forms.md", "1. Put a key into the form", "html").unwrap();
+        let form = form.replace("{{ key }}", "0b6e3f1c").replace("{{ csrf_token }}", "t");
         let page = Response::builder().header("content-type", "text/html");
         let (head, body) = request.into_parts();
         let response = if head.uri.path().ends_with("/thanks") {
@@ -65,7 +60,8 @@ async fn a_corrected_form_pays_once_after_a_double_click_and_keeps_the_session()
     let served = Arc::clone(&shop);
     let address = site::serve(move |request| Arc::clone(&served).respond(request)).await;
     let change = |setup: &mut Setup| {
-        let mut rule: Value = serde_json::from_str(&block("json").replace("/thanks", "thanks"))?;
+        let rule = snippet("docs/forms.md", "2. Add a rule", "json")?;
+        let mut rule: Value = serde_json::from_str(&rule.replace("/thanks", "thanks"))?;
         rule.as_object_mut().context("no rule")?.remove("match");
         orders(rule)(setup)?;
         setup.rule("orders")["execute"]["timeout_ms"] = 30_000.into();

@@ -4,10 +4,22 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[3] / "pages"))
+
+from snippets import snippet, snippets
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[3]
+BLOCKS = {
+    "kubernetes.md": [
+        snippet("docs/kubernetes.md", "1. Create the Secret", "sh"),
+        *snippets("docs/kubernetes.md", "4. Connect your gateways", "sh"),
+    ],
+    "rotating.md": [snippet("docs/rotating.md", "On Kubernetes", "sh")],
+}
 
 
 def add_latchkey():
@@ -19,8 +31,7 @@ def add_latchkey():
 
 def commands(page, text, without):
     """The page's block of commands that has `text`, apart from the lines that start with `without`."""
-    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
-    [block] = [block for block in blocks if text in block]
+    [block] = [block for block in BLOCKS[page] if text in block]
     kept = "\n".join(line for line in block.splitlines() if not line.startswith(without))
     return re.sub(r"latchkey\.latchkey\.svc\.cluster\.local|db\.internal", "127.0.0.1", kept)
 

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use anyhow::{Context as _, Result};
-use latchkey_tests::manual::{ROOT, commands};
+use latchkey_tests::manual::{ROOT, snippet};
 use latchkey_tests::ports;
 use latchkey_tests::tools::{Tools, output};
 
@@ -56,24 +56,21 @@ fn read(file: &str) -> Result<String> {
 fn new_program(folder: &Path) -> Result<PathBuf> {
     fs::write(folder.join("Cargo.lock"), read("Cargo.lock")?)?;
     fs::write(folder.join("Cargo.toml"), include_str!("shop.toml"))?;
-    let blocks = |page| -> Result<Vec<String>> {
-        let page = read(page)?;
-        Ok(page
-            .split("```rust\n")
-            .skip(1)
-            .filter_map(|it| it.split("```").next())
-            .map(str::to_owned)
-            .collect())
-    };
-    let all = [blocks("docs/outcomes.md")?, blocks("docs/services.md")?].concat();
-    for (name, code) in ["client.rs", "service.rs", "steps.rs"].iter().zip(all) {
+    for (name, code) in [
+        ("client.rs", snippet("docs/outcomes.md", "Rust", "rust")?),
+        ("service.rs", snippet("docs/services.md", "2. Do your work inside once", "rust")?),
+        (
+            "steps.rs",
+            snippet("docs/services.md", "3. Make each call to a provider a step", "rust")?,
+        ),
+    ] {
         fs::write(
             folder.join(name),
             code.replace("\nasync fn", "\npub async fn").replace("\nfn", "\npub fn"),
         )?;
     }
     fs::write(folder.join("shop.rs"), include_str!("shop.rs"))?;
-    let add = commands(&read("docs/server-details.md")?, "Libraries for Rust")?.concat();
+    let add = snippet("docs/server-details.md", "Libraries for Rust", "sh")?;
     output(shell(&add, folder).env("REPOSITORY", &*REPOSITORY))?;
     let metadata = output(&mut shell(
         "cargo metadata --format-version 1 --filter-platform host-tuple",
@@ -94,9 +91,8 @@ async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
     // that differs for each commit prevents that.
     let commit = output(&mut shell("git rev-parse HEAD | cut -c1-4", &checkout))?;
     let units = 256 + u32::from_str_radix(commit.trim(), 16)?;
-    let page = read("docs/install.md")?;
-    let line =
-        page.lines().find(|it| it.starts_with("cargo install")).and_then(|it| it.split('#').next());
+    let block = snippet("docs/install.md", "The program", "sh")?;
+    let line = block.split(['#', '\n']).next();
     let quick = format!("--debug --config profile.dev.codegen-units={units}");
     let line = line.context("no command")?;
     let install = format!("{} --root . {quick}", line.replace("file://$PWD", &REPOSITORY));
