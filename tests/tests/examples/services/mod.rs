@@ -3,6 +3,7 @@
 mod ask_test;
 mod deploys;
 mod orders;
+mod page;
 mod rollbacks;
 mod rust;
 
@@ -110,7 +111,7 @@ checks! {
 }
 
 #[test]
-fn the_page_names_the_versions_that_run_and_has_only_blocks_that_compile() {
+fn the_page_names_the_versions_that_run() {
     let page = concat!(
         include_str!("../../../../docs/services.md"),
         include_str!("../../../../docs/service-details.md")
@@ -131,6 +132,4 @@ fn the_page_names_the_versions_that_run_and_has_only_blocks_that_compile() {
         let named = format!("{name} {}", version.split('.').take(2).collect::<Vec<_>>().join("."));
         assert!(page.contains(&named), "the page does not name {named}");
     }
-    let blocks = ["```rust\n", "```console\n", "```json\n"].map(|it| page.matches(it).count());
-    assert_eq!(page.matches("```").count(), 2 * blocks.iter().sum::<usize>());
 }

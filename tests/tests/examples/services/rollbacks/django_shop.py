@@ -4,12 +4,13 @@ import os
 from urllib.parse import urlsplit
 from urllib.request import urlopen
 
+import django
 import rollbacks
 from django.conf import settings
 from django.core.exceptions import BadRequest
 from django.core.servers.basehttp import run
 from django.core.wsgi import get_wsgi_application
-from django.db import connections, transaction
+from django.db import connections, models, transaction
 from django.http import HttpResponse
 from django.middleware.csrf import get_token
 from django.urls import path
@@ -25,6 +26,7 @@ settings.configure(
     ROOT_URLCONF="__main__",
     SECRET_KEY="test",
 )
+django.setup()
 
 
 def execute(sql, values=None, alias="default"):
@@ -87,7 +89,27 @@ def form(request):
     return HttpResponse(status=201)
 
 
+class Payment(models.Model):
+    amount = models.IntegerField()
+
+    class Meta:
+        app_label = "shop"
+        db_table = "payments"
+
+
+class Provider:
+    def charge(self, payment):
+        with open(os.environ["CHARGES"], "a") as charges:
+            print(payment.amount, file=charges)
+        if payment.amount == 13:
+            raise TimeoutError
+
+
+page = {"__name__": "views", "HttpResponse": HttpResponse, "Payment": Payment, "provider": Provider()}
+exec(os.environ["SNIPPET"], page)  # noqa: S102 (the manual's own code)
+
 urlpatterns = [
+    path("payments", page["pay"]),
     path("form", form),
     path("pay/unmarked", pay, {"case": "unmarked"}),
     path("pay/<case>", rollbacks.retry_after_rollback(pay)),

@@ -1,9 +1,13 @@
 // The shop of run.py, in Express.
 
+const fs = require("node:fs");
 const http = require("node:http");
+const { createRequire } = require("node:module");
 const express = require("express");
 const pg = require("pg");
-const { cannotRollBack, retryAfterRollback, transaction } = require("../../../../../docs/examples/rollbacks/rollbacks.js");
+
+const FILE = require.resolve("../../../../../docs/examples/rollbacks/rollbacks.js");
+const { cannotRollBack, retryAfterRollback, transaction } = require(FILE);
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 const client = new pg.Client({ connectionString: process.env.DATABASE_URL });
@@ -41,8 +45,14 @@ async function pay(request, response) {
   response.sendStatus(201);
 }
 
+async function charge(amount) {
+  fs.appendFileSync(process.env.CHARGES, `${amount}\n`);
+  if (amount === "13") throw new Error("The provider's response is lost");
+}
+
 const app = express();
 app.use(express.urlencoded(), (request, response, next) => pool.query("SELECT 'the user'").then(() => next(), next));
 app.post("/pay/unmarked", pay);
 app.post("/pay/:name", retryAfterRollback, pay);
+new Function("require", "app", "pool", "provider", process.env.SNIPPET)(createRequire(FILE), app, pool, { charge });
 client.connect().then(() => app.listen(process.env.PORT, "127.0.0.1"));

@@ -4,6 +4,9 @@ Usage: run.py LATCHKEY DATABASE_URL SHOP_COMMAND...
 
 The shop gets PORT, DATABASE_URL and PROVIDER_URL. `POST /pay/CASE` takes a form with an `amount`. It does what
 the case's name says, and fails if the amount is no whole number.
+
+`POST /payments` uses the page's own lines, which are in SNIPPET. Its provider adds each amount to the file CHARGES,
+which no framework notices, and then fails if the amount is 13.
 """
 
 import json
@@ -31,7 +34,7 @@ TYPING_ERROR = "12,50"
 # Postgres fails the commit of a payment with one of these amounts.
 NOT_SERIALIZABLE, DUPLICATE, COMPLETION_UNKNOWN, CONNECTION_LOST = "40001", "23505", "40003", "57001"
 SCHEMA = f"""
-CREATE TABLE payments (name text, amount integer);
+CREATE TABLE payments (name text, amount integer, id serial PRIMARY KEY);
 CREATE FUNCTION fail_commit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     IF NEW.amount = {CONNECTION_LOST} THEN PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(60); END IF;
     RAISE 'the commit fails' USING ERRCODE = NEW.amount::text;
@@ -98,6 +101,8 @@ def start_all(stack, folder):
     port = reserve_port(stack)
     variables = {"PORT": str(port), "DATABASE_URL": DATABASE_URL}
     variables["PROVIDER_URL"] = f"http://127.0.0.1:{provider.server_port}/"
+    variables["CHARGES"] = str(folder / "charges")
+    (folder / "charges").touch()
     shop = start(stack, SHOP_COMMAND, folder / "shop.log", variables)
     (folder / "rules.json").write_text(json.dumps({"rules": [RULE]}))
     up = [LATCHKEY, "up", "--upstream", f"127.0.0.1:{port}", "--config", folder / "rules.json"]
@@ -127,10 +132,14 @@ def send(method, path, form=None, headers=None):
 
 
 def pay(case, amount, key):
+    return post(f"/pay/{case}", amount, key)
+
+
+def post(path, amount, key):
     """Like a client of the guide, it waits where the gateway says so."""
 
     def attempt():
-        response = send("POST", f"/pay/{case}", {"amount": amount}, {"Idempotency-Key": key})
+        response = send("POST", path, {"amount": amount}, {"Idempotency-Key": key})
         return response.getheader("Retry-After") is None and response
 
     return wait_for(f"a response for {key}", attempt)
@@ -161,6 +170,13 @@ class Rollbacks(unittest.TestCase):
         retry = pay(case, amount, key)
         self.assertEqual(retry.status, 409)
         self.assertEqual(json.loads(retry.text)["code"], "idempotency-outcome-unknown")
+
+    def test_the_pages_lines_charge_each_key_once(self):
+        self.assertEqual(post("/payments", TYPING_ERROR, "page").status, 500)
+        self.assertEqual(post("/payments", "1250", "page").status, 201)
+        self.assertEqual(post("/payments", "1250", "page").getheader("Idempotent-Replayed"), "true")
+        self.assertEqual([post("/payments", "13", "page-crash").status for _ in range(2)], [500, 409])
+        self.assertEqual((home / "charges").read_text().split(), ["1250", "13"])
 
     def test_a_typing_error_is_not_held(self):
         self.check_retryable("plain")
