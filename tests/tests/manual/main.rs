@@ -3,6 +3,8 @@
 mod addresses;
 mod conformance;
 mod first_screen;
+mod inventory;
 mod last_release;
 mod nothing_left;
 mod pages;
+mod snippets;

@@ -18,11 +18,10 @@ const NAMESPACES: [&str; 8] =
 /// Programs that a page may use. They are only fetched for such a page.
 const FETCHED: [&str; 3] = ["jq", "redis-cli", "sqlite3"];
 
-/// Defines a test for each entry, and the list of the entries. An entry with several pages is a walk: each
-/// page goes on where the one before has ended. Keep an entry on one line, because `last_release` reads it.
+/// Defines a test for each entry. An entry with several pages is a walk: each page goes on where
+/// the one before has ended. Keep an entry on one line: `last_release` and `inventory.py` read it.
 macro_rules! tested_pages {
     ($($test:ident: $walk:literal,)*) => {
-        const TESTED: &[&str] = &[$($walk),*];
         $(
             #[test]
             fn $test() -> anyhow::Result<()> {
@@ -139,21 +138,6 @@ fn every_page_is_in_the_contents_once_or_has_its_link_outside_the_menu() -> anyh
         wrong.is_empty(),
         "list these once in docs/SUMMARY.md, but an upgrade page only in docs/upgrading.md: {wrong:#?}"
     );
-    Ok(())
-}
-
-#[test]
-fn every_page_with_commands_has_a_test() -> anyhow::Result<()> {
-    let mut untested = Vec::new();
-    for (file, text) in pages()? {
-        let is_marked = text.contains("```console") || text.contains("\n<!-- test:");
-        let has_test = TESTED.iter().any(|walk| files_of(walk).contains(&file));
-        let has_script = file.starts_with(in_docs("")) && text.contains("```sh");
-        if (is_marked || has_script) && !has_test {
-            untested.push(file);
-        }
-    }
-    assert!(untested.is_empty(), "add these to `tested_pages!`: {untested:#?}");
     Ok(())
 }
 
