@@ -41,8 +41,11 @@ fn for_customers(problem: &Problem) -> (&'static str, &'static str) {
                           It will not be processed twice. Do not fill in a new form.";
     const CHECK: &str = "Before you fill in a new form, check whether it has gone through, for example in your \
                          account or your email.";
+    const WAIT: &str = "Do not reload this page. Wait a moment, then check whether the form has gone \
+                        through, for example in your account or your email.";
+
     if problem.kind == Kind::RequestInProgress {
-        ("Your form is still being processed", RELOAD)
+        ("Your form is still being processed", if problem.retryable { RELOAD } else { WAIT })
     } else if problem.kind == Kind::MayHavePaid {
         (
             "A payment may have gone through",
@@ -79,6 +82,14 @@ mod tests {
         assert!(navigates(&[("upgrade-insecure-requests", "1")]));
         assert!(!navigates(&[("sec-fetch-mode", "cors"), ("upgrade-insecure-requests", "1")]));
         assert!(!navigates(&[("accept", "text/html, image/gif, image/jpeg, */*; q=.2")]));
+    }
+
+    #[test]
+    fn only_a_retryable_error_promises_that_a_reload_is_safe() {
+        for retryable in [true, false] {
+            let problem = Problem { retryable, ..Problem::new(Kind::RequestInProgress, 409, "") };
+            assert_eq!(page(&problem).contains("not be processed twice"), retryable);
+        }
     }
 
     #[test]

@@ -19,7 +19,8 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         Kind::RequestInProgress => (
             "409",
             "An earlier attempt or another request for [the same order](orders.md) is running, or Latchkey is [asking \
-            the service](asking.md) about it.",
+            the service](asking.md) about it. Under [`one_at_a_time`](sessions.md), this error is not retryable, because \
+            the retry could pay again.",
         ),
         Kind::OutcomeUnknown => (
             "409, 502, 504",

@@ -201,10 +201,15 @@ pub fn too_many_held(backoff: Backoff) -> Problem {
 
 /// Another request with this key is being executed.
 fn in_progress(rule: &Rule) -> Problem {
+    // A session replays nothing to a retry that comes after the running request. It would pay again.
+    if rule.key.is_session {
+        let detail = "This request was not sent, because an earlier request of this session may \
+                      still be running. Check whether that one completed before you send it again.";
+        return Problem { retryable: false, ..Problem::new(Kind::RequestInProgress, 409, detail) };
+    }
+
     let seconds = rule.on_conflict.retry_after_s;
-    let detail = if rule.key.is_session {
-        "This request was not sent, because an earlier request of this session may still be running. Try again later."
-    } else if rule.once_per.is_some() {
+    let detail = if rule.once_per.is_some() {
         "A request for this order is still running. Send this request again unchanged to learn how it ends."
     } else {
         "A request with this key is still running. Retry with the same key to get its response."

@@ -82,6 +82,9 @@ fn judge(all: &[Sent], number: usize) -> &'static str {
         return "twin";
     }
     assert_eq!(sent.code().unwrap(), "idempotency-request-in-progress");
+    let invites_retry = header(&response.headers, "x-should-retry") != Some(b"false")
+        || header(&response.headers, "retry-after").is_some();
+    assert!(!invites_retry, "{number} would pay again once its session is free");
     assert!(
         twins_until(sent.sent_us + EXECUTE_TIMEOUT_US).is_empty(),
         "{number} has missed its response"

@@ -40,3 +40,28 @@ async fn a_504_invites_a_retry_unless_that_retry_could_pass_unguarded() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_double_click_that_obeys_its_errors_pays_once_for_a_slow_session() {
+    for manner in [Manner::Direct, Manner::Cluster, Manner::Attached] {
+        for fields in [json!({}), json!({"on_conflict": {"reject": {}}})] {
+            let drawn = Plan::draw(&mut Rng::with_seed(0));
+            let plan = Plan { sessions: true, manner, listen_ms: None, ..drawn };
+            let mut shop = Shop::open_with(plan, &fields).await;
+            let click = tab(0, 1, "201", 2 * EXECUTE_TIMEOUT_US);
+
+            shop.send(0, click.clone()).await;
+            shop.send(1, click.clone()).await;
+            for _ in 0..3 * EXECUTE_TIMEOUT_US / SECOND {
+                shop.pass(SECOND).await;
+            }
+            let headers = &shop.sent[1].response.as_ref().unwrap().headers;
+            if header(headers, "x-should-retry") == Some(b"true") {
+                shop.send(1, click).await;
+            }
+
+            let charges = shop.sent.iter().filter(|sent| sent.began_us.is_some());
+            assert_eq!(charges.count(), 1, "{manner:?} {fields}");
+        }
+    }
+}

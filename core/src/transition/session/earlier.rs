@@ -47,7 +47,7 @@ impl Ended {
         let mut ended = Self::seen(record.execution, record.fence, &record.subject, at);
         let locked_until = record.session_ends_at();
         if record.subject.has_cooldown() {
-            // A lock's error invites retries, and the first retry after the lock would pay again.
+            // Some clients retry each 409 "in progress", and would pay again once the lock ends.
             ended.cooldown_until = ended.cooldown_until.max(locked_until.plus(1));
         }
         Self { unknown: Some(Unknown::new(&record.subject, Some(locked_until))), ..ended }
