@@ -107,6 +107,7 @@ mod tests {
         let marked = StoreStamp { moved_to: Some("there".into()), ..written(7, &[20]) };
         let moved = || Moved("there".into());
         let loss = Some(Loss::new(7, Cause::Other, 1, 20));
+        let foreign_loss = Some(Loss::new(5, Cause::Other, 1, 20));
         let having_seen = |id| Some(Expected { id: 7, seen: Some(written(id, &[20]).as_seen()) });
         let columns = [None, Some(Expected { id: 7, seen: None }), having_seen(7), having_seen(8)];
         for (name, found, verdicts) in [
@@ -121,6 +122,11 @@ mod tests {
                 "successor",
                 with(StoreStamp { loss, ..written(9, &[]) }),
                 [Same, Older, Older, Older],
+            ),
+            (
+                "a stranger's successor",
+                with(StoreStamp { loss: foreign_loss, ..written(9, &[]) }),
+                [Same, Another, Another, Another],
             ),
             ("moved", with(marked), [moved(), moved(), moved(), moved()]),
         ] {

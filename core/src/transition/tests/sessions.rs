@@ -303,3 +303,20 @@ fn a_released_request_raises_one_alarm_only_if_it_succeeds_next_to_its_retry() {
         }
     }
 }
+
+#[test]
+fn a_refused_report_leaves_its_unknown_request_in_the_list_of_duplicates() {
+    let mut store = Store::new();
+    let ticket = run(&mut store, &of(1, 1));
+    let failure = Fail { subject: ticket.subject.clone(), ..failure(&ticket, FailKind::Ambiguous) };
+    let report = FilterEvent::Fail(Fail { status: Some(500), ..failure });
+    assert_eq!(store.filter(report.clone()), Reply::Reported);
+
+    // The gateway has missed that reply, and reports again.
+    let event = Event::Filter { void_after: StoreTime(u64::MAX), event: report };
+    let listed = session::Entry::before(&event, store.the_record(), &store.env).unwrap();
+    let step = apply(Some(store.the_record().clone()), &event, &store.env);
+
+    assert_eq!(step.reply, Reply::Gone);
+    assert_eq!(session::Entry::changes(Some(listed.clone()), &event, &step, &store.env), [listed]);
+}
