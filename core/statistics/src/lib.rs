@@ -234,6 +234,10 @@ statistics! {
         /// The part of `upstream_errors` that got a 5xx which the rule calls not done.
         #[serde(default, skip_serializing_if = "is_zero")]
         not_done_5xx: NotDone5xx = 101,
+        /// Responses with the status 2xx, 302 or 303 that count as not done, as after
+        /// `Idempotency-Outcome: not_done`. Observed requests count too.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        not_done_without_error: NotDoneWithoutError = 102,
     }
     Observed {
         /// All of them.

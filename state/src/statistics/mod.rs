@@ -37,7 +37,7 @@ pub use hours::each_hour;
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
 pub use kept::{Entry, StoredSources, each, each_entry, read};
-pub(crate) use note::{CountedOperation, Note, Waiting, Who};
+pub(crate) use note::{CountedOperation, Note, Waiting, Who, is_not_done_without_error};
 pub(crate) use results::{Report, ResultCount};
 pub use sources::{MissKind, Sources, WorkerActivity};
 

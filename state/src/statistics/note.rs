@@ -1,11 +1,12 @@
 //! Decides which statistics to increment for an operation on a key and its reply.
 
 use latchkey_core::budget::Scope;
+use latchkey_core::http::classify::Meaning;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
 };
-use latchkey_core::record::{Strangers, Subject};
+use latchkey_core::record::{Sealed, Strangers, Subject};
 use latchkey_core::transition::stored_error::is_other_error;
 use latchkey_core::wire::state_v1::WaitResult;
 use tracing::debug;
@@ -48,6 +49,7 @@ pub(crate) struct Who {
     pub(crate) strangers: Option<Strangers>,
     /// The status of a final error other than a declined payment, or of an attempt that was not done.
     pub(crate) error_status: Option<u16>,
+    pub(crate) is_not_done_without_error: bool,
 }
 
 /// Whether the gateway keeps a claim's client waiting for the key's outcome. Statistics count a request once,
@@ -103,14 +105,22 @@ impl CountedOperation {
                         && !ticket.terms.allows_forged_events()
                         && !ticket.subject.is_session;
                     let error_status = is_error.then_some(outcome.status);
-                    let who = Who { error_status, ..Who::of(operation.identity, &ticket.subject) };
+                    let who = Who {
+                        error_status,
+                        is_not_done_without_error: is_not_done_without_error(Ok(outcome)),
+                        ..Who::of(operation.identity, &ticket.subject)
+                    };
                     Self::Complete(who, upstream_error(Some(outcome.status)))
                 }
                 // Skip a failure that came after the timeout: the timeout has already counted as the failure.
                 FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
                 FilterEvent::Fail(fail) => {
                     let error_status = fail.status.filter(|_| fail.kind == FailKind::NotDone);
-                    let who = Who { error_status, ..Who::of(operation.identity, &fail.subject) };
+                    let who = Who {
+                        error_status,
+                        is_not_done_without_error: is_not_done_without_error(Err(fail)),
+                        ..Who::of(operation.identity, &fail.subject)
+                    };
                     Self::Fail(who, failure(fail))
                 }
                 FilterEvent::Renew(_) => Self::Other,
@@ -163,6 +173,7 @@ impl Who {
             held_ttl_us: 0,
             strangers: None,
             error_status: None,
+            is_not_done_without_error: false,
         }
     }
 
@@ -189,6 +200,9 @@ impl Note {
             CountedOperation::Fail(Who { error_status: Some(500..), .. }, _)
         ) {
             Some(Statistic::NotDone5xx)
+        } else if let CountedOperation::Complete(who, _) | CountedOperation::Fail(who, _) = &counted
+        {
+            who.is_not_done_without_error.then_some(Statistic::NotDoneWithoutError)
         } else {
             matches!(reply, Reply::NotClaimed(Verdict::OverBudget { scope: Scope::Rule, .. }))
                 .then_some(Statistic::OverRuleBudget)
@@ -278,6 +292,15 @@ impl Note {
     pub(crate) fn unanswered(self) -> Self {
         Self { what: self.what.filter(|what| GRANTED.contains(what)), ..self }
     }
+}
+
+/// Whether a gateway's `report` counts under [`Statistic::NotDoneWithoutError`].
+pub(crate) fn is_not_done_without_error(report: Result<&Sealed, &Fail>) -> bool {
+    let (meaning, status) = match report {
+        Ok(outcome) => (Meaning::Final(outcome.kind), Some(outcome.status)),
+        Err(fail) => (Meaning::Failed(fail.kind), fail.status),
+    };
+    status.is_some_and(|status| meaning.is_not_done_without_error(status))
 }
 
 fn has_only_status(reply: &Reply) -> bool {

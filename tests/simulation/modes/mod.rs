@@ -2,12 +2,14 @@
 //!
 //! `forecasts` plays one history in both modes. `lives` switches between them, and has operators and restores.
 //! `sessions` has tabs under `one_at_a_time`, and `repeats` a shop that charges each of them. `conditions` has
-//! bodies and responses that are hard to read. `moves` has a store that has moved.
+//! bodies and responses that are hard to read. `moves` has a store that has moved, and `not_done` a proxy that
+//! calls each response not done.
 
 mod conditions;
 mod forecasts;
 mod lives;
 mod moves;
+mod not_done;
 mod repeats;
 mod sessions;
 mod timeouts;

@@ -4,6 +4,7 @@
 mod clients;
 pub(super) mod failing;
 pub(super) mod measures;
+pub(super) mod not_done;
 mod outages;
 mod series;
 pub(super) mod silent;

@@ -43,7 +43,7 @@ pub(crate) struct RuleTraffic {
     /// The part of `successes` that is known to have succeeded.
     pub(crate) sure_successes: Series,
     pub(crate) clients: BTreeMap<String, Client>,
-    /// The [`TOTALS`].
+    /// The [`TOTALS`], and [`Statistic::NotDoneWithoutError`].
     pub(super) totals: BTreeMap<Statistic, Series>,
     pub(super) has_fixed_client: bool,
 }
@@ -67,7 +67,7 @@ impl Summary for AllTraffic {
         let mut sums = Sums::default();
         for (what, requests) in counted.numbers() {
             sums.add(what, requests);
-            if TOTALS.contains(&what) {
+            if TOTALS.contains(&what) || what == Statistic::NotDoneWithoutError {
                 rule.totals.entry(what).or_default().add(at_s, requests);
             }
             if Setback::of(what).is_some() || ATTEMPTS.contains(&what) {

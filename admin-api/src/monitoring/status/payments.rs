@@ -15,6 +15,7 @@ use super::findings::{OUTAGES, line, of_rule, since};
 use super::rules::{MISSES, explain, of_request};
 use crate::monitoring::evidence::failing::Failing;
 use crate::monitoring::evidence::measures::{ENOUGH, FAILING_SHARE};
+use crate::monitoring::evidence::not_done::NotDoneStreak;
 use crate::monitoring::evidence::unguarded::Unguarded;
 use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
 
@@ -56,7 +57,13 @@ impl Facts {
         let has_successes = self.evidence.rules().any(|(_, rule)| rule.successes.total() > 0);
         let mut lines = Vec::new();
         for (rule, traffic) in self.evidence.rules() {
-            let Some(failing) = traffic.failing(self.evidence.now_s) else { continue };
+            let failing = traffic.failing(self.evidence.now_s);
+            if let Some(streak) = traffic.not_done_streak(failing.as_ref(), self.evidence.now_s) {
+                lines.push(of_rule(rule, streak.level, not_done(rule, &streak)));
+                continue;
+            }
+
+            let Some(failing) = failing else { continue };
             // With `on_unmatched: reject`, each scanner gets errors under no rule. They count as misses.
             if has_successes && failing.leading == Statistic::Result(RequestResult::RuleMissing) {
                 continue;
@@ -162,6 +169,20 @@ impl Facts {
             ..line(FindingKind::Unavailable, text, OUTAGES, "")
         })
     }
+}
+
+/// The text names the cause, because a note shows no remedy.
+fn not_done(rule: &str, streak: &NotDoneStreak) -> Finding {
+    let text = format!(
+        "{} under {rule} looked like successes since {}, but all count as not done, so their retries \
+         run again. Our former lines for nginx put `Idempotency-Outcome: not_done` on every response",
+        many(streak.responses, "response"),
+        clock(streak.since_s),
+    );
+    let remedy = "Replace those lines (docs/deploying.md#let-nginx-say-that-it-sent-nothing). Without \
+                  nginx, check who sends that header, and the rule's `outcomes`. Then look for \
+                  requests that ran twice in your service's records.";
+    since(streak.since_s, line(FindingKind::Errors, text, "/traffic", remedy))
 }
 
 fn ongoing(outage: &Outage) -> Finding {

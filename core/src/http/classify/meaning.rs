@@ -162,6 +162,16 @@ fn without_word(
 }
 
 impl Meaning {
+    /// Whether this meaning says that nothing was done, although `status` looks like a success.
+    /// A session stores such a response as a refusal.
+    #[must_use]
+    pub fn is_not_done_without_error(self, status: u16) -> bool {
+        let is_not_done =
+            matches!(self, Self::Failed(FailKind::NotDone) | Self::Final(FinalKind::Refused));
+        // A form's success is often a 302 or a 303. Other redirects only correct an address.
+        is_not_done && matches!(status, 200..300 | 302 | 303)
+    }
+
     /// The word under which statistics count a response with this meaning.
     #[must_use]
     pub const fn headline(self) -> &'static str {

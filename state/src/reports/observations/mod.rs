@@ -108,6 +108,7 @@ impl Observations {
         let (mut observations, mut all_runs) = (Vec::new(), Vec::new());
         for (observation, run) in reported.observations {
             let runs = if let Some(mut run) = run {
+                tally.add_response(&run);
                 run.move_to_store_clock(now, observation.ago_us);
                 vec![(Identity::of(&run.claim.subject), run)]
             } else {

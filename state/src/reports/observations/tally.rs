@@ -6,7 +6,7 @@ use latchkey_core::budget::{Budget, Limits};
 use latchkey_core::hex;
 use latchkey_core::http::problem::Kind;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::journal::CannotTell;
+use latchkey_core::record::journal::{CannotTell, ObservedRun};
 use latchkey_core::record::{ExecutionId, Subject};
 use latchkey_core::time::{SECOND_US, StoreTime};
 use latchkey_core::transition::duplicates::Cause;
@@ -18,7 +18,7 @@ use super::orders::{ListedOrder, OrderList};
 use crate::allowances::{Allowances, Share};
 use crate::driver::Noted;
 use crate::incidents::duplicates::Duplicate;
-use crate::statistics::{Statistic, Statistics, seconds};
+use crate::statistics::{Statistic, Statistics, is_not_done_without_error, seconds};
 use crate::tables::buffered::Buffered;
 
 /// The name of the list of requests whose result observe mode cannot predict. Older servers do not read it.
@@ -76,6 +76,12 @@ impl Tally<'_> {
             let (identity, subject) = named.unwrap_or((Identity([0; 32]), &subject));
             let at = StoreTime(self.now.0.saturating_sub(observation.ago_us));
             self.add_duplicate(identity, subject, Cause::UnknownOutcome, at, at);
+        }
+    }
+
+    pub(super) fn add_response(&self, run: &ObservedRun) {
+        if is_not_done_without_error(run.result.as_ref()) {
+            self.count(&run.claim.subject, Statistic::NotDoneWithoutError, 1);
         }
     }
 
