@@ -38,7 +38,6 @@ mod order_arguments;
 mod output;
 mod running_up;
 pub mod serve;
-mod stamp_file;
 pub mod store;
 mod text;
 mod up;

@@ -96,9 +96,31 @@ impl<'a> Filling<'a> {
         if !is_left_over && (has_any(store, &precious).await? || is_served(store).await?) {
             return Ok(None);
         }
+        Self::empty(store, &stamps).await.map(Some)
+    }
+
+    /// Like [`Self::begin`], for a store that you have `judged` to be an old copy. Returns `None` if
+    /// a server has used the store since.
+    ///
+    /// # Errors
+    /// If the store cannot be read or written.
+    pub async fn replace(
+        store: &'a dyn Inventory,
+        judged: &Found,
+    ) -> Result<Option<Self>, StoreError> {
+        let stamps = stamps_of(store).await?;
+        if is_served(store).await? || find(store).await?.stamp != judged.stamp {
+            return Ok(None);
+        }
+        Self::empty(store, &stamps).await.map(Some)
+    }
+
+    /// Marks `store` as incomplete unless its `stamps` have changed, and deletes its entries.
+    async fn empty(store: &'a dyn Inventory, stamps: &[StoreStamp]) -> Result<Self, StoreError> {
         let mut mark = StoreStamp::new(fastrand::u64(..), wall_time());
         mark.incomplete = true;
-        replace_stamps(store, &stamps, &mark).await?;
+        replace_stamps(store, stamps, &mark).await?;
+
         let mut pages = Pages::of(store);
         while let Some(page) = pages.next().await? {
             for entries in page.chunk_by(|a, b| a.collection == b.collection) {
@@ -111,7 +133,7 @@ impl<'a> Filling<'a> {
                 answers.await.into_iter().try_for_each(|answer| answer.map(drop))?;
             }
         }
-        Ok(Some(Self { store, mark }))
+        Ok(Self { store, mark })
     }
 
     /// Completes a copy into this store by writing the store id and last write time from `whole`. Servers can then

@@ -13,11 +13,13 @@ use crate::record::{ExecutionId, Fence, HISTORY_MAX, Record, State};
 use crate::time::StoreTime;
 use crate::wire::state_v1;
 
+mod moving;
 mod restore;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
+pub use moving::{Keys, MovePlan, MoveSide, plan_move};
 pub use restore::{joined, ran_twice, replaces};
 pub use verdict::{Expected, Found, Verdict, judge};
 

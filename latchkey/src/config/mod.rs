@@ -185,16 +185,29 @@ fn prepared_store(
     Ok(prepared.map(|prepared| prepared.with_data_dir(data_dir(settings, variables).ok())))
 }
 
-/// After `latchkey init`, no settings at all mean that their folder was renamed, and not that you want a new store.
+/// After `latchkey init`, only a setting that says so creates a second store on this machine.
 fn must_exist(settings: &Settings, variables: &Variables) -> Result<bool, ConfigError> {
-    if [table::STORE, table::DATA_DIR, table::STORE_MUST_EXIST]
-        .iter()
-        .any(|row| settings.get(*row).is_set())
-    {
-        return settings.get(table::STORE_MUST_EXIST).parse(value::boolean);
+    let chosen = settings.get(table::STORE_MUST_EXIST);
+    let directory = settings.get(table::DATA_DIR);
+    if chosen.is_set() || settings.get(table::STORE).is_set() || directory.is_in_file() {
+        return chosen.parse(value::boolean);
     }
-    Ok(default_data_dir(variables)
-        .is_some_and(|folder| folder.join(prepared::POINTER_FILE).exists()))
+
+    if directory.is_set() {
+        // People also name a data directory only to give the `last-write` file a new place.
+        let file = directory.parse(value::path)?.join(SQLITE_FILE);
+        let has_store = file.metadata().is_ok_and(|metadata| metadata.len() > 0);
+        if has_store {
+            return Ok(false);
+        }
+        if !prepared::find_settings(variables).is_empty() {
+            return Ok(true);
+        }
+    }
+
+    // The settings' folder may have been renamed.
+    let default_directory = default_data_dir(variables);
+    Ok(default_directory.is_some_and(|folder| folder.join(prepared::POINTER_FILE).exists()))
 }
 
 /// The store of a server with these settings.

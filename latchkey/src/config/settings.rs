@@ -204,6 +204,10 @@ impl Setting {
         self.origin == Origin::Flag
     }
 
+    pub(super) const fn is_in_file(&self) -> bool {
+        matches!(self.origin, Origin::File(_))
+    }
+
     pub(super) fn parse<T>(
         &self,
         parse: impl Fn(&str) -> Result<T, String>,

@@ -37,7 +37,7 @@ use tracing::{error, info, warn};
 use crate::config::{AdminConfig, Config, TlsFiles, process_variables};
 use crate::logs;
 use crate::output::print;
-use crate::stamp_file::StampFile;
+use crate::store::stamp_file::StampFile;
 use crate::store::{ServedStore, open_to_serve};
 use background::TaskStatuses;
 use health::StoreHealth;

@@ -65,7 +65,10 @@ impl Store {
     /// Adds this store to the arguments of a `latchkey` command.
     pub(super) fn configure(&self, command: &mut Command) {
         match self {
-            Self::Sqlite(data) => command.arg("--data-dir").arg(data),
+            // After `latchkey init` on this machine, `--data-dir` would not create a store.
+            Self::Sqlite(data) => {
+                command.arg(format!("--store=sqlite:{}/state.sqlite", data.display()))
+            }
             Self::Redis(redis) => {
                 command.args(["--store", &format!("redis://{}", redis.address())])
             }

@@ -11,12 +11,12 @@ use super::files;
 use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::former_store::{Former, look};
+use crate::commands::shared::former_store::{Former, how_to_move, look};
 use crate::config::{
     Flags, Prepared, SQLITE_FILE, Variables, default_data_dir, parse_store, resolve_store, table,
 };
 use crate::output::print_aside;
-use crate::stamp_file;
+use crate::store::stamp_file;
 
 /// Returns whether the target has been used before.
 pub(super) async fn examine(
@@ -44,7 +44,9 @@ pub(super) async fn examine(
         if address == target.url.address() {
             continue;
         }
-        let advice = |old: &StoreUrl| advice(old, target, settings, is_in_use);
+        // A move fills a trial copy again.
+        let is_old_copy = look(&old).await.is_ok_and(|(former, _)| former.includes(&found));
+        let advice = |old: &StoreUrl| advice(old, target, settings, is_in_use && !is_old_copy);
         let why = match Former::at(&old, &target.url, expected.as_ref().filter(|_| is_ours), 0)
             .await
         {
@@ -76,10 +78,15 @@ pub(super) async fn examine(
         };
         return Err(refusal(&why));
     }
-    let seen = expected.and_then(|expected| expected.seen).unwrap_or_default();
-    let is_lost = found
+
+    // A further machine has seen no stamp yet, so it cannot tell a fresh start from a wrong store.
+    let seen = expected.and_then(|expected| expected.seen);
+    let is_fresh_start = found
         .stamp
-        .is_none_or(|stamp| verdict == Verdict::Another && !stamp.as_seen().began_after(&seen));
+        .as_ref()
+        .zip(seen)
+        .is_some_and(|(stamp, seen)| stamp.as_seen().began_after(&seen));
+    let is_lost = found.stamp.is_none() || verdict == Verdict::Another && !is_fresh_start;
     match (prepared, verdict) {
         (Some(Prepared { file, .. }), _) if is_lost => {
             return Err(refusal(&format!(
@@ -95,7 +102,11 @@ pub(super) async fn examine(
         (_, Verdict::Older) => print_aside(
             "This store lacks writes that this machine has seen. The server will report that loss.\n",
         ),
-        (_, Verdict::Same | Verdict::New | Verdict::Moved(_)) => {}
+        (_, Verdict::New) => print_aside(
+            "This is a new store. If another server has your keys, do not start this one: first copy that \
+             server's server.toml, server.env and server.store here.\n",
+        ),
+        (_, Verdict::Same | Verdict::Moved(_)) => {}
     }
     Ok(is_in_use)
 }
@@ -143,25 +154,22 @@ fn how_to_leave(old: &StoreUrl, settings: &Settings) -> String {
     }
 }
 
-fn advice(old: &StoreUrl, target: &Target, settings: &Settings, is_in_use: bool) -> String {
+fn advice(old: &StoreUrl, target: &Target, settings: &Settings, has_own_data: bool) -> String {
     let separate = format!(
         "\nFor a separate installation, such as staging, run this in an empty folder:\n  LATCHKEY_DATA_DIR=. XDG_DATA_HOME=$PWD {}\n",
         crate::store::init_command("server.toml".as_ref(), &target.url)
     );
-    if is_in_use {
+    let how_to_move = how_to_move(old, &target.url);
+    if has_own_data {
         return format!(
             "The new store has data too, so do not empty it.{separate}To join the two, stop the old store's servers, \
-             and add its keys with `latchkey store backup` and `latchkey store restore --merge`. Then {}, and run \
-             `latchkey init` again",
+             and add its keys with `latchkey store backup` and `latchkey store restore --merge`. To close the old \
+             store after that, {how_to_move}\nThen {}, and run `latchkey init` again",
             how_to_leave(old, settings)
         );
     }
-    let has_password = old.has_password() || target.url.has_password();
     format!(
-        "{separate}To move the keys, stop all servers, and run{}:\n  latchkey store copy --move '{}' '{}'\nThen run `latchkey init` again",
-        if has_password { " this with the option `password_file` for each password" } else { "" },
-        old.without_password(),
-        target.url.without_password()
+        "{separate}To move the keys, stop all servers, and {how_to_move}\nThen run `latchkey init` again"
     )
 }
 

@@ -36,6 +36,23 @@ pub(crate) async fn look(url: &StoreUrl) -> Result<(Found, bool), StoreError> {
     Ok((find(&*store).await?, lists_any(&*store, &used).await?))
 }
 
+/// The end of a sentence, with the command that moves `old` to `new` on a line of its own.
+pub(crate) fn how_to_move(old: &StoreUrl, new: &StoreUrl) -> String {
+    let mut steps = String::new();
+    let mut command = "latchkey store copy --move".to_owned();
+    for (url, file) in [(old, "old-password"), (new, "new-password")] {
+        let mut argument = url.without_password();
+        // Other users can read a command's arguments.
+        if url.has_password() {
+            let separator = if argument.contains('?') { '&' } else { '?' };
+            argument += &format!("{separator}password_file={file}");
+            steps += &format!("save the password of {url} in the file `{file}`, and ");
+        }
+        command += &format!(" '{}'", argument.replace('\'', r"'\''"));
+    }
+    format!("{steps}run:\n  {command}")
+}
+
 impl Former {
     /// With `ours`, the keys of another installation do not count. `moves` marks have led to `url`.
     pub(crate) async fn at(
@@ -77,9 +94,8 @@ impl Former {
                     if !is_served && moves == 0 {
                         print_aside(&format!(
                             "{url} stays usable. If that is a separate store, and a server starts on it, payments can run \
-                             twice. Close it now:\n  latchkey store copy --move '{}' '{}'\n",
-                            url.without_password(),
-                            target.without_password()
+                             twice. To close it, {}\n",
+                            how_to_move(url, target)
                         ));
                     }
                     Self::Included

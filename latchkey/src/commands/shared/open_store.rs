@@ -15,8 +15,8 @@ use super::failure::Failure;
 use super::find_up;
 use crate::config::{Flags, Variables, process_variables, resolve_guards, resolve_secrets};
 use crate::output::print_aside;
-use crate::stamp_file;
 use crate::store;
+use crate::store::stamp_file;
 
 /// The store, with the same settings as for `serve`.
 #[derive(Args, Clone, Debug)]

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_admin_api::setup;
-use latchkey_core::data_loss::{Found, StoreStamp};
+use latchkey_core::data_loss::{Found, MovePlan, StoreStamp, plan_move};
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
@@ -12,6 +12,7 @@ use latchkey_state::transfer::{
 use latchkey_state::{Entry, StoreUrl};
 use serde_json::json;
 
+use super::compare::{ensure_separate, side};
 use super::move_back::is_successor;
 use super::opened::Opened;
 use super::{count_keys, report};
@@ -29,39 +30,28 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     // This names a file that is no store.
     from.file().map(Opened::file).transpose()?;
     let from = Opened::at(from.existing()).await?;
-    let served = || {
-        Failure::NotDone(format!(
-            "A server uses {}, so the copy would lack its next keys. Stop all servers, and run the \
-             command again.",
-            from.url
-        ))
-    };
     if from.ask(is_served(&*from.store)).await? {
-        return Err(served());
+        return Err(still_served(&from));
     }
     from.verify(false).await?;
-    let (before, stamp) = (from.ask(whole_stamp(&*from.store)).await?, from.stamp().await?);
+    let before = from.ask(whole_stamp(&*from.store)).await?;
+    let stamp = from.stamp().await?;
+
     let to = Opened::at(to).await?;
-    let place = to.url.address();
-    let mut keys = 0;
-    if moves && is_unused_copy(&from, &to, before.as_ref()).await? {
-        to.read("Reading", async |page| {
-            keys += count_keys(&page);
-            Ok(())
-        })
-        .await?;
-    } else {
-        let filling;
-        let moves_back = moves && is_successor(&from, &stamp, &to).await?;
-        let source = moves_back.then_some(from.find().await?);
-        (filling, keys) = fill(&from, &to, source.as_ref()).await?;
-        if from.ask(whole_stamp(&*from.store)).await? != before {
-            return Err(served());
-        }
+    let filling = prepare_target(&from, &stamp, &to, moves).await?;
+    let keys = match filling {
+        Some(_) => fill(&from, &to).await?,
+        None => total_keys(&to).await?,
+    };
+    if from.ask(whole_stamp(&*from.store)).await? != before {
+        return Err(still_served(&from));
+    }
+    if let Some(filling) = filling {
         to.ask(filling.finish(&stamp)).await?;
     }
+
     if moves {
-        from.ask(mark_as_moved(&*from.store, &stamp, place)).await?;
+        from.ask(mark_as_moved(&*from.store, &stamp, to.url.address())).await?;
         print_aside(&format!("From now on, servers and commands refuse {}.\n", from.url));
     } else {
         print_aside(
@@ -77,19 +67,71 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     Ok(())
 }
 
-/// Whether a move was interrupted after its copy. Two URLs of one store have equal stamps too, so a write must tell
-/// the stores apart.
-async fn is_unused_copy(
+/// Empties `to` for the copy. Returns `None` if a move finds everything there already.
+async fn prepare_target<'a>(
     from: &Opened,
-    to: &Opened,
-    stamp: Option<&StoreStamp>,
-) -> Result<bool, Failure> {
-    if stamp.is_none() || whole_stamp(&*to.store).await.ok().flatten().as_ref() != stamp {
-        return Ok(false);
+    stamp: &StoreStamp,
+    to: &'a Opened,
+    moves: bool,
+) -> Result<Option<Filling<'a>>, Failure> {
+    // No server uses the source, so a second address of it shows the same stamp.
+    let source = from.find().await?;
+    if to.find().await.is_ok_and(|target| target.has_data && target.stamp == source.stamp) {
+        ensure_separate(from, to).await?;
     }
-    let (source, copy) =
-        (from.ask(drive(from.store.clone())).await?, to.ask(drive(to.store.clone())).await?);
-    Ok(!from.ask(setup::is_same_store(&source, &copy)).await?)
+
+    let moves_back = moves && is_successor(from, stamp, to).await?;
+    let filling = to.ask(Filling::begin_from(&*to.store, moves_back.then_some(&source))).await?;
+    if filling.is_some() {
+        return Ok(filling);
+    }
+    if !moves {
+        return Err(not_empty(to));
+    }
+
+    ensure_separate(from, to).await?;
+    let source = side(from, to).await?;
+    let target = side(to, from).await?;
+    match plan_move(&source, &target) {
+        Some(MovePlan::CloseSource) => {
+            print_aside(&format!("{} has all keys already, and stays as it is.\n", to.url));
+            Ok(None)
+        }
+        Some(MovePlan::RefillTarget) => {
+            let filling = to.ask(Filling::replace(&*to.store, &target.found)).await?;
+            let filling = filling.ok_or_else(|| still_served(to))?;
+            print_aside(&format!("{} was an old copy, and is filled again.\n", to.url));
+            Ok(Some(filling))
+        }
+        None => Err(not_empty(to)),
+    }
+}
+
+fn still_served(store: &Opened) -> Failure {
+    Failure::NotDone(format!(
+        "A server uses {}, so the copy would lack its next keys. Stop all servers, and run the \
+         command again.",
+        store.url
+    ))
+}
+
+fn not_empty(target: &Opened) -> Failure {
+    Failure::NotDone(format!(
+        "{} has a server, keys or tokens. Nothing was changed. Name an empty store, or add to \
+         this one with `latchkey store backup` and `latchkey store restore --merge`. After a merge, \
+         close the old store with `latchkey store copy --move`.",
+        target.url
+    ))
+}
+
+async fn total_keys(store: &Opened) -> Result<usize, Failure> {
+    let mut keys = 0;
+    let count = async |page: Vec<Entry>| {
+        keys += count_keys(&page);
+        Ok(())
+    };
+    store.read("Reading", count).await?;
+    Ok(keys)
 }
 
 pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<(), Failure> {
@@ -115,7 +157,8 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
     let partial = PathBuf::from(format!("{name}.partial"));
     let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
-    let (filling, keys) = fill(&from, &to, None).await?;
+    let filling = to.ask(Filling::begin(&*to.store)).await?.ok_or_else(|| not_empty(&to))?;
+    let keys = fill(&from, &to).await?;
     to.ask(filling.finish(&stamp)).await?;
     drop(to);
     publish(&partial, file)
@@ -154,18 +197,7 @@ fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
 }
 
 /// Copies all entries, and returns how many keys there are among them.
-async fn fill<'a>(
-    from: &Opened,
-    to: &'a Opened,
-    source: Option<&Found>,
-) -> Result<(Filling<'a>, usize), Failure> {
-    let filling = to.ask(Filling::begin_from(&*to.store, source)).await?.ok_or_else(|| {
-        Failure::NotDone(format!(
-            "{} has a server, keys or tokens. Nothing was changed. Name an empty store, or add to \
-             this one with `latchkey store backup` and `latchkey store restore --merge`.",
-            to.url
-        ))
-    })?;
+async fn fill(from: &Opened, to: &Opened) -> Result<usize, Failure> {
     let mut keys = 0;
     let write = async |page: Vec<Entry>| {
         let written = to.ask(put(&*to.store, page, |_, _| true)).await?;
@@ -176,7 +208,7 @@ async fn fill<'a>(
     from.read("Copying", write).await?;
     from.ask(copy_log_since(&*from.store, &*to.store, block_number)).await?;
     to.take_counts(from).await?;
-    Ok((filling, keys))
+    Ok(keys)
 }
 
 /// `1200 keys`. Scripts may read this number, so it lacks the comma that `text::many` would add.

@@ -1,6 +1,7 @@
 //! `latchkey store`: commands for a whole store.
 
 mod acknowledge;
+mod compare;
 mod copy;
 mod inspect;
 mod move_back;
@@ -25,6 +26,9 @@ pub enum StoreCommand {
     ///
     /// Stop all servers first. No server uses the copy until it is complete. If you interrupt the command,
     /// run it again.
+    ///
+    /// With --move, the destination may be an earlier copy. If it is out of date, it is filled again. If it
+    /// has everything, the source is only marked, and the destination's servers can keep running.
     #[command(after_long_help = HELP)]
     Copy {
         /// The source store, in the format of --store

@@ -11,7 +11,8 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::former_store::Former;
 use crate::config::prepared::find_settings;
 use crate::config::{Prepared, process_variables, resolve_prepared};
-use crate::stamp_file;
+use crate::output::print_aside;
+use crate::store::stamp_file;
 
 /// Whether `to` has moved, and its keys are in `from` today. `stamp` is that of `from`.
 pub(super) async fn is_successor(
@@ -26,7 +27,8 @@ pub(super) async fn is_successor(
         // The store may have moved on, or have a new address.
         let is_live = match Former::at(&to.url, &from.url, None, 0).await {
             Former::Included => true,
-            // Any old copy could claim a store that cannot be compared with it.
+            // With nothing at the marked address to compare, `from` could be any old copy. So a
+            // server of this machine must have used it.
             Former::Gone(_) | Former::NoKeys => {
                 saved.iter().any(|(prepared, _)| prepared.is_at(&from.url))
             }
@@ -41,9 +43,18 @@ pub(super) async fn is_successor(
     if is_backup || saved.iter().any(|(_, seen)| stamp.unrecorded_loss(seen, None).is_some()) {
         return Err(Failure::NotDone(format!(
             "{url} is a backup or an old copy, and may lack the latest keys. Nothing was changed. Move the live \
-             store instead. If that is lost, first start a server on {url}. The server reports any lost keys.",
+             store instead. If the live store is lost, first start a server on {url}. The server reports any lost keys.",
             url = from.url
         )));
+    }
+
+    if saved.is_empty() {
+        print_aside(&format!(
+            "Warning: this command has found no server's `last-write` file, so it cannot tell {} from \
+             an old copy. Retries of the keys that an old copy lacks would run again. Before payments \
+             resume, start a server that has used the live store, and check `latchkey status`.\n",
+            from.url
+        ));
     }
     Ok(true)
 }

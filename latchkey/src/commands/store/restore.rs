@@ -146,7 +146,10 @@ async fn record_loss(driver: &Driver, backup: &StoreStamp) -> Result<(), StoreEr
 }
 
 /// The tokens that operators have revoked, and the keys that they have deleted.
-async fn removed_since(driver: &Driver, since_us: u64) -> Result<Vec<AuditEntry>, StoreError> {
+pub(super) async fn removed_since(
+    driver: &Driver,
+    since_us: u64,
+) -> Result<Vec<AuditEntry>, StoreError> {
     let (mut removed, mut before) = (Vec::new(), None);
     loop {
         let mut page = driver.side_data().audit_entries().latest(before, 500).await?;
@@ -214,7 +217,7 @@ async fn add(
     Ok(report)
 }
 
-fn record(entry: &Entry) -> Option<Record> {
+pub(super) fn record(entry: &Entry) -> Option<Record> {
     (entry.collection == Collection::Records).then(|| decode_record(&entry.value.bytes).ok())?
 }
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::serve::health::StoreHealth;
 use crate::serve::listeners::certificate::CertificateSource;
-use crate::stamp_file::StampFile;
+use crate::store::stamp_file::StampFile;
 
 /// Each task takes what it needs from this when the server starts.
 #[derive(Clone)]

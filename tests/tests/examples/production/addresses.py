@@ -3,31 +3,24 @@
 import os
 import re
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
 import claims
 from machine import (
     ANY_PORTS,
-    LATCHKEY,
     POSTGRES,
     REDIS,
     Machine,
     expect,
     postgres_tool,
     redis,
+    run_printed,
     sql,
     until,
 )
 
 SERVE = f"serve --listen 127.0.0.1:0 {ANY_PORTS}"
-
-
-def run_printed(machine, message, start, folder="."):
-    command = re.search(rf"(?m)^  ({start}.*)", message)[1]
-    variables = os.environ | machine.variables | {"PATH": f"{Path(LATCHKEY).parent}:{os.environ['PATH']}"}
-    subprocess.run(command, shell=True, check=True, env=variables, cwd=machine.folder / folder)
 
 
 def serve_and_stop(machine, flags=""):

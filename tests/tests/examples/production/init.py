@@ -113,7 +113,7 @@ def wrong_stores():
         machine.serve()
         (machine.folder / "server.toml").write_text('store = "sqlite:stale.sqlite"')
         machine.run(SERVE, 1, "an old copy")
-        machine.run("init --store sqlite:stale.sqlite", 1, "do not empty it")
+        machine.run("init --store sqlite:stale.sqlite", 1, "To move the keys")
         machine.kill("server")
 
         for settings in 'store = "sqlite:new.sqlite"', 'store = "sqlite:used.sqlite"', "store_must_exist = false":

@@ -1,6 +1,7 @@
 """A user's machine: a home folder, in which commands and servers run."""
 
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -33,6 +34,12 @@ def postgres_tool(name, *arguments, text=None):
 
 def sql(text, url=POSTGRES):
     return postgres_tool("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url, text=text).strip()
+
+
+def run_printed(machine, message, start, folder="."):
+    command = re.search(rf"(?m)^  ({start}.*)", message)[1]
+    variables = os.environ | machine.variables | {"PATH": f"{Path(LATCHKEY).parent}:{os.environ['PATH']}"}
+    subprocess.run(command, shell=True, check=True, env=variables, cwd=machine.folder / folder)
 
 
 class Machine(Stage):

@@ -6,7 +6,7 @@ use latchkey_state::Driver;
 
 use crate::serve::background::context::Context;
 use crate::serve::background::runner::{ErrorKind, Task, TaskError};
-use crate::stamp_file::StampFile;
+use crate::store::stamp_file::StampFile;
 
 pub(crate) struct SaveStamp {
     driver: Arc<Driver>,

@@ -45,7 +45,7 @@ def parse_options():
 @contextlib.contextmanager
 def server(latchkey, folder):
     """Yields the address of the server that all cases share."""
-    flags = ["--listen", "127.0.0.1:0", "--admin-listen", "off", "--metrics-listen", "off", "--data-dir", "data"]
+    flags = ["--listen", "127.0.0.1:0", "--admin-listen", "off", "--metrics-listen", "off", "--store", "sqlite:data/state.sqlite"]
     with running([latchkey, "serve", *flags], folder, "server.log"):
         log = folder / "server.log"
         yield until("the server listens", lambda: re.search(r"http://(127\.0\.0\.1:\d+)\s", log.read_text()))[1]

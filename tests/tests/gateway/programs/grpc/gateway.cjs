@@ -53,8 +53,8 @@ async function start(program, flags, readyUrl) {
 async function startServer() {
   const [state, admin, metrics] = [await freePort(), await freePort(), await freePort()].map((it) => `127.0.0.1:${it}`);
   const listeners = ["--listen", state, "--admin-listen", admin, "--metrics-listen", metrics];
-  await start(latchkey, ["serve", "--data-dir", folder, ...listeners], `http://${state}/readyz`);
-  const create = ["token", "create", "--name", "test", "--role", "operator", "--data-dir", folder];
+  await start(latchkey, ["serve", "--store", `sqlite:${folder}/state.sqlite`, ...listeners], `http://${state}/readyz`);
+  const create = ["token", "create", "--name", "test", "--role", "operator", "--store", `sqlite:${folder}/state.sqlite`];
   const headers = { authorization: `Bearer ${execFileSync(latchkey, create, { env, stdio: "pipe", encoding: "utf8" }).trim()}` };
   return { state, api: async (path) => (await fetch(`http://${admin}/api/v1${path}`, { headers })).json() };
 }

@@ -1,5 +1,7 @@
 //! Opens the store, for the server and for commands.
 
+pub(crate) mod stamp_file;
+
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,8 +14,8 @@ use latchkey_state::{Driver, StoreError, StoreUrl};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+use self::stamp_file::StampFile;
 use crate::config::Config;
-use crate::stamp_file::{self, StampFile};
 use crate::text::time;
 use latchkey_admin_api::token_texts;
 
@@ -26,7 +28,8 @@ const NO_STAMP_FILE: &str = "`data_dir` has no `last-write` file, so this start 
 
 const MUST_EXIST: &str = "it is new or empty, and `store_must_exist` or an earlier `latchkey init` forbids \
     that. Check --config, the setting `store` and its volume, or run `latchkey store restore`. For a first start, run \
-    `latchkey init` with this server's --config";
+    `latchkey init` with this server's --config. For a trial next to your real store, pass \
+    --store-must-exist=false";
 
 pub(crate) const ANOTHER: &str = "it is not the store that `latchkey init` has prepared here, so retries would run again. \
     Check its address and its volume. If you have replaced the store on purpose, run `latchkey init` again";

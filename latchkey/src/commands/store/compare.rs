@@ -1,0 +1,92 @@
+//! Compares the two stores of a copy, before the command empties or closes one of them.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
+
+use latchkey_admin_api::setup::is_same_store;
+use latchkey_core::data_loss::{Keys, MoveSide, joined};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::Record;
+use latchkey_core::wire::decode_record;
+use latchkey_state::open::drive;
+use latchkey_state::{Collection, Entry, Swapped, Write};
+
+use super::is_key;
+use super::opened::Opened;
+use super::restore::{record, removed_since};
+use crate::commands::shared::failure::Failure;
+
+/// Fails if two addresses lead to one store. A copy has its original's stamp, so only a write can
+/// tell them apart.
+pub(super) async fn ensure_separate(from: &Opened, to: &Opened) -> Result<(), Failure> {
+    // A replica shows its primary's write late, but refuses a write of its own.
+    if is_same_file(from, to) || sees_writes(to, from).await? || sees_writes(from, to).await? {
+        return Err(Failure::NotDone(format!(
+            "{} and {} are the same store, so there is nothing to copy or close. Nothing was changed.",
+            from.url, to.url
+        )));
+    }
+    Ok(())
+}
+
+/// Each hard link to a SQLite file has its own write-ahead log, which hides the latest writes.
+fn is_same_file(one: &Opened, other: &Opened) -> bool {
+    let metadata = [one, other].map(|opened| opened.url.file()?.metadata().ok());
+    let [Some(one), Some(other)] = metadata else { return false };
+    one.dev() == other.dev() && one.ino() == other.ino()
+}
+
+async fn sees_writes(reader: &Opened, writer: &Opened) -> Result<bool, Failure> {
+    let reading = reader.ask(drive(reader.store.clone())).await?;
+    let writing = writer.ask(drive(writer.store.clone())).await?;
+    writer.ask(is_same_store(&writing, &reading)).await
+}
+
+/// Looks up each key of `own` in `other`.
+pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failure> {
+    let found = own.find().await?;
+    let written_at_us = found.stamp.as_ref().map_or(0, |stamp| stamp.written_at_us());
+
+    // A restore would not bring these keys back either.
+    let driver = other.ask(drive(other.store.clone())).await?;
+    let removals = other.ask(removed_since(&driver, written_at_us)).await?;
+    let deleted: BTreeSet<_> = removals.into_iter().filter_map(|removal| removal.subject).collect();
+
+    let mut keys = Keys::None;
+    own.read("Comparing", async |mut page| {
+        page.retain(|entry| is_key(entry) && !deleted.contains(&Identity(entry.name.0).to_hex()));
+        if !page.is_empty() && keys != Keys::SomeOnlyHere {
+            keys = keys.max(look_up(&page, other).await?);
+        }
+        Ok(())
+    })
+    .await?;
+    Ok(MoveSide { found, keys })
+}
+
+async fn look_up(entries: &[Entry], other: &Opened) -> Result<Keys, Failure> {
+    let reads = entries.iter().map(|entry| Write::read(entry.name, None)).collect();
+    let answers = other.store.swap(Collection::Records, reads).await;
+
+    let mut keys = Keys::None;
+    for (entry, answer) in entries.iter().zip(answers) {
+        let answer = other.ask(async { answer }).await?;
+        let own = record(entry);
+        if own.as_ref().is_some_and(|own| own.has_expired(answer.now, false)) {
+            continue;
+        }
+
+        let Swapped::Changed(Some(theirs)) = answer.result else { return Ok(Keys::SomeOnlyHere) };
+        if theirs.bytes != entry.value.bytes && !is_superseded(own, &theirs.bytes) {
+            return Ok(Keys::SomeOnlyHere);
+        }
+        keys = Keys::AllInOther;
+    }
+    Ok(keys)
+}
+
+/// Whether a restore of the record `own` would leave `theirs` as it is.
+fn is_superseded(own: Option<Record>, theirs: &[u8]) -> bool {
+    let (Some(own), Ok(theirs)) = (own, decode_record(theirs)) else { return false };
+    joined(&own, &theirs).is_none()
+}

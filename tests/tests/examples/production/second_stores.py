@@ -1,0 +1,157 @@
+"""Ordinary steps that must end with one usable store. Usage: second_stores.py FUNCTION"""
+
+import shutil
+import sys
+
+import claims
+from machine import ANY_PORTS, POSTGRES, REDIS, Machine, redis, run_printed, until
+
+SERVE = f"serve --listen 127.0.0.1:0 {ANY_PORTS}"
+OLD = "sqlite:old.sqlite"
+TOKEN = "the-token-of-the-gateways"
+
+
+class Site(Machine):
+    def __init__(self):
+        super().__init__()
+        self.port = self.reserve_port()
+        self.variables["LATCHKEY_TOKEN"] = TOKEN
+
+    def pay(self, key, paid=(), store=None, keeps_serving=False):
+        """Starts a server, which must run `key` and none of the `paid` keys."""
+        self.serve(port=self.port, flags=f"--store {store} --store-must-exist=false" if store else "")
+        until("a payment runs", lambda: claims.pay(self.port, TOKEN, key))
+        assert not [earlier for earlier in paid if claims.pay(self.port, TOKEN, earlier)]
+        if not keeps_serving:
+            self.processes["server"].terminate()
+            self.processes.pop("server").wait()
+
+    def expect_closed(self, store):
+        self.run(f"{SERVE} --store {store} --store-must-exist=false", 1, "moved to")
+
+
+def trial_copy():
+    for new in "sqlite:new.sqlite", POSTGRES, REDIS:
+        with Site() as site:
+            site.run(f"init --store {OLD}")
+            site.pay("a")
+            site.run(f"store copy {OLD} {new}")
+            site.pay("b")
+
+            run_printed(site, site.run(f"init --store {new}", 1, "To move the keys").stderr, "latchkey store copy")
+            site.expect_closed(OLD)
+            site.run(f"init --store {new}")
+            site.pay("c", paid="ab")
+            site.run("store check")
+
+
+def served_copy():
+    with Site() as site:
+        site.run(f"init --store {OLD}")
+        site.pay("a")
+        site.run(f"store copy {OLD} {REDIS}")
+        redis("CONFIG SET requirepass s3cret-password")
+        warning = site.run("init", says="`new-password`", LATCHKEY_STORE=REDIS.replace("//", "//:s3cret-password@")).stderr
+        assert "s3cret" not in warning
+        site.pay("b", paid="a", keeps_serving=True)
+
+        (site.folder / "new-password").write_text("s3cret-password\n")
+        run_printed(site, warning, "latchkey store copy")
+        site.expect_closed(OLD)
+        assert not claims.pay(site.port, TOKEN, "b")
+        until("payments go on", lambda: claims.pay(site.port, TOKEN, "c"))
+
+
+def diverged_copy():
+    with Site() as site:
+        site.run(f"init --store {OLD}")
+        site.run(f"store copy {OLD} {POSTGRES}")
+        site.pay("a", store=POSTGRES)
+        site.pay("b")
+        site.run(f"store copy --move {OLD} {POSTGRES}", 1, "Nothing was changed")
+        site.run(f"store copy --move {POSTGRES} {OLD}", 1, "Nothing was changed")
+
+        advice = site.run(f"init --store {POSTGRES}", 1, "do not empty it").stderr
+        site.run("store backup backup.sqlite")
+        site.run(f"store restore --merge backup.sqlite --store {POSTGRES}")
+        run_printed(site, advice, "latchkey store copy")
+        site.expect_closed(OLD)
+        site.run(f"store acknowledge --reason merged --store {POSTGRES}")
+        site.pay("c", paid="ab", store=POSTGRES)
+
+
+def second_addresses():
+    addresses = {
+        OLD: ["sqlite:folder/old.sqlite", "sqlite:hard-link.sqlite"],
+        REDIS: [f"{REDIS}/0"],
+        POSTGRES: [POSTGRES.replace("127.0.0.1", "localhost")],
+    }
+    for store, others in addresses.items():
+        with Site() as site:
+            site.serve(flags=f"--store {store}")
+            site.processes["server"].terminate()
+            site.processes.pop("server").wait()
+            if store == OLD:
+                (site.folder / "folder").symlink_to(".")
+                (site.folder / "hard-link.sqlite").hardlink_to(site.folder / "old.sqlite")
+
+            # Without keys, the store looks like an empty destination.
+            for key, paid in ("a", ""), ("b", "a"):
+                for other in others:
+                    for command in "copy", "copy --move":
+                        site.run(f"store {command} {store} {other}", 1, "the same store")
+                site.pay(key, paid, store)
+
+
+def data_directories():
+    with Site() as site:
+        (site.folder / "settings").mkdir()
+        site.run("token create --name anna --role operator --data-dir earlier")
+        site.run(f"init --store {REDIS}", folder="settings")
+
+        site.run(f"{SERVE} --data-dir new", 1, "--config")
+        site.run(SERVE, 1, "--config", LATCHKEY_DATA_DIR="new")
+        site.run("token create --name anna --role operator --data-dir new", 3, "--config")
+        assert not (site.folder / "new/state.sqlite").exists()
+
+        for flags, store in [
+            ("--data-dir earlier", "earlier/state.sqlite"),
+            ("--data-dir new --config settings/server.toml", REDIS),
+            ("--data-dir trial --store-must-exist=false", "trial/state.sqlite"),
+        ]:
+            site.serve(flags=flags)
+            until(f"the log names {store}", lambda store=store: store in (site.folder / "server.log").read_text())
+            site.kill("server")
+
+
+def further_server():
+    with Site() as first, Site() as further, Site() as staging:
+        first.run(f"init --store {REDIS}", says="This is a new store")
+        first.pay("a")
+        for name in "server.toml", "server.env", "server.store":
+            shutil.copy(first.folder / name, further.folder)
+        further.run(f"init --store {REDIS}/1", 1)
+
+        # On the further machine, a local URL leads to an empty database, or to somebody else's.
+        redis("SWAPDB 0 1")
+        further.run(f"init --store {REDIS}", 1, "does not have the store")
+        staging.run(f"init --store {REDIS}")
+        further.run(f"init --store {REDIS}", 1, "does not have the store")
+        further.run(SERVE, 1, "not the store")
+
+        redis("SWAPDB 0 1")
+        further.run(f"init --store {REDIS}")
+        further.pay("b", paid="a")
+
+
+def move_back_elsewhere():
+    with Site() as site, Site() as laptop:
+        old = f"sqlite:{site.folder}/old.sqlite"
+        site.run(f"init --store {old}")
+        site.pay("a")
+        site.run(f"store copy --move {old} {REDIS}")
+        laptop.run(f"store copy --move {REDIS} {old}", says="cannot tell")
+        assert "cannot tell" not in site.run(f"store copy --move {old} {REDIS}").stderr
+
+
+globals()[sys.argv[1]]()
