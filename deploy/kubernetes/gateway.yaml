@@ -111,6 +111,7 @@ spec:
         lifecycle:
           # On SIGTERM, Envoy exits at once, and each payment that it cuts off leaves a stuck key. A sleep is
           # not enough, because open connections still bring payments after the pod has left its Service.
+          # These are the steps of `latchkey drain`.
           preStop:
             exec:
               command:
@@ -122,32 +123,36 @@ spec:
                   printf '%s HTTP/1.1\r\nhost: admin\r\nconnection: close\r\n\r\n' "$1" >&3
                   cat <&3
                 }
-                has_requests() {
-                  # The filter's executions outlive their clients. If a stats_matcher hides them, assume that some run.
-                  grep -q 'latchkey_executions_in_flight: 0' <<<"$stats" || return 0
-                  grep -q 'latchkey_executions_listening: 0' <<<"$stats" || return 0
+                read_gauges() {
+                  sleep 1
                   # One request to the admin endpoint is our own.
-                  grep -vx 'http.admin.downstream_rq_active: 1' <<<"$stats" | grep -q 'downstream_rq_active: [1-9]'
+                  gauges=$(admin 'GET /stats?filter=latchkey_executions|latchkey_workers_reporting|downstream_.._active' |
+                    grep -vx 'http.admin.downstream_rq_active: 1')
+                }
+                has_work() {
+                  # If a stats_matcher hides a gauge, assume that requests run.
+                  for name in downstream_rq_active latchkey_executions_in_flight latchkey_executions_listening; do
+                    grep -q "$name: " <<<"$gauges" || return 0
+                  done
+                  grep -qE '(downstream_rq_active|^wasmcustom\..*): [1-9]' <<<"$gauges"
                 }
                 has_connections() {
-                  grep -vE '^listener\.(admin|pod_metrics)\.' <<<"$stats" | grep -q '^listener\..*cx_active: [1-9]'
+                  grep -vE '^listener\.(admin\.|pod_metrics\.|envoy_internal_)' <<<"$gauges" | grep -q '^listener\..*cx_active: [1-9]'
                 }
 
-                # Fail health checks, and close each connection after its next response.
+                # Fail health checks, and close each connection after its next response. Clients get a minute to leave.
                 admin 'POST /healthcheck/fail'
                 admin 'POST /drain_listeners?graceful&skip_exit'
+                for ((second = 0, quiet = 0; second < 60 && quiet < 6; second++)); do
+                  read_gauges
+                  if has_work || has_connections; then quiet=0; else quiet=$((quiet + 1)); fi
+                done
 
-                # Wait for six quiet seconds, in which the pod leaves its Service and the filter sends its last counts.
-                # An idle connection can bring one more payment, so it counts too, for the first minute.
-                quiet=0
-                for ((second = 0; quiet < 6; second++)); do
-                  sleep 1
-                  stats=$(admin 'GET /stats?filter=latchkey_executions|downstream_.._active')
-                  if has_requests || { ((second < 60)) && has_connections; }; then
-                    quiet=0
-                  else
-                    quiet=$((quiet + 1))
-                  fi
+                # Refuse new connections. Wait for all requests, late answers and the filter's reports.
+                admin 'POST /drain_listeners'
+                for ((quiet = 0; quiet < 2; )); do
+                  read_gauges
+                  if has_work; then quiet=0; else quiet=$((quiet + 1)); fi
                 done
         resources: # docs/performance.md names the memory for each worker.
           requests: { cpu: 250m, memory: 256Mi }

@@ -15,7 +15,8 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::block_on;
 use crate::commands::shared::watch::watch;
 use crate::commands::{
-    ask_test, audit, check, completion, envoy_config, explain, init, keys, serve, store, token, up,
+    ask_test, audit, check, completion, drain, envoy_config, explain, init, keys, serve, store,
+    token, up,
 };
 use crate::output::{print_error, print_output};
 use crate::up::UpArguments;
@@ -170,13 +171,22 @@ pub enum OperatorCommand {
     /// Prepare a server for production
     ///
     /// Creates the store, writes the server's settings and secrets, and prints the first operator's token. It
-    /// overwrites nothing, so you can run it again, and on each further server.
+    /// overwrites nothing, so you can run it again. For a further server, first copy the files that it has
+    /// written, so that the command refuses any other store.
     #[command(after_long_help = init::HELP)]
     Init(init::InitArguments),
     /// Explain an error's code, a finding, a doubt, an alert, a rule's field or a setting
     ///
     /// It needs no server. Without NAME, it lists all names. An unknown name exits with 2.
     Explain(explain::ExplainArguments),
+
+    /// Let an Envoy finish its requests before you stop it
+    ///
+    /// Envoy first fails its health check, and goes on serving for up to a minute while its clients
+    /// leave. Then it refuses new connections. The command waits for all requests, also observed ones
+    /// and those without a key, for late answers, and until a server has the filter's reports.
+    #[command(after_long_help = drain::HELP)]
+    Drain(drain::DrainArguments),
 }
 
 impl Command {
@@ -219,6 +229,7 @@ impl OperatorCommand {
             Self::Observations(server) => observations::run(server),
             Self::Init(arguments) => block_on(init::run(arguments)),
             Self::Explain(arguments) => explain::run(arguments),
+            Self::Drain(arguments) => block_on(drain::run(arguments)),
             Self::Me(server) => me::run(server),
             Self::Session(command) => session::run(command),
             Self::Token(command) => block_on(token::run(command)),

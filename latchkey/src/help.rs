@@ -25,7 +25,7 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
         ],
     ),
     ("Manage access", &["token", "session", "me", "audit"]),
-    ("Maintain", &["store", "completion"]),
+    ("Maintain", &["drain", "store", "completion"]),
 ];
 
 const WHERE_TO_START: &str = "\

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `embedded`, [`manual`], `environment`, `output`, `text` | The embedded filter and dashboard, the packaged manual, the file `latchkey.env`, printing, and texts for people. |
 //! | [`config`] | The server's settings. |
-//! | [`store`], [`logs`], `api_keys`, `data_loss`, `explanations`, `running_up`, `order_arguments`, `upstream` | What the server and several commands share. |
+//! | [`store`], [`logs`], `api_keys`, `data_loss`, `drain`, `explanations`, `running_up`, `order_arguments`, `upstream` | What the server and several commands share. |
 //! | [`serve`] | The server: the state endpoint for filters, health, metrics, the admin API and the background tasks. |
 //! | `up` | Runs the server and Envoy on one machine. |
 //! | `commands` | One module for each command, with its arguments and output. |
@@ -25,6 +25,7 @@ pub mod cli;
 mod commands;
 pub mod config;
 mod data_loss;
+mod drain;
 mod embedded;
 mod environment;
 mod explanations;

@@ -65,6 +65,9 @@ pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 /// The gauge of requests that have timed out, and only wait for the upstream's late response.
 pub const EXECUTIONS_LISTENING: &str = "latchkey_executions_listening";
 
+/// The gauge of workers that have observations or counts which no server has taken yet.
+pub const WORKERS_REPORTING: &str = "latchkey_workers_reporting";
+
 /// The gauge with the Unix time at which a server last answered. It is 0 after a failed call.
 pub const STATE_REACHED_AT: &str = "latchkey_state_reached_at";
 
@@ -184,6 +187,7 @@ mod tests {
         names.extend([
             EXECUTIONS_IN_FLIGHT,
             EXECUTIONS_LISTENING,
+            WORKERS_REPORTING,
             STATE_REACHED_AT,
             REJECTED_CONFIGURATION,
         ]);

@@ -11,6 +11,7 @@ pub(crate) mod ask_test;
 pub(crate) mod audit;
 pub(crate) mod check;
 pub(crate) mod completion;
+pub(crate) mod drain;
 pub(crate) mod envoy_config;
 pub(crate) mod explain;
 pub(crate) mod init;

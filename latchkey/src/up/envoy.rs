@@ -6,10 +6,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::child::{Child, command, log};
 use super::gateway::{ENVOY_FILE, Gateway};
+use crate::drain::{Drain, EnvoyAdmin, Outcome};
 
 const OLDEST: (u32, u32) = (1, 36);
 
@@ -111,8 +112,9 @@ pub(super) async fn start(program: &Path, gateway: &Gateway) -> Result<Child> {
     command.args(["--log-level", "warning", "--component-log-level", "main:error,misc:error"]);
     command.args(["--log-format", "%l: %v", "--file-flush-interval-msec", "50"]);
     let mut envoy = Child::start("gateway", &mut command, str::trim)?;
+    let admin = EnvoyAdmin::new(&gateway.envoy_admin.to_string());
     let ready = async {
-        while ask(gateway.envoy_admin, "ready").await.is_none() {
+        while admin.call("ready").await.is_err() {
             sleep(LOOK).await;
         }
     };
@@ -124,34 +126,17 @@ pub(super) async fn start(program: &Path, gateway: &Gateway) -> Result<Child> {
 
 /// Waits until the outcomes of running requests are stored. Otherwise their keys would need a decision.
 pub(super) async fn drain(admin: SocketAddr) {
-    let is_busy = async || {
-        let active =
-            ask(admin, "stats?filter=upstream_rq_(pending_)?active|executions_in_flight").await;
-        // Streams to the server are always active.
-        let counts = |line: &str| !line.ends_with(": 0") && !line.starts_with("cluster.latchkey.");
-        active.is_some_and(|it| it.lines().any(counts))
-    };
-    ask(admin, "drain_listeners").await;
-    if is_busy().await {
-        log("up", "waiting for running requests. Press Ctrl-C again to stop now");
+    let admin = EnvoyAdmin::new(&admin.to_string());
+    // No load balancer stands in front of this Envoy, so its listeners can close at once.
+    let finish = async { Drain::new(admin, DRAIN, show_progress).await?.finish().await };
+
+    match finish.await {
+        Ok(Outcome::Drained { .. }) => {}
+        Ok(Outcome::TimedOut { unfinished }) => log("up", &format!("giving up on {unfinished}")),
+        Err(error) => log("up", &format!("{error:#}")),
     }
-    let idle = async {
-        // No call is active for a moment between a response and the call that stores it.
-        let mut quiet = 0;
-        while quiet < 2 {
-            sleep(LOOK).await;
-            quiet = if is_busy().await { 0 } else { quiet + 1 };
-        }
-    };
-    let _still_busy = timeout(DRAIN, idle).await;
 }
 
-/// The body of a successful response of Envoy's admin endpoint.
-async fn ask(admin: SocketAddr, path: &'static str) -> Option<String> {
-    let call = move || {
-        let request = ureq::post(format!("http://{admin}/{path}")).config().proxy(None);
-        let request = request.timeout_global(Some(Duration::from_secs(5))).build();
-        request.send_empty().ok()?.into_body().read_to_string().ok()
-    };
-    tokio::task::spawn_blocking(call).await.ok()?
+fn show_progress(work: &str) {
+    log("up", &format!("waiting for {work}. Press Ctrl-C again to stop now"));
 }

@@ -11,7 +11,7 @@ use latchkey_core::config::checksum;
 use super::host::{Host, MetricType};
 use crate::metric::{
     EXECUTIONS_IN_FLIGHT, EXECUTIONS_LISTENING, Metric, REJECTED_CONFIGURATION, STATE_REACHED_AT,
-    Unguarded,
+    Unguarded, WORKERS_REPORTING,
 };
 
 pub(super) struct Metrics {
@@ -19,6 +19,7 @@ pub(super) struct Metrics {
     counters: Vec<(Metric, u32)>,
     in_flight: Gauge,
     listening: Gauge,
+    reporting: Gauge,
     state_reached_at: Option<u32>,
     /// Counts of requests that had no key, or could not claim it, for the next call to the server.
     unguarded: Cell<Unguarded>,
@@ -39,6 +40,7 @@ impl Metrics {
             counters: Metric::ALL.into_iter().filter_map(counter).collect(),
             in_flight: Gauge::define(host.as_ref(), EXECUTIONS_IN_FLIGHT),
             listening: Gauge::define(host.as_ref(), EXECUTIONS_LISTENING),
+            reporting: Gauge::define(host.as_ref(), WORKERS_REPORTING),
             state_reached_at: host.define_metric(MetricType::Gauge, STATE_REACHED_AT),
             unguarded: Cell::default(),
             host,
@@ -75,6 +77,11 @@ impl Metrics {
     pub(super) fn executions(&self, in_flight: usize, listening: usize) {
         self.in_flight.set(self.host.as_ref(), in_flight);
         self.listening.set(self.host.as_ref(), listening);
+    }
+
+    /// Publishes whether this worker would lose reports if Envoy stopped now.
+    pub(super) fn set_reporting(&self, has_unsent_reports: bool) {
+        self.reporting.set(self.host.as_ref(), has_unsent_reports.into());
     }
 }
 

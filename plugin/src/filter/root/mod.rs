@@ -280,6 +280,7 @@ impl Running {
         self.shared.set_usage(self.engine.usage());
         let in_flight = self.engine.executions_in_flight();
         self.shared.metrics.executions(in_flight, self.engine.executions_listening());
+        self.shared.metrics.set_reporting(self.reports.has_unsent(&self.shared));
         if self.owes_done && self.is_idle() {
             self.owes_done = false;
             self.host.set_effective_context(self.id);

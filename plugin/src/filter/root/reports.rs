@@ -18,6 +18,8 @@ pub(super) struct Reports {
     calls: u64,
     /// The call that no server has taken yet. Its reports have the ages that they had at `last_call_us`.
     unconfirmed: Option<Observations>,
+    /// Whether that call has reports, and is not only a sign of life.
+    call_has_news: bool,
     is_under_way: bool,
     last_call_us: u64,
     /// Until then, silence would mean that this worker's requests may be failing.
@@ -33,6 +35,12 @@ impl Reports {
 
     pub(super) const fn is_empty(&self) -> bool {
         self.unconfirmed.is_none()
+    }
+
+    /// Whether any report has not reached a server yet.
+    pub(super) fn has_unsent(&self, shared: &Shared) -> bool {
+        let is_queued = !shared.results.is_empty() || !shared.observations.is_empty();
+        is_queued || self.call_has_news && self.unconfirmed.is_some()
     }
 
     /// The body of the next call, if one is due.
@@ -59,6 +67,7 @@ impl Reports {
             }
         } else if has_news || shows_life {
             self.unconfirmed = Some(self.gather(shared, now_us));
+            self.call_has_news = has_news;
         }
         let call = self.unconfirmed.as_ref()?;
         (self.is_under_way, self.last_call_us) = (true, now_us);

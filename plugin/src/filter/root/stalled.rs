@@ -24,7 +24,7 @@ impl Running {
             self.host.warn(
                 "latchkey: Envoy does not hand request bodies to the filter, so guarded requests get \
                  500. Set allow_on_headers_stop_iteration: true next to vm_config. Before Envoy 1.40, \
-                 also change vm_config.vm_id, or restart Envoy",
+                 also change vm_config.vm_id, or drain and restart Envoy",
             );
         }
     }

@@ -125,3 +125,62 @@ async fn init_follows_a_fresh_start_but_refuses_the_dump_of_another_installation
 -> anyhow::Result<()> {
     run("addresses.py", "replaced").await
 }
+
+#[tokio::test]
+async fn a_drain_waits_for_observed_requests_and_their_reports() -> anyhow::Result<()> {
+    run("drain.py", "observing").await
+}
+
+#[tokio::test]
+async fn a_drain_waits_for_requests_without_a_key_or_a_client_and_for_late_answers()
+-> anyhow::Result<()> {
+    run("drain.py", "enforcing").await
+}
+
+#[tokio::test]
+async fn an_open_connection_pays_through_the_internal_listener_of_a_drained_envoy()
+-> anyhow::Result<()> {
+    run("drain.py", "open_connection").await
+}
+
+#[tokio::test]
+async fn a_drain_tells_hidden_gauges_from_an_envoy_without_the_filter() -> anyhow::Result<()> {
+    run("drain.py", "without_gauges").await
+}
+
+#[tokio::test]
+async fn a_move_refills_a_trial_copy_and_closes_the_old_store() -> anyhow::Result<()> {
+    run("second_stores.py", "trial_copy").await
+}
+
+#[tokio::test]
+async fn the_printed_move_closes_the_old_store_while_its_copy_serves_with_a_password()
+-> anyhow::Result<()> {
+    run("second_stores.py", "served_copy").await
+}
+
+#[tokio::test]
+async fn a_move_between_copies_with_keys_of_their_own_needs_a_merge_first() -> anyhow::Result<()> {
+    run("second_stores.py", "diverged_copy").await
+}
+
+#[tokio::test]
+async fn no_copy_or_move_changes_a_store_under_its_second_address() -> anyhow::Result<()> {
+    run("second_stores.py", "second_addresses").await
+}
+
+#[tokio::test]
+async fn after_init_a_data_directory_keeps_its_store_but_gets_no_new_one() -> anyhow::Result<()> {
+    run("second_stores.py", "data_directories").await
+}
+
+#[tokio::test]
+async fn with_the_first_servers_files_a_further_server_takes_no_other_store() -> anyhow::Result<()>
+{
+    run("second_stores.py", "further_server").await
+}
+
+#[tokio::test]
+async fn a_move_back_warns_if_it_cannot_tell_its_source_from_an_old_copy() -> anyhow::Result<()> {
+    run("second_stores.py", "move_back_elsewhere").await
+}

@@ -7,6 +7,7 @@ import fcntl
 import http.client
 import json
 import os
+import signal
 import socket
 import struct
 import subprocess
@@ -68,9 +69,10 @@ def stuck_keys():
 
 def start_server():
     os.environ.update(read_variables("latchkey.env"), LATCHKEY_DATA_DIR=str(Path("data").resolve()))
-    subprocess.Popen(["latchkey", "serve"])
+    server = subprocess.Popen(["latchkey", "serve", "--store-must-exist=false"])
     wait("the server", lambda: get("127.0.0.1", 7070, "/readyz")[0] == 200)
     os.environ["LATCHKEY_ADMIN_TOKEN"] = latchkey("token", "create", "--name", "anna", "--role", "operator").strip()
+    return server
 
 
 def start_pod(name):
@@ -90,10 +92,10 @@ def start_payments(pod):
     return clients
 
 
-def stop_with_hook(pod):
+def stop_with_hook(pod, server):
     """Gives the hook one reason to wait after the other. Returns the path of each key."""
     paying = start_payments(pod)
-    unkeyed, leaving, impatient, silent = (Client(pod) for _ in range(4))
+    unkeyed, leaving, impatient, observed, silent = (Client(pod) for _ in range(5))
     pod.start_hook()
     assert not pod.passes("readinessProbe")
     assert pod.hook_outlasts(15), "payments run"
@@ -103,6 +105,7 @@ def stop_with_hook(pod):
 
     unkeyed.send("unkeyed", has_key=False)
     assert pod.hook_outlasts(30), "a request without a key runs"
+    wait("the pod refuses new connections", lambda: not pod.passes("startupProbe"))
     unkeyed.finish("unkeyed")
 
     leaving.send("client-has-left")
@@ -114,6 +117,15 @@ def stop_with_hook(pod):
     impatient.receive(504)
     assert pod.hook_outlasts(30), "a late answer can come"
     may_answer["answer-is-late"].set()
+
+    observed.send("observed", "/observed/payouts")
+    wait("all results are stored", lambda: get("127.0.0.1", 9901, "/stats?filter=latchkey_executions")[1].count(": 0") == 2)
+    assert pod.hook_outlasts(30), "an observed payment runs"
+    server.send_signal(signal.SIGSTOP)
+    observed.finish("observed")
+    wait("the report is queued", lambda: ": 0" not in get("127.0.0.1", 9901, "/stats?filter=workers_reporting")[1])
+    assert pod.hook_outlasts(30), "no server has the observed payment"
+    server.send_signal(signal.SIGCONT)
 
     wait("the hook ends, although a connection stays open", lambda: not pod.hook_outlasts(1))
     pod.terminate()
@@ -136,12 +148,12 @@ for resource in yaml.safe_load_all(Path("gateway.yaml").read_text()):
     for version in ["1.33", "1.37"]:
         kubernetes_validate.validate(resource, version, strict=True)
 threading.Thread(target=ThreadingHTTPServer(("127.0.0.1", 8080), Service).serve_forever, daemon=True).start()
-start_server()
+server = start_server()
 
 first = start_pod("with-hook")
 assert "latchkey_replays" in get(ADDRESS, first.ports["metrics"], "/stats/prometheus")[1]
 assert get(ADDRESS, first.ports["metrics"], "/config_dump")[0] == 404
-paid = stop_with_hook(first)
+paid = stop_with_hook(first, server)
 
 second = start_pod("without-hook")
 retrying = Client(second)

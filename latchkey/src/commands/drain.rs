@@ -1,0 +1,71 @@
+//! `latchkey drain`: lets an Envoy finish its work before you stop it.
+
+use clap::Args;
+
+use super::shared::failure::Failure;
+use crate::drain::{Drain, EnvoyAdmin, Outcome};
+use crate::output::{print, print_aside};
+
+pub(crate) const HELP: &str = "\
+A drain cannot be undone: Envoy takes connections again only after a restart.
+
+Exit codes:
+  0  drained
+  1  work was left at the timeout
+  2  wrong usage
+  3  Envoy's admin endpoint is unavailable
+
+Examples:
+  latchkey drain --envoy http://127.0.0.1:9901 && sudo systemctl restart envoy";
+
+/// The arguments of `drain`.
+#[derive(Args, Debug)]
+pub struct DrainArguments {
+    /// Envoy's admin endpoint
+    #[arg(long, value_name = "URL")]
+    envoy: String,
+    /// The longest wait. Allow 70 s more than your rules' timeout and their time for late answers
+    #[arg(long, value_name = "DURATION", default_value = "400s")]
+    timeout: humantime::Duration,
+}
+
+pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
+    let outcome = drain(arguments).await.map_err(|error| {
+        Failure::Unreachable(format!(
+            "{error:#}. Pass the address under `admin` in Envoy's file. If it has none, stop the \
+             traffic to Envoy yourself, and wait until your slowest request has ended \
+             (docs/upgrading.md#the-drain)."
+        ))
+    })?;
+
+    match outcome {
+        Outcome::Drained { has_connections } => {
+            if has_connections {
+                print_aside("Idle connections are still open, and can bring a new request.\n");
+            }
+            print("Drained. Stop or restart Envoy now.\n");
+            Ok(())
+        }
+        Outcome::TimedOut { unfinished } => Err(Failure::NotDone(format!(
+            "Not drained after {}. A stop would lose {unfinished}. Check `latchkey status`, and run \
+             this command again. If you stop Envoy anyway, keys can get stuck, and retries of \
+             observed requests can run again.",
+            arguments.timeout
+        ))),
+    }
+}
+
+async fn drain(arguments: &DrainArguments) -> anyhow::Result<Outcome> {
+    let admin = EnvoyAdmin::new(&arguments.envoy);
+    let drain = Drain::new(admin, *arguments.timeout, show_progress).await?;
+
+    print_aside("Failing Envoy's health check. Its clients get up to a minute to leave.\n");
+    drain.leave_rotation().await?;
+
+    print_aside("Closing Envoy's listeners.\n");
+    drain.finish().await
+}
+
+fn show_progress(work: &str) {
+    print_aside(&format!("Waiting for {work}.\n"));
+}

@@ -1,0 +1,91 @@
+//! Reads from Envoy's statistics what a stop would cut off or lose.
+
+use latchkey_api::text::many;
+
+/// A regular expression for the gauges that [`Activity::parse`] reads.
+pub(super) const GAUGES: &str =
+    "latchkey_executions|latchkey_workers_reporting|downstream_.._active";
+
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    /// Clients' connections, also idle ones.
+    pub(super) connections: u64,
+    /// All requests that have a client: guarded, observed, and without a key.
+    requests: Option<u64>,
+    /// The filter's executions, which outlive their clients.
+    executions: Option<u64>,
+    late_answers: Option<u64>,
+    workers_reporting: u64,
+}
+
+impl Activity {
+    pub(super) fn parse(statistics: &str) -> Self {
+        let mut activity = Self::default();
+        for line in statistics.lines() {
+            if let Some((name, value)) = line.rsplit_once(": ")
+                && let Ok(value) = value.parse()
+            {
+                activity.add(name, value);
+            }
+        }
+        activity
+    }
+
+    fn add(&mut self, name: &str, value: u64) {
+        match name {
+            "wasmcustom.latchkey_executions_in_flight" => self.executions = Some(value),
+            "wasmcustom.latchkey_executions_listening" => self.late_answers = Some(value),
+            "wasmcustom.latchkey_workers_reporting" => self.workers_reporting = value,
+            // Our own request. A user's listener with the prefix `admin` shares this gauge.
+            "http.admin.downstream_rq_active" if value == 1 => {}
+            _ if name.ends_with(".downstream_rq_active") => {
+                *self.requests.get_or_insert(0) += value;
+            }
+            _ if counts_clients_connections(name) => self.connections += value,
+            _ => {}
+        }
+    }
+
+    /// Whether Envoy has shown each gauge that a filter of 0.4.0 or later has.
+    pub(super) const fn is_complete(&self) -> bool {
+        self.requests.is_some() && self.executions.is_some() && self.late_answers.is_some()
+    }
+
+    /// The work that is left, in words. An execution can also be among the requests.
+    pub(super) fn unfinished(&self) -> Vec<String> {
+        let mut work = Vec::new();
+        if self.requests > Some(0) || self.executions > Some(0) {
+            work.push("running requests".to_owned());
+        }
+        if let Some(late_answers @ 1..) = self.late_answers {
+            work.push(many(late_answers, "late answer"));
+        }
+        if self.workers_reporting > 0 {
+            work.push("reports that no server has taken".to_owned());
+        }
+        work
+    }
+}
+
+fn counts_clients_connections(gauge: &str) -> bool {
+    let Some(listener) = gauge.strip_prefix("listener.") else { return false };
+    let is_envoys_own = listener.starts_with("admin.") || listener.starts_with("envoy_internal_");
+    !is_envoys_own && listener.ends_with(".downstream_cx_active")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pods_hook_reads_the_same_gauges() {
+        let deployment = include_str!("../../../deploy/kubernetes/gateway.yaml");
+        assert!(deployment.contains(&format!("/stats?filter={GAUGES}'")));
+    }
+
+    #[test]
+    fn only_one_request_under_the_prefix_admin_is_our_own() {
+        assert!(Activity::parse("http.admin.downstream_rq_active: 1").unfinished().is_empty());
+        assert!(!Activity::parse("http.admin.downstream_rq_active: 2").unfinished().is_empty());
+    }
+}

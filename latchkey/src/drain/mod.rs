@@ -1,0 +1,129 @@
+//! Drains an Envoy, so that its stop cuts off no request and loses no report.
+//!
+//! Envoy's image has no `latchkey`, so the hook in `deploy/kubernetes/gateway.yaml` takes the same
+//! steps in bash.
+
+mod activity;
+mod admin;
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use tokio::time::{Instant, sleep};
+
+use self::activity::{Activity, GAUGES};
+pub(crate) use self::admin::EnvoyAdmin;
+
+/// The longest time that load balancers and idle connections get to leave.
+const LEAVING_MAX: Duration = Duration::from_secs(60);
+
+/// Clients have left after this much silence. A filter up to 0.8.0 has no gauge for its reports,
+/// and sends its last counts within this time.
+const QUIET_WHILE_OPEN: Duration = Duration::from_secs(6);
+
+/// Such a filter sends its last observations within this time.
+const QUIET_WHEN_CLOSED: Duration = Duration::from_secs(2);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(crate) struct Drain {
+    admin: EnvoyAdmin,
+    started: Instant,
+    timeout: Duration,
+    /// Without a `stats_matcher`, a missing gauge only means that Envoy has no filter yet.
+    may_hide_gauges: bool,
+    /// Gets each new thing that the drain waits for.
+    show_progress: fn(&str),
+}
+
+/// How a drain has ended.
+pub(crate) enum Outcome {
+    /// Envoy cannot be told to close an idle connection, which may still bring a request.
+    Drained {
+        has_connections: bool,
+    },
+    TimedOut {
+        unfinished: String,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listeners {
+    Open,
+    Closed,
+}
+
+impl Drain {
+    /// Changes nothing in Envoy yet.
+    pub(crate) async fn new(
+        admin: EnvoyAdmin,
+        timeout: Duration,
+        show_progress: fn(&str),
+    ) -> Result<Self> {
+        // Another program may answer each request with 200, and would then look idle.
+        let dump = admin.call("config_dump?mask=bootstrap.stats_config").await?;
+        ensure!(dump.contains("envoy.admin."), "That address is not Envoy's admin endpoint");
+
+        let may_hide_gauges = dump.contains("stats_matcher");
+        Ok(Self { admin, started: Instant::now(), timeout, may_hide_gauges, show_progress })
+    }
+
+    /// Fails health checks, and closes each connection after its next response. Envoy goes on
+    /// serving until its clients have left, or their time is up.
+    pub(crate) async fn leave_rotation(&self) -> Result<()> {
+        self.admin.call("healthcheck/fail").await?;
+        self.admin.call("drain_listeners?graceful&skip_exit").await?;
+
+        self.wait_until_quiet(Listeners::Open).await.map(drop)
+    }
+
+    /// Refuses new connections, and waits for the work that is left.
+    pub(crate) async fn finish(&self) -> Result<Outcome> {
+        self.admin.call("drain_listeners").await?;
+
+        self.wait_until_quiet(Listeners::Closed).await
+    }
+
+    async fn wait_until_quiet(&self, listeners: Listeners) -> Result<Outcome> {
+        let (quiet_for, timeout) = match listeners {
+            Listeners::Open => (QUIET_WHILE_OPEN, LEAVING_MAX.min(self.timeout / 2)),
+            Listeners::Closed => (QUIET_WHEN_CLOSED, self.timeout),
+        };
+        let path = format!("stats?filter={}", GAUGES.replace('|', "%7C"));
+        let mut busy_at = Instant::now();
+        let mut shown = Vec::new();
+
+        loop {
+            let activity = Activity::parse(&self.admin.call(&path).await?);
+            let awaited = self.awaited(&activity, listeners);
+            if awaited.is_empty() {
+                if busy_at.elapsed() >= quiet_for {
+                    return Ok(Outcome::Drained { has_connections: activity.connections > 0 });
+                }
+            } else if self.started.elapsed() >= timeout {
+                return Ok(Outcome::TimedOut { unfinished: awaited.join(", and ") });
+            } else {
+                busy_at = Instant::now();
+            }
+
+            for work in awaited {
+                if !shown.contains(&work) {
+                    (self.show_progress)(&work);
+                    shown.push(work);
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn awaited(&self, activity: &Activity, listeners: Listeners) -> Vec<String> {
+        let mut awaited = activity.unfinished();
+        if listeners == Listeners::Open && activity.connections > 0 {
+            awaited.push("open connections".to_owned());
+        }
+        if self.may_hide_gauges && !activity.is_complete() {
+            awaited.push(format!("requests that `stats_matcher` may hide (let it keep {GAUGES})"));
+        }
+        awaited
+    }
+}
