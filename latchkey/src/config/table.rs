@@ -122,8 +122,9 @@ table! {
         name: "admin_redact",
         kind: Kind::Text("NAMES"),
         default: latchkey_admin_api::REDACTED,
-        help: "Fields of stored bodies that the admin API never shows, separated by commas",
-        example: "card,iban,email",
+        help: "Fields of stored bodies that the admin API never shows, separated by commas. Your list \
+               replaces the default",
+        example: "account_number,authorization,card,card_number,cvc,cvv,email,iban,number,othr,pan,password,secret,token",
     };
     ADMIN_OIDC_ISSUER = Row {
         name: "admin_oidc_issuer",

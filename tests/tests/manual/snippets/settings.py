@@ -25,7 +25,7 @@ class Keys(Case):
     def test_an_operator_sees_no_redacted_field(self):
         self.server.serve(snippet("docs/settings.md", "admin_redact", "toml"))
         self.guard()
-        self.runs_once("key", reply=Reply(201, {"email": "private-value", "note": "public-value"}))
+        self.runs_once("key", reply=Reply(201, {"email": "private-value", "cvc": "private-value", "note": "public-value"}))
         shown = self.server.api(f"/keys/{self.last_key()['identity']}/response", {"key": "key"}).text
         self.assertIn("public-value", shown)
         self.assertNotIn("private-value", shown)
