@@ -2,7 +2,7 @@
 
 use super::{Trace, did_nothing};
 use crate::record::key_standing::Standing;
-use crate::record::{Past, Record};
+use crate::record::{Past, Record, State};
 use crate::transition::order::rearrange;
 
 /// Whether a key or an order ran again after the store lost its record, and both the execution in the `backup`
@@ -57,7 +57,9 @@ fn knows_more(backup: &Record, present: &Record) -> bool {
     if backup.is_reopened() || present.is_reopened() {
         return !present.is_reopened() && backup.fence >= present.fence;
     }
-    let is_later_decision = present.frees_order() && present.changed_at > backup.changed_at;
+    let is_later_decision = present.frees_order()
+        && present.changed_at > backup.changed_at
+        && !overlooks_attempt(present, backup);
     (backup.has_stored_success() || !is_later_decision) && replaces(backup, present)
 }
 
@@ -68,10 +70,22 @@ pub fn replaces(backup: &Record, present: &Record) -> bool {
     if backup.has_stored_success() && Standing::of(present) == Standing::Declined {
         return true;
     }
-    let is_later = backup.changed_at > present.changed_at;
+    if overlooks_attempt(present, backup) {
+        return true;
+    }
+
+    let is_later = backup.changed_at > present.changed_at && !overlooks_attempt(backup, present);
     let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
     // The backup has this attempt's result. The store's record (`present`) may still have a later change time, if
     // a retry found it in progress and updated it.
     let is_its_outcome = backup.fence == present.fence && !backup.unresolved();
     present.unresolved() && (is_later || is_lost || is_its_outcome)
+}
+
+/// Whether `record` lets a retry run, but `other` has a later attempt that it does not know.
+///
+/// An old copy knows only attempt 1, and somebody releases the key there. However late that release
+/// is, it says nothing about attempt 2.
+fn overlooks_attempt(record: &Record, other: &Record) -> bool {
+    matches!(record.state, State::Retryable { .. }) && record.fence < other.fence
 }

@@ -11,6 +11,7 @@ mod older_servers;
 mod orders;
 mod properties;
 mod questions;
+mod restores;
 mod retention;
 mod retries;
 mod safeguards;
