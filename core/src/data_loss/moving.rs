@@ -3,7 +3,8 @@
 //! A stamp forgets its short intervals. So if servers have used two copies side by side, the later
 //! stamp can seem to include the earlier one. That is why the keys themselves must agree too.
 
-use super::Found;
+use super::{Found, joined};
+use crate::record::{Record, State};
 
 /// One of the two stores of a move.
 #[derive(Clone, Debug)]
@@ -12,17 +13,41 @@ pub struct MoveSide {
     pub found: Found,
     /// How its keys compare with those of the other store.
     pub keys: Keys,
+    /// Whether the other store lacks the latest entry of its audit log. Revoking a token changes
+    /// neither a stamp nor a key.
+    pub has_own_audit_entry: bool,
 }
 
 /// Whether the other store of a move has this store's keys. Expired keys do not count.
+/// The greatest value of any key counts for the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Keys {
     /// This store has no keys.
     None,
     /// The other store knows at least as much about each key.
     AllInOther,
+    /// The same, but the other store has since released or deleted a key that this one protects.
+    SomeFreedInOther,
     /// The other store lacks a key, or its result.
     SomeOnlyHere,
+}
+
+impl Keys {
+    /// Compares two records of one key.
+    #[must_use]
+    pub fn compare(own: &Record, other: &Record) -> Self {
+        if joined(own, other).is_some() {
+            Self::SomeOnlyHere
+        } else if lets_request_run(other) && !lets_request_run(own) {
+            Self::SomeFreedInOther
+        } else {
+            Self::AllInOther
+        }
+    }
+}
+
+fn lets_request_run(record: &Record) -> bool {
+    matches!(record.state, State::Retryable { .. }) || record.is_order() && record.frees_order()
 }
 
 /// How a move ends with one usable store.
@@ -30,6 +55,8 @@ pub enum Keys {
 pub enum MovePlan {
     /// The target has everything, so the source only gets its mark.
     CloseSource,
+    /// The same if the target is in use. Otherwise its decisions may only have been for practice.
+    CloseSourceIfServed,
     /// The target is an old copy of the source, and can be emptied.
     RefillTarget,
 }
@@ -37,8 +64,12 @@ pub enum MovePlan {
 /// `None` if each store may have something that the other lacks.
 #[must_use]
 pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Option<MovePlan> {
-    if source.keys != Keys::SomeOnlyHere && has_received(&target.found, source) {
-        return Some(MovePlan::CloseSource);
+    if !source.has_own_audit_entry && has_received(&target.found, source) {
+        match source.keys {
+            Keys::None | Keys::AllInOther => return Some(MovePlan::CloseSource),
+            Keys::SomeFreedInOther => return Some(MovePlan::CloseSourceIfServed),
+            Keys::SomeOnlyHere => {}
+        }
     }
 
     let is_old_copy = target.keys != Keys::SomeOnlyHere && source.found.includes(&target.found);
@@ -53,7 +84,7 @@ fn has_received(target: &Found, source: &MoveSide) -> bool {
             copy.unrecorded_loss(&original.as_seen(), None).is_none()
         }
         // In another store, only the keys can show a merge.
-        _ => source.keys == Keys::AllInOther,
+        _ => source.keys != Keys::None,
     }
 }
 
@@ -70,7 +101,11 @@ mod tests {
         for time in writes {
             stamp.advance(StoreTime(time));
         }
-        MoveSide { found: Found { stamp: Some(stamp), has_data: true }, keys }
+        MoveSide {
+            found: Found { stamp: Some(stamp), has_data: true },
+            keys,
+            has_own_audit_entry: false,
+        }
     }
 
     #[test]

@@ -91,7 +91,8 @@ pub(super) async fn examine(
         (Some(Prepared { file, .. }), _) if is_lost => {
             return Err(refusal(&format!(
                 "{} does not have the store that was prepared here. Check its URL and its volume, or run `latchkey \
-                 store restore`. To start without its keys, delete {}",
+                 store restore`. If you have merged its keys into this store, or want to start without them, \
+                 delete {}",
                 target.url,
                 file.display()
             )));

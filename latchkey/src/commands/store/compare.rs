@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 
 use latchkey_admin_api::setup::is_same_store;
-use latchkey_core::data_loss::{Keys, MoveSide, joined};
+use latchkey_core::data_loss::{Keys, MoveSide};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Record;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::drive;
 use latchkey_state::{Collection, Entry, Swapped, Write};
@@ -54,39 +53,59 @@ pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failu
 
     let mut keys = Keys::None;
     own.read("Comparing", async |mut page| {
-        page.retain(|entry| is_key(entry) && !deleted.contains(&Identity(entry.name.0).to_hex()));
+        page.retain(is_key);
         if !page.is_empty() && keys != Keys::SomeOnlyHere {
-            keys = keys.max(look_up(&page, other).await?);
+            keys = keys.max(look_up(&page, other, &deleted).await?);
         }
         Ok(())
     })
     .await?;
-    Ok(MoveSide { found, keys })
+
+    Ok(MoveSide { found, keys, has_own_audit_entry: has_own_audit_entry(own, other).await? })
 }
 
-async fn look_up(entries: &[Entry], other: &Opened) -> Result<Keys, Failure> {
+async fn has_own_audit_entry(own: &Opened, other: &Opened) -> Result<bool, Failure> {
+    let latest = own.ask(own.store.list(Collection::Audit, None, 1)).await?;
+    let Some((name, _)) = latest.first() else { return Ok(false) };
+
+    let mut answers = other.store.swap(Collection::Audit, vec![Write::read(*name, None)]).await;
+    let answer = other.ask(async { answers.remove(0) }).await?;
+    Ok(!matches!(answer.result, Swapped::Changed(Some(_))))
+}
+
+async fn look_up(
+    entries: &[Entry],
+    other: &Opened,
+    deleted: &BTreeSet<String>,
+) -> Result<Keys, Failure> {
     let reads = entries.iter().map(|entry| Write::read(entry.name, None)).collect();
     let answers = other.store.swap(Collection::Records, reads).await;
 
     let mut keys = Keys::None;
     for (entry, answer) in entries.iter().zip(answers) {
         let answer = other.ask(async { answer }).await?;
-        let own = record(entry);
-        if own.as_ref().is_some_and(|own| own.has_expired(answer.now, false)) {
+        if record(entry).is_some_and(|own| own.has_expired(answer.now, false)) {
             continue;
         }
 
-        let Swapped::Changed(Some(theirs)) = answer.result else { return Ok(Keys::SomeOnlyHere) };
-        if theirs.bytes != entry.value.bytes && !is_superseded(own, &theirs.bytes) {
-            return Ok(Keys::SomeOnlyHere);
-        }
-        keys = Keys::AllInOther;
+        let key = if deleted.contains(&Identity(entry.name.0).to_hex()) {
+            Keys::SomeFreedInOther
+        } else if let Swapped::Changed(Some(theirs)) = answer.result {
+            compare_records(&entry.value.bytes, &theirs.bytes)
+        } else {
+            Keys::SomeOnlyHere
+        };
+        keys = keys.max(key);
     }
     Ok(keys)
 }
 
-/// Whether a restore of the record `own` would leave `theirs` as it is.
-fn is_superseded(own: Option<Record>, theirs: &[u8]) -> bool {
-    let (Some(own), Ok(theirs)) = (own, decode_record(theirs)) else { return false };
-    joined(&own, &theirs).is_none()
+fn compare_records(own: &[u8], theirs: &[u8]) -> Keys {
+    if own == theirs {
+        return Keys::AllInOther;
+    }
+    match (decode_record(own), decode_record(theirs)) {
+        (Ok(own), Ok(theirs)) => Keys::compare(&own, &theirs),
+        (Err(_), _) | (_, Err(_)) => Keys::SomeOnlyHere,
+    }
 }

@@ -94,7 +94,19 @@ async fn prepare_target<'a>(
     let target = side(to, from).await?;
     match plan_move(&source, &target) {
         Some(MovePlan::CloseSource) => {
-            print_aside(&format!("{} has all keys already, and stays as it is.\n", to.url));
+            print_aside(&format!("{} has the whole copy already.\n", to.url));
+            Ok(None)
+        }
+        Some(MovePlan::CloseSourceIfServed) => {
+            let freed =
+                format!("{} has released or deleted keys that {} protects", to.url, from.url);
+            if !to.ask(is_served(&*to.store)).await? {
+                return Err(Failure::NotDone(format!(
+                    "{freed}. Nothing was changed. If that was only practice, name an empty store. \
+                     If it is your live store, start its server, and run the command again."
+                )));
+            }
+            print_aside(&format!("{freed}. Their retries can run: see `latchkey audit`.\n"));
             Ok(None)
         }
         Some(MovePlan::RefillTarget) => {

@@ -184,3 +184,18 @@ async fn with_the_first_servers_files_a_further_server_takes_no_other_store() ->
 async fn a_move_back_warns_if_it_cannot_tell_its_source_from_an_old_copy() -> anyhow::Result<()> {
     run("second_stores.py", "move_back_elsewhere").await
 }
+
+#[tokio::test]
+async fn a_move_brings_no_revoked_token_back_from_a_trial_copy() -> anyhow::Result<()> {
+    run("second_stores.py", "revoked_token").await
+}
+
+#[tokio::test]
+async fn a_move_keeps_the_decisions_of_a_copy_only_if_that_copy_is_in_use() -> anyhow::Result<()> {
+    run("second_stores.py", "practice").await
+}
+
+#[tokio::test]
+async fn a_drain_that_cannot_see_the_reports_waits_for_a_servers_answer() -> anyhow::Result<()> {
+    run("drain.py", "without_gauge_of_reports").await
+}

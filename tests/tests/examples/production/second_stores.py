@@ -1,5 +1,6 @@
 """Ordinary steps that must end with one usable store. Usage: second_stores.py FUNCTION"""
 
+import json
 import shutil
 import sys
 
@@ -78,6 +79,33 @@ def diverged_copy():
         site.expect_closed(OLD)
         site.run(f"store acknowledge --reason merged --store {POSTGRES}")
         site.pay("c", paid="ab", store=POSTGRES)
+
+
+def revoked_token():
+    with Site() as site:
+        site.run(f"init --store {OLD}")
+        site.run(f"store copy {OLD} {REDIS}")
+        [token] = json.loads(site.run("token list --json").stdout)["tokens"]
+        site.run(f"token revoke {token['id']}")
+
+        site.run(f"store copy --move {OLD} {REDIS}")
+        assert token["id"] not in site.run(f"token list --json --store {REDIS}").stdout
+
+
+def practice():
+    with Site() as site:
+        site.variables["LATCHKEY_ADMIN_TOKEN"] = site.run(f"init --store {OLD}").stdout.strip()
+        site.pay("a")
+        site.run(f"store copy {OLD} {REDIS}")
+        on_copy = f"--store {REDIS} --store-must-exist=false"
+        site.serve(flags=on_copy, **site.secrets())
+        until("the key is deleted", lambda: site.run("keys delete a --client acme --reason practice --yes", None).returncode == 0, pause_s=0.5)
+        site.kill("server")
+        site.run(f"store copy --move {OLD} {REDIS}", 1, "only practice")
+
+        site.serve(flags=on_copy)
+        until("the move sees the server", lambda: "retries can run" in site.run(f"store copy --move {OLD} {REDIS}", None).stderr)
+        site.expect_closed(OLD)
 
 
 def second_addresses():
