@@ -5,44 +5,61 @@ use latchkey_state::statistics::Statistic;
 
 use super::Level;
 use super::failing::Failing;
+use super::measures::ENOUGH;
+use super::series::Series;
 use super::traffic::RuleTraffic;
 
 /// One or two such responses can be a preview, or a form with a mistake.
 const IN_A_ROW_MIN: u64 = 3;
 
-/// Responses without an error that all count as not done, with no success between them.
-pub(crate) struct NotDoneStreak {
+/// Responses that look like successes, and count as not done.
+pub(crate) struct DeniedSuccesses {
     pub(crate) level: Level,
     pub(crate) since_s: u64,
     pub(crate) responses: u64,
 }
 
 impl RuleTraffic {
-    /// A streak explains the rule's `failing` requests, and takes their place. So there is none if
-    /// most of them have another cause.
-    pub(crate) fn not_done_streak(
+    /// The result explains the rule's `failing` requests, and takes their place. So there is none
+    /// if most of them have another cause.
+    pub(crate) fn denied_successes(
         &self,
         failing: Option<&Failing<'_>>,
         now_s: u64,
-    ) -> Option<NotDoneStreak> {
-        let not_done = self.totals.get(&Statistic::NotDoneWithoutError)?;
+    ) -> Option<DeniedSuccesses> {
+        let denied = self.totals.get(&Statistic::NotDoneWithoutError)?;
+        let streak = self.streak(denied, now_s);
+        let Some(&Failing { level, since_s, failed, .. }) = failing else { return streak };
+
+        let responses = denied.since(since_s);
+        if 2 * responses < failed {
+            return None;
+        }
+        if let Some(streak) = streak {
+            return Some(DeniedSuccesses { level: streak.level.min(level), ..streak });
+        }
+
+        // Others succeed, as if only one of two proxies sent the header.
+        self.has_run_again(since_s).then_some(DeniedSuccesses { level, since_s, responses })
+    }
+
+    /// The `denied` successes after the last real one.
+    fn streak(&self, denied: &Series, now_s: u64) -> Option<DeniedSuccesses> {
         let last_success_s = self.successes.last();
-        let since_s = not_done.first_from(last_success_s.map_or(0, |at_s| at_s + 1))?;
-        let responses = not_done.since(since_s);
+        let since_s = denied.first_from(last_success_s.map_or(0, |at_s| at_s + 1))?;
+        let responses = denied.since(since_s);
         if responses < IN_A_ROW_MIN || !self.successes.has_stopped(now_s) {
             return None;
         }
-        if failing.is_some_and(|failing| 2 * not_done.since(failing.since_s) < failing.failed) {
-            return None;
-        }
 
-        let retries = self.totals.get(&Statistic::ReExecutions);
-        let has_run_again = retries.is_some_and(|retries| retries.since(since_s) > 0);
-        let level = if has_run_again && last_success_s.is_none() {
-            Level::Urgent
-        } else {
-            failing.map_or(Level::Note, |failing| failing.level)
-        };
-        Some(NotDoneStreak { level, since_s, responses })
+        // Under a rule that has worked, a few retries may be one customer who corrects a form.
+        let is_urgent =
+            responses >= ENOUGH || last_success_s.is_none() && self.has_run_again(since_s);
+        let level = if is_urgent { Level::Urgent } else { Level::Note };
+        Some(DeniedSuccesses { level, since_s, responses })
+    }
+
+    fn has_run_again(&self, since_s: u64) -> bool {
+        self.totals.get(&Statistic::ReExecutions).is_some_and(|retries| retries.since(since_s) > 0)
     }
 }

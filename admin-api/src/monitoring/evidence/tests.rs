@@ -271,3 +271,24 @@ fn a_short_recovery_or_a_pause_does_not_split_an_outage() {
 fn some_errors_all_the_time_are_no_outage() {
     assert_eq!(outages("1920391"), []);
 }
+
+#[test]
+fn denied_successes_are_urgent_if_they_go_on_or_if_their_retries_fail_too() {
+    let level = |shop: Shop, denied, retries| {
+        let mut traffic = shop.traffic();
+        let rule = traffic.rules.get_mut("payments").unwrap();
+        for (what, requests) in [(Statistic::NotDoneWithoutError, denied), (ReExecutions, retries)]
+        {
+            rule.totals.entry(what).or_default().add(START_S + 11 * 60, requests);
+        }
+        let now_s = START_S + 12 * 60;
+        rule.denied_successes(rule.failing(now_s).as_ref(), now_s).map(|denied| denied.level)
+    };
+    let half_fails = || healthy_until(12).with(10..12, "shop", 10, &[NotDone, Failures]);
+
+    assert_eq!(level(healthy_until(10), 3, 2), Some(Note));
+    assert_eq!(level(healthy_until(10), 12, 0), Some(Urgent));
+    assert_eq!(level(healthy_until(12), 120, 60), None, "previews next to successes");
+    assert_eq!(level(half_fails(), 120, 60), Some(Urgent));
+    assert_eq!(level(half_fails(), 3, 60), None, "most failures have another cause");
+}

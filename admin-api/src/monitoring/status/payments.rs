@@ -15,7 +15,7 @@ use super::findings::{OUTAGES, line, of_rule, since};
 use super::rules::{MISSES, explain, of_request};
 use crate::monitoring::evidence::failing::Failing;
 use crate::monitoring::evidence::measures::{ENOUGH, FAILING_SHARE};
-use crate::monitoring::evidence::not_done::NotDoneStreak;
+use crate::monitoring::evidence::not_done::DeniedSuccesses;
 use crate::monitoring::evidence::unguarded::Unguarded;
 use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
 
@@ -58,8 +58,8 @@ impl Facts {
         let mut lines = Vec::new();
         for (rule, traffic) in self.evidence.rules() {
             let failing = traffic.failing(self.evidence.now_s);
-            if let Some(streak) = traffic.not_done_streak(failing.as_ref(), self.evidence.now_s) {
-                lines.push(of_rule(rule, streak.level, not_done(rule, &streak)));
+            if let Some(denied) = traffic.denied_successes(failing.as_ref(), self.evidence.now_s) {
+                lines.push(of_rule(rule, denied.level, not_done(rule, &denied)));
                 continue;
             }
 
@@ -172,17 +172,17 @@ impl Facts {
 }
 
 /// The text names the cause, because a note shows no remedy.
-fn not_done(rule: &str, streak: &NotDoneStreak) -> Finding {
+fn not_done(rule: &str, denied: &DeniedSuccesses) -> Finding {
     let text = format!(
-        "{} under {rule} looked like successes since {}, but all count as not done, so their retries \
-         run again. Our former lines for nginx put `Idempotency-Outcome: not_done` on every response",
-        many(streak.responses, "response"),
-        clock(streak.since_s),
+        "{} under {rule} looked like successes since {}, but count as not done, so their retries \
+         run again. A proxy may add `Idempotency-Outcome: not_done`, as our former lines for nginx did",
+        many(denied.responses, "response"),
+        clock(denied.since_s),
     );
     let remedy = "Replace those lines (docs/deploying.md#let-nginx-say-that-it-sent-nothing). Without \
                   nginx, check who sends that header, and the rule's `outcomes`. Then look for \
                   requests that ran twice in your service's records.";
-    since(streak.since_s, line(FindingKind::Errors, text, "/traffic", remedy))
+    since(denied.since_s, line(FindingKind::Errors, text, "/traffic", remedy))
 }
 
 fn ongoing(outage: &Outage) -> Finding {
