@@ -729,8 +729,8 @@ groups:
         gateway retries storing them. If it dies before that, the outcome is unknown, and the rule's
         `on_ambiguous` decides what a retry gets. Why: the server is down or slow, or the gateway is
         at its limits. What to do: do not restart these gateways until
-        `latchkey_executions_in_flight` is zero. Otherwise you lose the outcomes that are not stored
-        yet. Then continue with LatchkeyStateFailures.
+        a server is back and `latchkey drain` has succeeded. Otherwise you lose the outcomes that are
+        not stored yet. Then continue with LatchkeyStateFailures.
       runbook: docs/problems.md
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/problems.md

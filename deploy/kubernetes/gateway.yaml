@@ -131,7 +131,7 @@ spec:
                 }
                 has_work() {
                   # If a stats_matcher hides a gauge, assume that requests run.
-                  for name in downstream_rq_active latchkey_executions_in_flight latchkey_executions_listening; do
+                  for name in downstream_rq_active latchkey_executions_{in_flight,listening} latchkey_workers_reporting; do
                     grep -q "$name: " <<<"$gauges" || return 0
                   done
                   grep -qE '(downstream_rq_active|^wasmcustom\..*): [1-9]' <<<"$gauges"

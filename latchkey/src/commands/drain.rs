@@ -24,7 +24,7 @@ pub struct DrainArguments {
     /// Envoy's admin endpoint
     #[arg(long, value_name = "URL")]
     envoy: String,
-    /// The longest wait. Allow 70 s more than your rules' timeout and their time for late answers
+    /// When to give up on unfinished work. Allow 70 s more than your rules' timeout and their time for late answers
     #[arg(long, value_name = "DURATION", default_value = "400s")]
     timeout: humantime::Duration,
 }
@@ -41,13 +41,16 @@ pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
     match outcome {
         Outcome::Drained { has_connections } => {
             if has_connections {
-                print_aside("Idle connections are still open, and can bring a new request.\n");
+                print_aside(
+                    "Idle connections are still open, and can bring a new request. Unless \
+                     Envoy stops within this command line, end their clients, and drain again.\n",
+                );
             }
             print("Drained. Stop or restart Envoy now.\n");
             Ok(())
         }
         Outcome::TimedOut { unfinished } => Err(Failure::NotDone(format!(
-            "Not drained after {}. A stop would lose {unfinished}. Check `latchkey status`, and run \
+            "Not drained after {}. A stop would lose {unfinished}. Check that a server is up, and run \
              this command again. If you stop Envoy anyway, keys can get stuck, and retries of \
              observed requests can run again.",
             arguments.timeout

@@ -1,5 +1,7 @@
 //! Reads from Envoy's statistics what a stop would cut off or lose.
 
+use std::collections::BTreeMap;
+
 use latchkey_api::text::many;
 
 /// A regular expression for the gauges that [`Activity::parse`] reads.
@@ -10,12 +12,34 @@ pub(super) const GAUGES: &str =
 pub(super) struct Activity {
     /// Clients' connections, also idle ones.
     pub(super) connections: u64,
-    /// All requests that have a client: guarded, observed, and without a key.
-    requests: Option<u64>,
+    /// For each `stat_prefix`, all requests with a client: guarded, observed, and without a key.
+    requests: BTreeMap<String, u64>,
     /// The filter's executions, which outlive their clients.
     executions: Option<u64>,
     late_answers: Option<u64>,
-    workers_reporting: u64,
+    workers_reporting: Option<u64>,
+    /// The Unix time of a server's last answer, or 0 after a failed call.
+    state_reached_at: Option<u64>,
+}
+
+/// A filter up to 0.8.0 has no gauge for its reports. It repeats them each second, so they get
+/// through if a server answers its next heartbeat.
+#[derive(Default)]
+pub(super) struct Heartbeat {
+    /// `state_reached_at` when the last work had ended.
+    after_work: Option<u64>,
+}
+
+impl Heartbeat {
+    pub(super) fn is_awaited(&mut self, activity: &Activity) -> bool {
+        if activity.workers_reporting.is_some() || !activity.unfinished().is_empty() {
+            self.after_work = None;
+            return false;
+        }
+
+        let Some(reached_at) = activity.state_reached_at else { return false };
+        reached_at <= *self.after_work.get_or_insert(reached_at)
+    }
 }
 
 impl Activity {
@@ -35,32 +59,41 @@ impl Activity {
         match name {
             "wasmcustom.latchkey_executions_in_flight" => self.executions = Some(value),
             "wasmcustom.latchkey_executions_listening" => self.late_answers = Some(value),
-            "wasmcustom.latchkey_workers_reporting" => self.workers_reporting = value,
+            "wasmcustom.latchkey_workers_reporting" => self.workers_reporting = Some(value),
+            "wasmcustom.latchkey_state_reached_at" => self.state_reached_at = Some(value),
             // Our own request. A user's listener with the prefix `admin` shares this gauge.
             "http.admin.downstream_rq_active" if value == 1 => {}
-            _ if name.ends_with(".downstream_rq_active") => {
-                *self.requests.get_or_insert(0) += value;
+            _ if let Some(prefix) = name.strip_suffix(".downstream_rq_active") => {
+                self.requests.insert(prefix.to_owned(), value);
             }
             _ if counts_clients_connections(name) => self.connections += value,
             _ => {}
         }
     }
 
-    /// Whether Envoy has shown each gauge that a filter of 0.4.0 or later has.
-    pub(super) const fn is_complete(&self) -> bool {
-        self.requests.is_some() && self.executions.is_some() && self.late_answers.is_some()
+    /// Whether Envoy has shown a gauge for each kind of work.
+    pub(super) fn is_complete(&self) -> bool {
+        !self.requests.is_empty()
+            && self.executions.is_some()
+            && self.late_answers.is_some()
+            && self.workers_reporting.or(self.state_reached_at).is_some()
     }
 
-    /// The work that is left, in words. An execution can also be among the requests.
+    /// The work that is left, in words.
     pub(super) fn unfinished(&self) -> Vec<String> {
         let mut work = Vec::new();
-        if self.requests > Some(0) || self.executions > Some(0) {
-            work.push("running requests".to_owned());
+        for (prefix, requests) in &self.requests {
+            if *requests > 0 {
+                work.push(format!("running requests or streams of {prefix}"));
+            }
+        }
+        if work.is_empty() && self.executions > Some(0) {
+            work.push("running requests whose results are not stored yet".to_owned());
         }
         if let Some(late_answers @ 1..) = self.late_answers {
             work.push(many(late_answers, "late answer"));
         }
-        if self.workers_reporting > 0 {
+        if self.workers_reporting > Some(0) {
             work.push("reports that no server has taken".to_owned());
         }
         work

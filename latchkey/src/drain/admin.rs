@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
+use ureq::Agent;
+use ureq::http::{Method, Request};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -17,12 +19,23 @@ impl EnvoyAdmin {
         Self { url: format!("{scheme}{}", address.trim_end_matches('/')) }
     }
 
-    /// Returns the body of a successful response. Envoy takes a POST for each of its paths.
-    pub(crate) async fn call(&self, path: &str) -> Result<String> {
-        let request = ureq::post(format!("{}/{path}", self.url));
-        let request = request.config().proxy(None).timeout_global(Some(TIMEOUT)).build();
+    pub(crate) async fn get(&self, path: &str) -> Result<String> {
+        self.call(Method::GET, path).await
+    }
 
-        let send = move || request.send_empty()?.into_body().read_to_string();
+    pub(crate) async fn post(&self, path: &str) -> Result<()> {
+        self.call(Method::POST, path).await.map(drop)
+    }
+
+    /// Returns the body of a successful response.
+    async fn call(&self, method: Method, path: &str) -> Result<String> {
+        ensure!(self.url.starts_with("http://"), "Envoy's admin endpoint speaks plain HTTP");
+        let url = format!("{}/{path}", self.url);
+        let request = Request::builder().method(method).uri(url).body(())?;
+        let settings = Agent::config_builder().proxy(None).timeout_global(Some(TIMEOUT));
+        let agent = settings.build().new_agent();
+
+        let send = move || agent.run(request)?.into_body().read_to_string();
         let body = tokio::task::spawn_blocking(send).await?;
         body.with_context(|| format!("Cannot use Envoy's admin endpoint at {}", self.url))
     }

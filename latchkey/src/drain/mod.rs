@@ -1,7 +1,7 @@
 //! Drains an Envoy, so that its stop cuts off no request and loses no report.
 //!
 //! Envoy's image has no `latchkey`, so the hook in `deploy/kubernetes/gateway.yaml` takes the same
-//! steps in bash.
+//! steps in bash. Its pod always has today's filter, so it takes each missing gauge for hidden.
 
 mod activity;
 mod admin;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use tokio::time::{Instant, sleep};
 
-use self::activity::{Activity, GAUGES};
+use self::activity::{Activity, GAUGES, Heartbeat};
 pub(crate) use self::admin::EnvoyAdmin;
 
 /// The longest time that load balancers and idle connections get to leave.
@@ -61,7 +61,7 @@ impl Drain {
         show_progress: fn(&str),
     ) -> Result<Self> {
         // Another program may answer each request with 200, and would then look idle.
-        let dump = admin.call("config_dump?mask=bootstrap.stats_config").await?;
+        let dump = admin.get("config_dump?mask=bootstrap.stats_config").await?;
         ensure!(dump.contains("envoy.admin."), "That address is not Envoy's admin endpoint");
 
         let may_hide_gauges = dump.contains("stats_matcher");
@@ -71,15 +71,15 @@ impl Drain {
     /// Fails health checks, and closes each connection after its next response. Envoy goes on
     /// serving until its clients have left, or their time is up.
     pub(crate) async fn leave_rotation(&self) -> Result<()> {
-        self.admin.call("healthcheck/fail").await?;
-        self.admin.call("drain_listeners?graceful&skip_exit").await?;
+        self.admin.post("healthcheck/fail").await?;
+        self.admin.post("drain_listeners?graceful&skip_exit").await?;
 
         self.wait_until_quiet(Listeners::Open).await.map(drop)
     }
 
     /// Refuses new connections, and waits for the work that is left.
     pub(crate) async fn finish(&self) -> Result<Outcome> {
-        self.admin.call("drain_listeners").await?;
+        self.admin.post("drain_listeners").await?;
 
         self.wait_until_quiet(Listeners::Closed).await
     }
@@ -89,13 +89,19 @@ impl Drain {
             Listeners::Open => (QUIET_WHILE_OPEN, LEAVING_MAX.min(self.timeout / 2)),
             Listeners::Closed => (QUIET_WHEN_CLOSED, self.timeout),
         };
-        let path = format!("stats?filter={}", GAUGES.replace('|', "%7C"));
+        let path =
+            format!("stats?filter={}%7Clatchkey_state_reached_at", GAUGES.replace('|', "%7C"));
         let mut busy_at = Instant::now();
         let mut shown = Vec::new();
+        let mut heartbeat = Heartbeat::default();
 
         loop {
-            let activity = Activity::parse(&self.admin.call(&path).await?);
-            let awaited = self.awaited(&activity, listeners);
+            let activity = Activity::parse(&self.admin.get(&path).await?);
+            let mut awaited = self.awaited(&activity, listeners);
+            if listeners == Listeners::Closed && heartbeat.is_awaited(&activity) {
+                awaited.push("reports that may not have reached a server".to_owned());
+            }
+
             if awaited.is_empty() {
                 if busy_at.elapsed() >= quiet_for {
                     return Ok(Outcome::Drained { has_connections: activity.connections > 0 });
@@ -122,7 +128,10 @@ impl Drain {
             awaited.push("open connections".to_owned());
         }
         if self.may_hide_gauges && !activity.is_complete() {
-            awaited.push(format!("requests that `stats_matcher` may hide (let it keep {GAUGES})"));
+            awaited.push(
+                "work that `stats_matcher` may hide (let it keep `wasmcustom.` and `http.`)"
+                    .to_owned(),
+            );
         }
         awaited
     }

@@ -114,7 +114,7 @@ pub(super) async fn start(program: &Path, gateway: &Gateway) -> Result<Child> {
     let mut envoy = Child::start("gateway", &mut command, str::trim)?;
     let admin = EnvoyAdmin::new(&gateway.envoy_admin.to_string());
     let ready = async {
-        while admin.call("ready").await.is_err() {
+        while admin.get("ready").await.is_err() {
             sleep(LOOK).await;
         }
     };

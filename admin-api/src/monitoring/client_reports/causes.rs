@@ -52,7 +52,7 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
         statistic: Statistic::Conflicts,
         kind: Kind::RequestInProgress,
         cause: "You sent a request again while its first attempt was still running.",
-        fix: "Raise your timeout, and let only one worker send an order. After this error, wait for \
+        fix: "Raise your timeout, and let only one worker send an order. If this error is retryable, wait for \
               `Retry-After`, then retry with the same key.",
     },
     Cause {

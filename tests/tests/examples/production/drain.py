@@ -25,6 +25,9 @@ class Gateway(Shop):
         with self.file.open("a") as file:
             file.writelines(f"{name}: {json.dumps(value)}\n" for name, value in fields.items())
 
+    def hide(self, prefix):
+        self.add_to_file(stats_config={"stats_matcher": {"exclusion_list": {"patterns": [{"prefix": prefix}]}}})
+
     def begin(self, key):
         """Returns once the service has the request."""
         before = len(self.server.received)
@@ -43,8 +46,10 @@ class Gateway(Shop):
             assert client.connect_ex(("127.0.0.1", self.port)), "a drained Envoy takes new connections"
 
 
-def observing():
+def observing(hidden=None):
     with Gateway("observe") as gateway:
+        if hidden:
+            gateway.hide(hidden)
         gateway.restart_envoy()
         gateway.kill("first")
         with gateway.server.closed():
@@ -60,6 +65,11 @@ def observing():
         gateway.restart_envoy()
         with gateway.server.expecting():
             expect(gateway.pay("observed"), 409)
+
+
+def without_gauge_of_reports():
+    """Like a filter up to 0.8.0."""
+    observing(hidden="wasmcustom.latchkey_workers_reporting")
 
 
 def enforcing():
@@ -110,12 +120,13 @@ def open_connection():
 def without_gauges():
     with Gateway("enforce") as gateway:
         gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin}", 3, "Cannot use")
+        gateway.run(f"drain --envoy https://127.0.0.1:{gateway.admin}", 3, "plain HTTP")
         gateway.server.answer = lambda _: (201, None)
         gateway.run(f"drain --envoy 127.0.0.1:{gateway.server.server_port}", 3, "not Envoy's admin endpoint")
 
         whole = gateway.file.read_text()
         for hidden in "wasmcustom", "http.":
-            gateway.add_to_file(stats_config={"stats_matcher": {"exclusion_list": {"patterns": [{"prefix": hidden}]}}})
+            gateway.hide(hidden)
             gateway.restart_envoy()
             gateway.expect_unfinished("stats_matcher")
             gateway.file.write_text(whole)
