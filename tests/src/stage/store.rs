@@ -65,9 +65,12 @@ impl Store {
     /// Adds this store to the arguments of a `latchkey` command.
     pub(super) fn configure(&self, command: &mut Command) {
         match self {
-            // After `latchkey init` on this machine, `--data-dir` would not create a store.
             Self::Sqlite(data) => {
-                command.arg(format!("--store=sqlite:{}/state.sqlite", data.display()))
+                // After `latchkey init` on this machine, a new data directory would get no store.
+                if command.get_args().all(|argument| argument != "--config") {
+                    command.env("LATCHKEY_STORE_MUST_EXIST", "false");
+                }
+                command.arg("--data-dir").arg(data)
             }
             Self::Redis(redis) => {
                 command.args(["--store", &format!("redis://{}", redis.address())])

@@ -98,7 +98,8 @@ class Rig(contextlib.ExitStack):
         if port is None:
             port = self.reserve_port()
             self.server_ports.append(port)
-        command = [self.options.latchkey, "serve", "--listen", f"127.0.0.1:{port}", "--store", "sqlite:data/state.sqlite", *flags]
+        command = [self.options.latchkey, "serve", "--listen", f"127.0.0.1:{port}", "--data-dir", "data", *flags]
+        command.append("--store-must-exist=false")
         command += ["--admin-listen", "off", "--metrics-listen", "off"]
         return self.start(f"server-{port}", command, lambda: answers(port, "/readyz"))
 
