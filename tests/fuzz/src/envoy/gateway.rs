@@ -96,6 +96,7 @@ impl Gateway {
         for id in done {
             let root = self.roots.remove(&id);
             assert_eq!(root.map(|root| root.executions_in_flight()), Some(0), "it has given up");
+            assert_eq!(self.envoy.gauges(id), 0, "a drain would wait for this root forever");
             let under_way = self.envoy.calls.borrow().values().any(|call| call.root == id);
             assert!(!under_way, "its calls are cancelled");
             assert!(

@@ -172,6 +172,14 @@ impl Envoy {
         gauges.map(|(_, _, sum)| sum).sum()
     }
 
+    /// What a root's gauges of executions say. Its reports can be unsent for a few seconds longer.
+    pub fn execution_gauges(&self, root: u32) -> i64 {
+        let roots = self.roots.borrow();
+        let metrics = roots[&root].metrics.iter();
+        let gauges = metrics.filter(|(name, ..)| name.starts_with("latchkey_executions_"));
+        gauges.map(|(_, _, sum)| sum).sum()
+    }
+
     fn read(&self, bytes: &[u8], max: usize) -> Vec<u8> {
         let size = bytes.len().min(max);
         let lost = usize::from(self.faults.get().buffers && size > 0);

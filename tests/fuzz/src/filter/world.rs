@@ -54,7 +54,11 @@ impl World {
         });
         for gateway in &mut self.gateways {
             for id in gateway.roots.keys() {
-                assert_eq!(gateway.envoy.gauges(*id), 0, "the gauge still counts executions");
+                assert_eq!(
+                    gateway.envoy.execution_gauges(*id),
+                    0,
+                    "the gauge still counts executions"
+                );
             }
             gateway.replace();
         }

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from uuid import uuid4
 
-from machine import POSTGRES, REDIS, ROOT, Call, GatedServer, expect, redis, until
+from machine import POSTGRES, REDIS, ROOT, GatedServer, expect, redis, until
 from places import Redis
 from shop import APPLY, Shop
 
@@ -248,14 +248,7 @@ def questions(api):
     api.answer_once(503)
     until("the retry after a 503 runs", lambda: api.pay("shed") == 201)
 
-    def executions():
-        stats = Call(api.admin_port, "GET /stats?filter=latchkey_executions").response().text
-        return sum(map(int, re.findall(r": (\d+)", stats)))
-
-    with api.following("drain", **asked):
-        with api.during_a_payment():
-            until("Envoy shows the payment", executions)
-        until("Envoy is drained", lambda: executions() == 0)
+    with api.following("drain", f"http://127.0.0.1:{api.admin_port}", **asked):
         api.restart_envoy()
     with api.following("restarts", **asked), api.during_a_payment():
         # As in a graceful restart, the socket stays open, and the running request ends.
