@@ -19,7 +19,7 @@ mod restore;
 mod tests;
 mod verdict;
 
-pub use moving::{Keys, MovePlan, MoveSide, plan_move};
+pub use moving::{Keys, MovePlan, MoveRefusal, MoveSide, plan_move};
 pub use restore::{joined, ran_twice, replaces};
 pub use verdict::{Expected, Found, Verdict, judge};
 

@@ -16,6 +16,9 @@ pub struct MoveSide {
     /// Whether the other store lacks the latest entry of its audit log. Revoking a token changes
     /// neither a stamp nor a key.
     pub has_own_audit_entry: bool,
+    /// Whether `latchkey init` has prepared this machine's server for it. A running server says
+    /// less, because people also start one on a trial copy.
+    pub is_prepared: bool,
 }
 
 /// Whether the other store of a move has this store's keys. Expired keys do not count.
@@ -55,25 +58,48 @@ fn lets_request_run(record: &Record) -> bool {
 pub enum MovePlan {
     /// The target has everything, so the source only gets its mark.
     CloseSource,
-    /// The same if the target is in use. Otherwise its decisions may only have been for practice.
-    CloseSourceIfServed,
     /// The target is an old copy of the source, and can be emptied.
     RefillTarget,
 }
 
-/// `None` if each store may have something that the other lacks.
-#[must_use]
-pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Option<MovePlan> {
+/// Why a move must change neither store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveRefusal {
+    /// Each store may have something that the other lacks.
+    Diverged,
+    /// The target has released or deleted keys, and may only have done so for practice.
+    FreedKeys,
+}
+
+/// Decides which store survives a move.
+///
+/// # Errors
+/// If the move could lose a key or a decision, or let a request run again.
+pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Result<MovePlan, MoveRefusal> {
     if !source.has_own_audit_entry && has_received(&target.found, source) {
+        let target_is_live = target.is_prepared && !source.is_prepared;
         match source.keys {
-            Keys::None | Keys::AllInOther => return Some(MovePlan::CloseSource),
-            Keys::SomeFreedInOther => return Some(MovePlan::CloseSourceIfServed),
+            Keys::None | Keys::AllInOther => return Ok(MovePlan::CloseSource),
+            Keys::SomeFreedInOther if target_is_live => return Ok(MovePlan::CloseSource),
+            Keys::SomeFreedInOther => return Err(MoveRefusal::FreedKeys),
             Keys::SomeOnlyHere => {}
         }
     }
 
-    let is_old_copy = target.keys != Keys::SomeOnlyHere && source.found.includes(&target.found);
-    is_old_copy.then_some(MovePlan::RefillTarget)
+    let is_old_copy = source.found.includes(&target.found) || is_unused_copy(target, source);
+    if is_old_copy && target.keys != Keys::SomeOnlyHere {
+        return Ok(MovePlan::RefillTarget);
+    }
+    Err(MoveRefusal::Diverged)
+}
+
+/// A server stamps its store even while it is idle. So a copy on which someone has only tried to
+/// start a server has writes that its original lacks, although nobody has decided anything there.
+fn is_unused_copy(copy: &MoveSide, original: &MoveSide) -> bool {
+    let (Some(own), Some(theirs)) = (&copy.found.stamp, &original.found.stamp) else {
+        return false;
+    };
+    own.id == theirs.id && !copy.is_prepared && !copy.has_own_audit_entry
 }
 
 /// Whether a copy or a merge has brought the latest state of `source` into `target`.
@@ -90,8 +116,9 @@ fn has_received(target: &Found, source: &MoveSide) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Keys::{AllInOther, SomeOnlyHere};
+    use super::Keys::{AllInOther, SomeFreedInOther, SomeOnlyHere};
     use super::MovePlan::{CloseSource, RefillTarget};
+    use super::MoveRefusal::{Diverged, FreedKeys};
     use super::*;
     use crate::data_loss::StoreStamp;
     use crate::time::StoreTime;
@@ -105,18 +132,19 @@ mod tests {
             found: Found { stamp: Some(stamp), has_data: true },
             keys,
             has_own_audit_entry: false,
+            is_prepared: false,
         }
     }
 
     #[test]
     fn the_store_that_includes_the_other_one_survives() {
         let old = store(7, [10], AllInOther);
-        assert_eq!(plan_move(&old, &old), Some(CloseSource));
+        assert_eq!(plan_move(&old, &old), Ok(CloseSource));
 
         for keys in [AllInOther, SomeOnlyHere] {
             let live = store(7, [10, 20], keys);
-            assert_eq!(plan_move(&live, &old), Some(RefillTarget));
-            assert_eq!(plan_move(&old, &live), Some(CloseSource));
+            assert_eq!(plan_move(&live, &old), Ok(RefillTarget));
+            assert_eq!(plan_move(&old, &live), Ok(CloseSource));
         }
     }
 
@@ -126,17 +154,51 @@ mod tests {
         let long = store(7, (10..1_000).step_by(10), SomeOnlyHere);
         assert!(long.found.includes(&short.found));
 
-        assert_eq!(plan_move(&long, &short), None);
-        assert_eq!(plan_move(&short, &long), None);
+        assert_eq!(plan_move(&long, &short), Err(Diverged));
+        assert_eq!(plan_move(&short, &long), Err(Diverged));
     }
 
     #[test]
     fn another_installation_is_never_emptied_and_only_takes_over_after_a_merge() {
         let other = store(8, [10], Keys::None);
-        for (keys, plan) in
-            [(Keys::None, None), (SomeOnlyHere, None), (AllInOther, Some(CloseSource))]
-        {
+        for (keys, plan) in [
+            (Keys::None, Err(Diverged)),
+            (SomeOnlyHere, Err(Diverged)),
+            (AllInOther, Ok(CloseSource)),
+        ] {
             assert_eq!(plan_move(&store(7, [10, 20], keys), &other), plan);
+        }
+    }
+
+    #[test]
+    fn only_the_prepared_store_keeps_its_releases() {
+        for (source_is_prepared, target_is_prepared, plan) in [
+            (false, true, Ok(CloseSource)),
+            (true, false, Err(FreedKeys)),
+            (true, true, Err(FreedKeys)),
+            (false, false, Err(FreedKeys)),
+        ] {
+            let source =
+                MoveSide { is_prepared: source_is_prepared, ..store(7, [10], SomeFreedInOther) };
+            let target =
+                MoveSide { is_prepared: target_is_prepared, ..store(7, [10, 20], AllInOther) };
+            assert_eq!(plan_move(&source, &target), plan);
+        }
+    }
+
+    #[test]
+    fn a_copy_that_a_server_has_only_stamped_is_filled_again() {
+        let live = store(7, [10, 20], SomeOnlyHere);
+        let copy = store(7, [10, 30], AllInOther);
+        assert!(!live.found.includes(&copy.found));
+        assert_eq!(plan_move(&live, &copy), Ok(RefillTarget));
+
+        for used in [
+            MoveSide { keys: SomeOnlyHere, ..copy.clone() },
+            MoveSide { has_own_audit_entry: true, ..copy.clone() },
+            MoveSide { is_prepared: true, ..copy },
+        ] {
+            assert_eq!(plan_move(&live, &used), Err(Diverged));
         }
     }
 }

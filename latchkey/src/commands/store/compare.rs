@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 
 use latchkey_admin_api::setup::is_same_store;
 use latchkey_core::data_loss::{Keys, MoveSide};
@@ -14,6 +15,8 @@ use super::is_key;
 use super::opened::Opened;
 use super::restore::{record, removed_since};
 use crate::commands::shared::failure::Failure;
+use crate::config::prepared::find_settings;
+use crate::config::{Prepared, process_variables, resolve_prepared};
 
 /// Fails if two addresses lead to one store. A copy has its original's stamp, so only a write can
 /// tell them apart.
@@ -61,7 +64,24 @@ pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failu
     })
     .await?;
 
-    Ok(MoveSide { found, keys, has_own_audit_entry: has_own_audit_entry(own, other).await? })
+    Ok(MoveSide {
+        found,
+        keys,
+        has_own_audit_entry: has_own_audit_entry(own, other).await?,
+        is_prepared: prepared_stores()?.iter().any(|prepared| prepared.is_at(&own.url)),
+    })
+}
+
+/// The stores that `init` has prepared for this machine's servers.
+pub(super) fn prepared_stores() -> Result<Vec<Prepared>, Failure> {
+    let variables = process_variables();
+    let named = variables.get("LATCHKEY_CONFIG").map(PathBuf::from);
+
+    let mut stores = Vec::new();
+    for settings in find_settings(&variables).into_iter().chain(named) {
+        stores.extend(resolve_prepared(&settings, &variables)?);
+    }
+    Ok(stores)
 }
 
 async fn has_own_audit_entry(own: &Opened, other: &Opened) -> Result<bool, Failure> {

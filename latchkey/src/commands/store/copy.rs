@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_admin_api::setup;
-use latchkey_core::data_loss::{Found, MovePlan, StoreStamp, plan_move};
+use latchkey_core::data_loss::{Found, MovePlan, MoveRefusal, StoreStamp, plan_move};
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
@@ -39,10 +39,8 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
 
     let to = Opened::at(to).await?;
     let filling = prepare_target(&from, &stamp, &to, moves).await?;
-    let keys = match filling {
-        Some(_) => fill(&from, &to).await?,
-        None => total_keys(&to).await?,
-    };
+    let is_copied = filling.is_some();
+    let keys = if is_copied { fill(&from, &to).await? } else { total_keys(&to).await? };
     if from.ask(whole_stamp(&*from.store)).await? != before {
         return Err(still_served(&from));
     }
@@ -58,11 +56,14 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
             "The old store stays usable, and this copy will lack its next keys. `--move` closes the old store.\n",
         );
     }
-    let text = format!(
-        "Copied {} with tokens, audit log and statistics to {}. Start all servers with this store.\n",
-        plain_key_count(keys),
-        to.url
-    );
+
+    let count = plain_key_count(keys);
+    let result = if is_copied {
+        format!("Copied {count} with tokens, audit log and statistics to {}", to.url)
+    } else {
+        format!("{} has the whole copy already, with {count}", to.url)
+    };
+    let text = format!("{result}. Start all servers with this store.\n");
     report(json, &json!({ "keys": keys }), &text);
     Ok(())
 }
@@ -93,29 +94,21 @@ async fn prepare_target<'a>(
     let source = side(from, to).await?;
     let target = side(to, from).await?;
     match plan_move(&source, &target) {
-        Some(MovePlan::CloseSource) => {
-            print_aside(&format!("{} has the whole copy already.\n", to.url));
-            Ok(None)
-        }
-        Some(MovePlan::CloseSourceIfServed) => {
-            let freed =
-                format!("{} has released or deleted keys that {} protects", to.url, from.url);
-            if !to.ask(is_served(&*to.store)).await? {
-                return Err(Failure::NotDone(format!(
-                    "{freed}. Nothing was changed. If that was only practice, name an empty store. \
-                     If it is your live store, start its server, and run the command again."
-                )));
-            }
-            print_aside(&format!("{freed}. Their retries can run: see `latchkey audit`.\n"));
-            Ok(None)
-        }
-        Some(MovePlan::RefillTarget) => {
+        Ok(MovePlan::CloseSource) => Ok(None),
+        Ok(MovePlan::RefillTarget) => {
             let filling = to.ask(Filling::replace(&*to.store, &target.found)).await?;
             let filling = filling.ok_or_else(|| still_served(to))?;
             print_aside(&format!("{} was an old copy, and is filled again.\n", to.url));
             Ok(Some(filling))
         }
-        None => Err(not_empty(to)),
+        Err(MoveRefusal::Diverged) => Err(not_empty(to)),
+        Err(MoveRefusal::FreedKeys) => Err(Failure::NotDone(format!(
+            "{} has released or deleted keys that {} protects, so their retries would run again. \
+             Nothing was changed. If that was only practice, name an empty store. If your clients \
+             pay through that store already, run this command in the folder in which \
+             `latchkey init` has prepared its server.",
+            to.url, from.url
+        ))),
     }
 }
 

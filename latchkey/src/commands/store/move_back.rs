@@ -1,16 +1,14 @@
 //! Decides whether `store copy --move` may open a moved store again. Servers that still name that store would start
 //! on it, so only the store with the latest keys may move back.
 
-use std::path::PathBuf;
-
 use latchkey_core::data_loss::{SeenStamp, StoreStamp};
 use latchkey_state::transfer::find;
 
+use super::compare::prepared_stores;
 use super::opened::Opened;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::former_store::Former;
-use crate::config::prepared::find_settings;
-use crate::config::{Prepared, process_variables, resolve_prepared};
+use crate::config::Prepared;
 use crate::output::print_aside;
 use crate::store::stamp_file;
 
@@ -61,15 +59,15 @@ pub(super) async fn is_successor(
 
 /// The last stamps that this machine's servers have saved of the store with this `id`, at whichever address.
 fn saved_stamps(id: u64) -> Result<Vec<(Prepared, SeenStamp)>, Failure> {
-    let variables = process_variables();
-    let named = variables.get("LATCHKEY_CONFIG").map(PathBuf::from);
     let mut saved = Vec::new();
-    for settings in find_settings(&variables).into_iter().chain(named) {
-        let prepared = resolve_prepared(&settings, &variables)?;
-        let expected = stamp_file::expected(prepared.as_ref())
+    for prepared in prepared_stores()? {
+        let expected = stamp_file::expected(Some(&prepared))
             .map_err(|why| Failure::NotDone(format!("{why}. Nothing was changed.")))?;
-        let seen = expected.and_then(|expected| expected.seen).filter(|seen| seen.store == id);
-        saved.extend(prepared.zip(seen));
+        if let Some(seen) = expected.and_then(|expected| expected.seen)
+            && seen.store == id
+        {
+            saved.push((prepared, seen));
+        }
     }
     Ok(saved)
 }

@@ -191,8 +191,18 @@ async fn a_move_brings_no_revoked_token_back_from_a_trial_copy() -> anyhow::Resu
 }
 
 #[tokio::test]
-async fn a_move_keeps_the_decisions_of_a_copy_only_if_that_copy_is_in_use() -> anyhow::Result<()> {
+async fn a_move_adopts_no_practice_decision_although_the_trial_server_runs() -> anyhow::Result<()> {
     run("second_stores.py", "practice").await
+}
+
+#[tokio::test]
+async fn a_move_keeps_the_decisions_of_the_prepared_store() -> anyhow::Result<()> {
+    run("second_stores.py", "live_decision").await
+}
+
+#[tokio::test]
+async fn a_move_refills_a_copy_on_which_a_server_was_only_tried() -> anyhow::Result<()> {
+    run("second_stores.py", "rehearsal").await
 }
 
 #[tokio::test]

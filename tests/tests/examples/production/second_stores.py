@@ -100,12 +100,41 @@ def practice():
         on_copy = f"--store {REDIS} --store-must-exist=false"
         site.serve(flags=on_copy, **site.secrets())
         until("the key is deleted", lambda: site.run("keys delete a --client acme --reason practice --yes", None).returncode == 0, pause_s=0.5)
+        site.run(f"store copy --move {OLD} {REDIS}", 1, "only practice")
         site.kill("server")
         site.run(f"store copy --move {OLD} {REDIS}", 1, "only practice")
+        site.pay("b", paid="a")
 
-        site.serve(flags=on_copy)
-        until("the move sees the server", lambda: "retries can run" in site.run(f"store copy --move {OLD} {REDIS}", None).stderr)
+
+def live_decision():
+    with Site() as site:
+        site.variables["LATCHKEY_ADMIN_TOKEN"] = site.run(f"init --store {OLD}").stdout.strip()
+        site.pay("a")
+        site.run(f"store copy {OLD} {REDIS}")
+        site.run(f"init --store {REDIS}")
+        site.serve(**site.secrets())
+        until("the key is deleted", lambda: site.run("keys delete a --client acme --reason refunded --yes", None).returncode == 0, pause_s=0.5)
+
+        assert "has the whole copy already" in site.run(f"store copy --move {OLD} {REDIS}").stdout
         site.expect_closed(OLD)
+
+
+def rehearsal():
+    with Site() as site:
+        site.run(f"init --store {OLD}")
+        site.pay("a")
+        site.run(f"store copy {OLD} {POSTGRES}")
+        site.pay("b")
+        site.serve(flags=f"--store {POSTGRES} --store-must-exist=false")
+        site.run(f"store copy --move {OLD} {POSTGRES}", 1, "A server uses")
+        site.processes["server"].terminate()
+        site.processes.pop("server").wait()
+
+        run_printed(site, site.run(f"init --store {POSTGRES}", 1, "trial copy").stderr, "latchkey store copy")
+        site.expect_closed(OLD)
+        site.run(f"init --store {POSTGRES}")
+        site.pay("c", paid="ab")
+        site.run("store check")
 
 
 def second_addresses():
