@@ -1,7 +1,7 @@
 # Envoy with Latchkey in front of a payment service. docs/server-details.md has the commands to try it.
 #
 # To guard your own service, adapt the lines marked CHANGE, then run `docker compose up --detach --build`.
-# Before each restart, drain Envoy: `docker compose exec envoy latchkey drain --envoy 127.0.0.1:9901`.
+# Once clients pay, drain Envoy before each restart. The same page says how.
 # It needs Docker Compose 2.23.1 or later, and the program from `cargo xtask dist` next to this file.
 services:
   envoy:

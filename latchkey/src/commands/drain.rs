@@ -16,7 +16,10 @@ Exit codes:
   3  Envoy's admin endpoint is unavailable
 
 Examples:
-  latchkey drain --envoy http://127.0.0.1:9901 && sudo systemctl restart envoy";
+  latchkey drain --envoy http://127.0.0.1:9901 --stop && sudo systemctl restart envoy";
+
+const NO_SERVER: &str = "This gateway reaches no server. Start one with the address, token and TLS \
+    settings that the gateway has now, and run this command again.";
 
 /// The arguments of `drain`.
 #[derive(Args, Debug)]
@@ -27,6 +30,9 @@ pub struct DrainArguments {
     /// When to give up on unfinished work. Allow 70 s more than your rules' timeout and their time for late answers
     #[arg(long, value_name = "DURATION", default_value = "400s")]
     timeout: humantime::Duration,
+    /// Stop Envoy as soon as it is drained, so that no idle connection brings another request
+    #[arg(long)]
+    stop: bool,
 }
 
 pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
@@ -39,23 +45,26 @@ pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
     })?;
 
     match outcome {
-        Outcome::Drained { has_connections } => {
-            if has_connections {
-                print_aside(
-                    "Idle connections are still open, and can bring a new request. Unless \
-                     Envoy stops within this command line, end their clients, and drain again.\n",
-                );
-            }
-            print("Drained. Stop or restart Envoy now.\n");
-            Ok(())
+        Outcome::Drained { .. } if arguments.stop => {
+            print("Drained and stopped. Start Envoy now.\n")
         }
-        Outcome::TimedOut { unfinished } => Err(Failure::NotDone(format!(
-            "Not drained after {}. A stop would lose {unfinished}. Check that a server is up, and run \
-             this command again. If you stop Envoy anyway, keys can get stuck, and retries of \
-             observed requests can run again.",
-            arguments.timeout
-        ))),
+        Outcome::Drained { has_connections: false } => {
+            print("Drained. Stop or restart Envoy now.\n")
+        }
+        Outcome::Drained { has_connections: true } => print(
+            "Idle connections can still bring a request, which a restart would cut off. Unless this \
+             command line stops Envoy at once, run the drain again with --stop.\n",
+        ),
+        Outcome::TimedOut { unfinished, reaches_no_server } => {
+            let next_step = if reaches_no_server { NO_SERVER } else { "Run this command again." };
+            return Err(Failure::NotDone(format!(
+                "Not drained after {}. A stop would lose {unfinished}. {next_step} If you stop \
+                 Envoy anyway, keys can get stuck, and retries of observed requests can run again.",
+                arguments.timeout
+            )));
+        }
     }
+    Ok(())
 }
 
 async fn drain(arguments: &DrainArguments) -> anyhow::Result<Outcome> {
@@ -66,7 +75,12 @@ async fn drain(arguments: &DrainArguments) -> anyhow::Result<Outcome> {
     drain.leave_rotation().await?;
 
     print_aside("Closing Envoy's listeners.\n");
-    drain.finish().await
+    let outcome = drain.finish().await?;
+
+    if arguments.stop && matches!(outcome, Outcome::Drained { .. }) {
+        drain.stop_envoy().await?;
+    }
+    Ok(outcome)
 }
 
 fn show_progress(work: &str) {

@@ -79,6 +79,11 @@ impl Activity {
             && self.workers_reporting.or(self.state_reached_at).is_some()
     }
 
+    /// Whether the filter's last call to a server has failed.
+    pub(super) fn reaches_no_server(&self) -> bool {
+        self.state_reached_at == Some(0)
+    }
+
     /// The work that is left, in words.
     pub(super) fn unfinished(&self) -> Vec<String> {
         let mut work = Vec::new();

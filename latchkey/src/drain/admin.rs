@@ -30,6 +30,9 @@ impl EnvoyAdmin {
     /// Returns the body of a successful response.
     async fn call(&self, method: Method, path: &str) -> Result<String> {
         ensure!(self.url.starts_with("http://"), "Envoy's admin endpoint speaks plain HTTP");
+        // Each path would become a part of the query, and Envoy would seem to obey.
+        ensure!(!self.url.contains(['?', '#']), "The address must not have a `?` or a `#`");
+
         let url = format!("{}/{path}", self.url);
         let request = Request::builder().method(method).uri(url).body(())?;
         let settings = Agent::config_builder().proxy(None).timeout_global(Some(TIMEOUT));

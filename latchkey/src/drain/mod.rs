@@ -24,6 +24,8 @@ const QUIET_WHILE_OPEN: Duration = Duration::from_secs(6);
 /// Such a filter sends its last observations within this time.
 const QUIET_WHEN_CLOSED: Duration = Duration::from_secs(2);
 
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
+
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Drain {
@@ -44,6 +46,7 @@ pub(crate) enum Outcome {
     },
     TimedOut {
         unfinished: String,
+        reaches_no_server: bool,
     },
 }
 
@@ -84,6 +87,19 @@ impl Drain {
         self.wait_until_quiet(Listeners::Closed).await
     }
 
+    /// Ends Envoy, and waits until a new one can take its admin port.
+    pub(crate) async fn stop_envoy(&self) -> Result<()> {
+        // Envoy may exit before it responds.
+        let _may_be_gone = self.admin.post("quitquitquit").await;
+
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        while self.admin.get("server_info").await.is_ok() {
+            ensure!(Instant::now() < deadline, "Envoy is drained, but has not stopped");
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     async fn wait_until_quiet(&self, listeners: Listeners) -> Result<Outcome> {
         let (quiet_for, timeout) = match listeners {
             Listeners::Open => (QUIET_WHILE_OPEN, LEAVING_MAX.min(self.timeout / 2)),
@@ -107,9 +123,15 @@ impl Drain {
                     return Ok(Outcome::Drained { has_connections: activity.connections > 0 });
                 }
             } else if self.started.elapsed() >= timeout {
-                return Ok(Outcome::TimedOut { unfinished: awaited.join(", and ") });
+                return Ok(Outcome::TimedOut {
+                    unfinished: awaited.join(", and "),
+                    reaches_no_server: activity.reaches_no_server(),
+                });
             } else {
                 busy_at = Instant::now();
+                if activity.reaches_no_server() {
+                    awaited.push("a server. This gateway reaches none".to_owned());
+                }
             }
 
             for work in awaited {

@@ -132,7 +132,9 @@ pub(super) async fn drain(admin: SocketAddr) {
 
     match finish.await {
         Ok(Outcome::Drained { .. }) => {}
-        Ok(Outcome::TimedOut { unfinished }) => log("up", &format!("giving up on {unfinished}")),
+        Ok(Outcome::TimedOut { unfinished, .. }) => {
+            log("up", &format!("giving up on {unfinished}"))
+        }
         Err(error) => log("up", &format!("{error:#}")),
     }
 }

@@ -37,8 +37,9 @@ class Gateway(Shop):
         return call
 
     def expect_unfinished(self, work):
-        done = self.run(f"drain --envoy 127.0.0.1:{self.admin} --timeout 1s", 1)
+        done = self.run(f"drain --envoy 127.0.0.1:{self.admin} --timeout 1s --stop", 1)
         assert work in done.stderr.split("Not drained")[1], done
+        assert self.processes["envoy"].poll() is None, "an unfinished drain has stopped Envoy"
 
     def drain(self):
         self.run(f"drain --envoy http://127.0.0.1:{self.admin}")
@@ -57,6 +58,7 @@ def observing(hidden=None):
             gateway.expect_unfinished("running requests")
         expect(call.response().status, 201)
         gateway.expect_unfinished("reports")
+        gateway.expect_unfinished("reaches no server")
         gateway.serve("first", gateway.first)
         gateway.drain()
 
@@ -108,7 +110,7 @@ def open_connection():
         for connection in connections:
             connection.request("GET", "/")
             connection.getresponse().read()
-        until("drained", lambda: "Idle connections" in gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin} --timeout 2s", None).stderr)
+        until("drained", lambda: "Idle connections" in gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin} --timeout 2s", None).stdout)
 
         for number, connection in enumerate(connections):
             headers = {"authorization": f"Bearer {gateway.login}", "idempotency-key": f"key-{number}"}
@@ -117,10 +119,24 @@ def open_connection():
             expect((response.status, response.will_close), (201, True))
 
 
+def stopping():
+    with Gateway("observe") as gateway:
+        gateway.restart_envoy()
+        idle = HTTPConnection("127.0.0.1", gateway.port)
+        idle.request("GET", "/")
+        idle.getresponse().read()
+
+        until("drained", lambda: gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin} --timeout 2s --stop", None).returncode == 0)
+        idle.sock.settimeout(120)
+        expect(idle.sock.recv(1), b"")
+        expect(gateway.processes["envoy"].wait(120), 0)
+
+
 def without_gauges():
     with Gateway("enforce") as gateway:
         gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin}", 3, "Cannot use")
         gateway.run(f"drain --envoy https://127.0.0.1:{gateway.admin}", 3, "plain HTTP")
+        gateway.run(f"drain --envoy 127.0.0.1:{gateway.admin}/config_dump?x=", 3, "must not have")
         gateway.server.answer = lambda _: (201, None)
         gateway.run(f"drain --envoy 127.0.0.1:{gateway.server.server_port}", 3, "not Envoy's admin endpoint")
 

@@ -144,6 +144,11 @@ async fn an_open_connection_pays_through_the_internal_listener_of_a_drained_envo
 }
 
 #[tokio::test]
+async fn a_drain_that_stops_envoy_leaves_no_idle_connection_open() -> anyhow::Result<()> {
+    run("drain.py", "stopping").await
+}
+
+#[tokio::test]
 async fn a_drain_tells_hidden_gauges_from_an_envoy_without_the_filter() -> anyhow::Result<()> {
     run("drain.py", "without_gauges").await
 }

@@ -33,6 +33,7 @@ class Api(Shop):
         super().__init__(self.rules, servers=1)
         self.followed = set()
         self.admin_port = self.reserve_port()
+        self.admin_url = f"http://127.0.0.1:{self.admin_port}"
         address = {"socket_address": {"address": "127.0.0.1", "port_value": self.admin_port}}
         self.append("envoy.yaml", f"admin:\n  address: {json.dumps(address)}")
 
@@ -248,7 +249,7 @@ def questions(api):
     api.answer_once(503)
     until("the retry after a 503 runs", lambda: api.pay("shed") == 201)
 
-    with api.following("drain", f"http://127.0.0.1:{api.admin_port}", **asked):
+    with api.following("drain", api.admin_url, **asked):
         api.restart_envoy()
     with api.following("restarts", **asked), api.during_a_payment():
         # As in a graceful restart, the socket stays open, and the running request ends.
@@ -271,7 +272,7 @@ def access(api):
 
     api.kill("second")
     api.serve("second", api.second, f"--store {POSTGRES}", LATCHKEY_SECRET=api.secrets()["LATCHKEY_SECRET"])
-    with api.following("access", POSTGRES, folder / "server.crt", folder / "server.key", folder):
+    with api.following("access", POSTGRES, folder / "server.crt", folder / "server.key", folder, api.admin_url):
         api.variables["LATCHKEY_CA_FILE"] = str(folder / "ca.crt")
     assert api.variables["LATCHKEY_SERVER"].startswith("https://")
 
