@@ -6,7 +6,7 @@ use std::process::Command;
 
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_tests::manual::ROOT;
-use latchkey_tests::tools::{Tools, fetched, output, program};
+use latchkey_tests::tools::{Tools, can_run, fetched, output, program};
 
 /// The modules of one command share an Envoy.
 fn unittest(modules: &[&str]) -> anyhow::Result<Command> {
@@ -32,6 +32,16 @@ fn outcomes_let_no_request_run_again_after_its_work() -> anyhow::Result<()> {
 #[test]
 fn caddy_repeats_no_request_with_the_pages_rule() -> anyhow::Result<()> {
     output(unittest(&["caddy"])?.env("CADDY", fetched(&["caddy"])?)).map(drop)
+}
+
+/// HAProxy comes from Debian's package, which CONTRIBUTING.md lists for a release.
+#[test]
+fn haproxy_repeats_no_request_over_http1() -> anyhow::Result<()> {
+    if !can_run(&["haproxy", "-v"], "HAProxy") {
+        return Ok(());
+    }
+
+    output(&mut unittest(&["haproxy"])?).map(drop)
 }
 
 #[test]
