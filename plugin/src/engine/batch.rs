@@ -6,7 +6,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{Message, RawReply, encode_operation, read_result, state_v1 as wire};
 
 use super::execution::{Need, OperationState, Stage};
-use super::failed_calls::read_answer;
+use super::failed_calls::read_call_result;
 use super::lanes::{Batch, Lane};
 use super::pacing::Gathering;
 use super::{CallResult, Command, Engine};
@@ -15,7 +15,7 @@ use super::{CallResult, Command, Engine};
 const HEARTBEAT_US: u64 = 10_000_000;
 
 /// The interval between the empty calls to the server that fetch the store's time, until one succeeds, in µs.
-const GREETING_AGAIN_US: u64 = 250_000;
+const CLOCK_FETCH_INTERVAL_US: u64 = 250_000;
 
 /// The most operations in one call. With a small stored response for each claim, the reply stays
 /// far below its size limit.
@@ -28,17 +28,19 @@ const BATCH_BYTES_MAX: usize = 900_000;
 impl Engine {
     /// Sends the queued operations to the server, up to each queue's limit on concurrent calls.
     pub(super) fn flush(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        if self.clock.at(now_us).is_none() || self.lanes.is_empty() {
-            self.greet(now_us, out);
+        let is_clock_known = self.clock.at(now_us).is_some();
+        if !is_clock_known || self.lanes.is_empty() {
+            self.send_empty_call_if_due(now_us, out);
             return;
         }
+
         for lane in Lane::ALL {
             let mut free_calls = self.free_calls(lane, now_us);
             // Operations that do not fit into one batch go out in the next batch.
             while free_calls > 0 && !self.lanes.of(lane).is_empty() {
-                let (batch, operations) = self.gather(lane, now_us);
+                let (batch, operations) = self.fill_batch(lane, now_us);
                 if !operations.is_empty() {
-                    self.call(batch, operations, out);
+                    self.send_batch(batch, operations, out);
                     free_calls = free_calls.saturating_sub(1);
                 }
             }
@@ -57,27 +59,30 @@ impl Engine {
     }
 
     /// Sends an empty call to the server if one is due. The call announces this gateway and fetches the store's time.
-    fn greet(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    fn send_empty_call_if_due(&mut self, now_us: u64, out: &mut Vec<Command>) {
         let is_clock_known = self.clock.at(now_us).is_some();
         // A draining engine sends no heartbeats. It only fetches the store's time if requests need
         // that for their claims.
-        let needs_no_greeting = self.draining && (is_clock_known || self.executions.is_empty());
-        if !self.batches.is_empty() || needs_no_greeting {
+        let needs_no_empty_call = self.draining && (is_clock_known || self.executions.is_empty());
+        if !self.batches.is_empty() || needs_no_empty_call {
             return;
         }
-        let pause_us = if is_clock_known { HEARTBEAT_US } else { GREETING_AGAIN_US };
-        let is_due = self.last_call_us.is_none_or(|at| now_us.saturating_sub(at) >= pause_us);
+
+        let interval_us = if is_clock_known { HEARTBEAT_US } else { CLOCK_FETCH_INTERVAL_US };
+        let is_due =
+            self.last_call_us.is_none_or(|last_us| now_us.saturating_sub(last_us) >= interval_us);
         if is_due {
-            self.call(Batch::new(Lane::Usual, now_us), Vec::new(), out);
+            self.send_batch(Batch::new(Lane::Usual, now_us), Vec::new(), out);
         }
     }
 
     /// Takes the operations for one call from the front of the queue `lane`. Parts of a split batch are kept apart.
-    fn gather(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
-        let operations_max = if self.is_narrow(lane, now_us) { 1 } else { OPERATIONS_MAX };
+    fn fill_batch(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
+        let operations_max = if self.is_serial(lane, now_us) { 1 } else { OPERATIONS_MAX };
         let group = self.lanes.first_group(lane);
         let mut batch = Batch { group, ..Batch::new(lane, now_us) };
         let mut operations = Vec::with_capacity(self.lanes.of(lane).len().min(operations_max));
+
         let mut bytes = 0_usize;
         while operations.len() < operations_max && bytes <= BATCH_BYTES_MAX {
             let Some(id) = self.lanes.pop_if_in_group(lane, group) else { break };
@@ -89,6 +94,7 @@ impl Engine {
             batch.executions.push(id);
             operations.push(operation);
         }
+
         (batch, operations)
     }
 
@@ -100,6 +106,7 @@ impl Engine {
         if execution.operation != OperationState::Queued {
             return None;
         }
+
         let need = execution.needs(now_us);
         // A large response has arrived while the execution was queued for a lease renewal. Move the
         // execution to the queue for large responses.
@@ -107,12 +114,14 @@ impl Engine {
             self.enqueue(id, None, now_us);
             return None;
         }
+
         // To save hashing, a new request's claim omits the digests for recognising a redirected request. A waiting
         // duplicate sends them, because the request that it waits for may end with a redirect.
-        let is_first = matches!(execution.stage, Stage::Claiming { .. });
-        if need == Need::Claim && !is_first {
+        let is_new_request = matches!(execution.stage, Stage::Claiming { .. });
+        if need == Need::Claim && !is_new_request {
             execution.add_deliveries(&self.secrets);
         }
+
         let Some(event) = execution.event(need, &self.secrets, now_us) else {
             execution.operation = OperationState::Idle;
             return None;
@@ -121,32 +130,41 @@ impl Engine {
         let void_after = StoreTime(store_now_us.saturating_add(timeout_us));
         let event = Event::Filter { void_after, event };
         let mut message = encode_operation(Operation { identity: execution.identity, event })?;
+
         let rule_allows_waiting =
             self.config.rules.get(execution.rule).is_some_and(|rule| rule.on_conflict.wait_ms > 0);
-        message.may_wait = rule_allows_waiting && matches!(execution.stage, Stage::Claiming { .. });
+        message.may_wait = rule_allows_waiting && is_new_request;
         message.waits = matches!(execution.stage, Stage::Waiting { .. });
+
         execution.operation = OperationState::Sent { need, at_us: now_us };
         execution.void_us = now_us.saturating_add(timeout_us);
         Some(message)
     }
 
-    fn call(&mut self, batch: Batch, operations: Vec<wire::Operation>, out: &mut Vec<Command>) {
+    fn send_batch(
+        &mut self,
+        batch: Batch,
+        operations: Vec<wire::Operation>,
+        out: &mut Vec<Command>,
+    ) {
         let in_flight = u32::try_from(self.executions_in_flight()).unwrap_or(u32::MAX);
         let reported = std::mem::take(&mut self.unreported);
         self.gateway.executions_in_flight = in_flight;
         self.gateway.timeout_ms = self.config.state.timeout_ms;
         self.gateway.unkeyed = reported.unkeyed;
         self.gateway.state_failures = reported.state_failures;
+
         // Send the list of rules only periodically, so that most calls stay small.
         if operations.is_empty() || batch.sent_us >= self.next_rule_list_us {
             self.next_rule_list_us = batch.sent_us.saturating_add(HEARTBEAT_US);
-            self.gateway.enforcing_rules = self.rules_in(RuleMode::Enforce);
-            self.gateway.observing_rules = self.rules_in(RuleMode::Observe);
+            self.gateway.enforcing_rules = self.rule_names_in(RuleMode::Enforce);
+            self.gateway.observing_rules = self.rule_names_in(RuleMode::Observe);
         }
         let body = encode_request(&mut self.gateway, operations);
         self.gateway.enforcing_rules.clear();
         self.gateway.observing_rules.clear();
-        let id = self.fresh_id();
+
+        let id = self.allocate_id();
         out.push(Command::CallState {
             batch: id,
             body,
@@ -156,9 +174,13 @@ impl Engine {
         self.batches.insert(id, Batch { reported, ..batch });
     }
 
-    fn rules_in(&self, mode: RuleMode) -> Vec<String> {
-        let rules = self.config.rules.iter().filter(|rule| rule.mode == mode);
-        rules.map(|rule| rule.name.clone()).collect()
+    fn rule_names_in(&self, mode: RuleMode) -> Vec<String> {
+        self.config
+            .rules
+            .iter()
+            .filter(|rule| rule.mode == mode)
+            .map(|rule| rule.name.clone())
+            .collect()
     }
 
     /// Whether the latest call to the server got a reply. `None` if no call has ended since this method last ran.
@@ -167,26 +189,28 @@ impl Engine {
     }
 
     /// A call to the server has ended.
-    pub(super) fn state_answered(
+    pub(super) fn on_state_response(
         &mut self,
-        batch: u64,
-        answer: CallResult,
+        batch_id: u64,
+        result: CallResult,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let Some(batch) = self.batches.remove(&batch) else { return };
+        let Some(batch) = self.batches.remove(&batch_id) else { return };
         self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now_us);
-        let reply = read_answer(answer);
+
+        let reply = read_call_result(result);
         // Any service's empty body decodes as a reply, so check for the store's time, which only our server sends.
         self.server_reached = Some(reply.as_ref().is_ok_and(|reply| reply.now_us > 0));
+
         match reply {
-            Ok(reply) => self.batch_replied(batch, reply, now_us, out),
-            Err(error) => self.batch_failed(batch, &error, now_us, out),
+            Ok(reply) => self.on_batch_reply(batch, reply, now_us, out),
+            Err(error) => self.on_batch_failure(batch, &error, now_us, out),
         }
     }
 
     /// `reply` has one result for each execution of `batch`, in the same order.
-    fn batch_replied(
+    fn on_batch_reply(
         &mut self,
         batch: Batch,
         reply: RawReply,
@@ -198,19 +222,23 @@ impl Engine {
         if batch.lane == Lane::Usual {
             self.round_trip.observe(now_us.saturating_sub(batch.sent_us));
         }
+
         if batch.group.is_some() {
             // A failed batch was split for the retry, and one part has now succeeded. So the remaining parts no
             // longer need separate calls.
-            self.lanes.joined_up_to = self.fresh_id();
+            self.lanes.merged_up_to = self.allocate_id();
         }
         self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
+
         let mut results = reply.results.into_iter();
         for id in batch.executions {
             match results.next().map(|result| read_result(&result)) {
-                Some(Ok((result, key))) => self.operation_answered(id, result, key, now_us, out),
+                Some(Ok((result, key_standing))) => {
+                    self.on_operation_result(id, result, key_standing, now_us, out);
+                }
                 Some(Err(_)) | None => self.retry_unanswered(id, now_us),
             }
-            self.drop_if_over(id);
+            self.remove_if_finished(id);
         }
     }
 }

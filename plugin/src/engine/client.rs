@@ -25,12 +25,12 @@ pub(super) enum Stored {
 
 impl Execution {
     /// Answers the client, if it still waits.
-    pub(super) fn answer_client(&mut self, answer: HttpResponse, out: &mut Vec<Command>) {
-        if let Some(stream) = self.stream.take() {
-            let answer = if self.request.cross_origin { answer.exposed() } else { answer };
-            let attempt = self.ticket().map(|ticket| ticket.attempt);
-            out.push(Command::Answer { stream, answer, attempt });
-        }
+    pub(super) fn answer_client(&mut self, response: HttpResponse, out: &mut Vec<Command>) {
+        let Some(stream) = self.stream.take() else { return };
+
+        let response = if self.request.cross_origin { response.exposed() } else { response };
+        let attempt = self.ticket().map(|ticket| ticket.attempt);
+        out.push(Command::Answer { stream, answer: response, attempt });
     }
 
     /// Answers the client with the server's decision, such as a replay or a conflict, and ends the
@@ -41,11 +41,11 @@ impl Execution {
         rule: &Rule,
         out: &mut Vec<Command>,
     ) {
-        let (answer, metric) = HttpResponse::verdict(verdict, rule);
+        let (response, metric) = HttpResponse::verdict(verdict, rule);
         if self.stream.is_some() {
             out.push(Command::Count(metric));
         }
-        self.answer_client(answer.about(self.key_standing, &rule.responses), out);
+        self.answer_client(response.about(self.key_standing, &rule.responses), out);
         self.stage = Stage::Gone;
     }
 
@@ -59,7 +59,12 @@ impl Execution {
 
     /// Stops the client's wait for the server at its deadline. A pending claim is then abandoned,
     /// but storing an outcome is still retried.
-    pub(super) fn lose_patience(&mut self, rule: &Rule, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn check_client_deadline(
+        &mut self,
+        rule: &Rule,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
         match &mut self.stage {
             Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
                 let is_template = key::template(&self.claim.subject.key).is_some();
@@ -82,6 +87,7 @@ impl Execution {
     /// Gives up on getting a claim. The request then passes unguarded, or its client gets an error.
     pub(super) fn give_up(&mut self, rule: &Rule, passes_unguarded: bool, out: &mut Vec<Command>) {
         out.push(Command::Count(Metric::StateFailures));
+
         if passes_unguarded {
             if let Some(stream) = self.stream.take() {
                 out.push(Command::Count(Metric::Bypassed));
@@ -91,37 +97,41 @@ impl Execution {
             let problem = responses::state_unavailable(rule.retry.backoff);
             self.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
         }
+
         self.abandon();
     }
 
     /// Gives the client the response of its own execution, unless the client already has it.
     pub(super) fn answer_with_fresh_response(&mut self, stored: Stored, out: &mut Vec<Command>) {
-        let Stage::Reporting { report, answer, answer_by_us } = &mut self.stage else { return };
+        let Stage::Reporting { report, response, answer_by_us } = &mut self.stage else { return };
         let unstored = stored == Stored::NotInTime;
+
         // Count the unstored outcome even if the client already has its response. Clearing the
         // deadline prevents a second count.
         if unstored && *answer_by_us != u64::MAX {
             *answer_by_us = u64::MAX;
             out.push(Command::Count(Metric::Unstored));
         }
-        let Some(fresh) = answer.take() else { return };
+
+        let Some(fresh) = response.take() else { return };
         let is_refusal = !self.response.may_be_receipt() && !self.claim.subject.is_session;
         let is_unstored_refusal = unstored && is_refusal && matches!(report, Report::Complete(_));
         let unstored_hint = is_unstored_refusal.then_some(Hint::UNSTORED_FAILURE);
+
         match fresh {
-            FreshResponse::FromFilter { mut answer, is_body_in_outcome } => {
-                if is_body_in_outcome && let Report::Complete(Outcome::Response(response)) = report
-                {
+            FreshResponse::FromFilter { mut response, is_body_in_outcome } => {
+                if is_body_in_outcome && let Report::Complete(Outcome::Response(outcome)) = report {
                     // Move the body out of the outcome only once the server has stored it. Until then, copy it.
-                    answer.body = if stored == Stored::Yes {
-                        std::mem::take(&mut response.body)
+                    response.body = if stored == Stored::Yes {
+                        std::mem::take(&mut outcome.body)
                     } else {
-                        response.body.clone()
+                        outcome.body.clone()
                     };
                 }
-                let answer =
-                    if unstored { answer.unstored().with_hint(unstored_hint) } else { answer };
-                self.answer_client(answer, out);
+                if unstored {
+                    response = response.unstored().with_hint(unstored_hint);
+                }
+                self.answer_client(response, out);
             }
             FreshResponse::PausedInEnvoy { hint } => {
                 if let Some(stream) = self.stream.take() {

@@ -8,8 +8,15 @@
 /// A lower bound of the store's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockEstimate {
-    /// A reading of the store's clock, and the gateway's clock at the same moment or later, in µs.
-    seen: Option<(u64, u64)>,
+    reading: Option<Reading>,
+}
+
+/// A reading of the store's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Reading {
+    store_us: u64,
+    /// The gateway's clock at the same moment or later.
+    gateway_us: u64,
 }
 
 impl ClockEstimate {
@@ -18,15 +25,22 @@ impl ClockEstimate {
     /// Keeps the tightest bound. If the store's time is more than `timeout_us` behind it, the
     /// store's clock has changed, and the estimate starts again.
     pub fn observe(&mut self, store_us: u64, now_us: u64, timeout_us: u64) {
-        let known = self.at(now_us).filter(|known| store_us.saturating_add(timeout_us) >= *known);
-        self.seen = Some((known.map_or(store_us, |known| known.max(store_us)), now_us));
+        let bound_us = match self.at(now_us) {
+            Some(known_us) if store_us.saturating_add(timeout_us) >= known_us => {
+                known_us.max(store_us)
+            }
+            Some(_) | None => store_us,
+        };
+        self.reading = Some(Reading { store_us: bound_us, gateway_us: now_us });
     }
 
     /// A lower bound of the store's time when the gateway's clock reads `now_us`. `None` before the
     /// server's first reply.
     #[must_use]
     pub fn at(&self, now_us: u64) -> Option<u64> {
-        self.seen.map(|(store, ours)| store.saturating_add(now_us.saturating_sub(ours)))
+        let reading = self.reading?;
+        let elapsed_us = now_us.saturating_sub(reading.gateway_us);
+        Some(reading.store_us.saturating_add(elapsed_us))
     }
 }
 

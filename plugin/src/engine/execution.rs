@@ -132,7 +132,7 @@ pub(super) enum Stage {
     Reporting {
         report: Report,
         /// The response, until the client gets it.
-        answer: Option<FreshResponse>,
+        response: Option<FreshResponse>,
         /// When the client stops waiting for the server.
         answer_by_us: u64,
     },
@@ -161,12 +161,12 @@ pub(super) enum Report {
     Fail { kind: FailKind, status: Option<u16>, retry_after_us: u64, has_timed_out: bool },
 }
 
-/// The answer to the client that caused the execution.
+/// The response for the client that caused the execution.
 #[derive(Debug)]
 pub(super) enum FreshResponse {
     /// A response that the filter sends. With `is_body_in_outcome`, only the outcome being stored holds the body
-    /// until the client is answered, and `answer` has none. So the body is in memory only once.
-    FromFilter { answer: HttpResponse, is_body_in_outcome: bool },
+    /// until the client is answered, and `response` has none. So the body is in memory only once.
+    FromFilter { response: HttpResponse, is_body_in_outcome: bool },
     /// The upstream's response, which is paused in Envoy until the engine releases it.
     PausedInEnvoy {
         /// Headers that tell the client whether to retry. `None` keeps the upstream's own advice.
@@ -276,6 +276,7 @@ impl Execution {
             recipient,
         } = guarded;
         let request = Request { cluster, send, digests, client_key };
+
         Self {
             stream: Some(stream),
             rule,
@@ -319,15 +320,15 @@ impl Execution {
         match &self.stage {
             // Until the request is sent upstream, it is charged the memory that was counted when it was admitted.
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.bytes,
-            Stage::Reporting { report, answer, .. } => {
+            Stage::Reporting { report, response, .. } => {
                 let mut bytes = report.bytes();
                 // Also count a late upstream response that has arrived while the timeout is still being reported.
                 if let Listening::Answered { report: late_report, .. } = &self.listening {
                     bytes = bytes.saturating_add(late_report.bytes());
                 }
-                if let Some(FreshResponse::FromFilter { answer, .. }) = answer {
-                    bytes = bytes.saturating_add(size_of(&answer.headers));
-                    bytes = bytes.saturating_add(answer.body.len());
+                if let Some(FreshResponse::FromFilter { response, .. }) = response {
+                    bytes = bytes.saturating_add(size_of(&response.headers));
+                    bytes = bytes.saturating_add(response.body.len());
                 }
                 bytes as u64
             }
@@ -336,12 +337,12 @@ impl Execution {
     }
 
     /// Whether the execution is retrying a failed call to the server, and no client waits for the result.
-    pub(super) const fn is_left_over(&self) -> bool {
+    pub(super) const fn is_background_retry(&self) -> bool {
         self.stream.is_none() && self.tries > 0
     }
 
     /// The server granted the claim that went out at `sent_us`.
-    pub(super) fn granted(&mut self, claimed: Claimed, sent_us: u64) {
+    pub(super) fn accept_grant(&mut self, claimed: Claimed, sent_us: u64) {
         self.claim_may_have_landed = true;
         self.lease = Lease::new(claimed.lease_left_us, claimed.terms.lease_us, sent_us);
         self.earlier_attempts = EarlierAttempts {
@@ -394,7 +395,9 @@ impl Execution {
     pub(super) fn abandon(&mut self) {
         self.stage = Stage::Abandoning;
         self.tries = 0;
-        if self.has_nothing_to_report() && !matches!(self.operation, OperationState::Sent { .. }) {
+
+        let is_in_flight = matches!(self.operation, OperationState::Sent { .. });
+        if self.has_nothing_to_report() && !is_in_flight {
             self.stage = Stage::Gone;
         }
     }

@@ -46,7 +46,7 @@ pub(super) struct CallError {
 
 impl Engine {
     /// Handles a failed call to the server: schedules a retry of each operation in `batch`.
-    pub(super) fn batch_failed(
+    pub(super) fn on_batch_failure(
         &mut self,
         batch: Batch,
         error: &CallError,
@@ -58,17 +58,18 @@ impl Engine {
         out.push(Command::Count(Metric::StateCallsFailed));
         // Keep this wording: the alerts of released versions tell operators to search the log for it.
         self.warn(now_us, &format!("a call to the state failed: {}", error.message), out);
+
         // Split the failed batch in two, because one of its operations may be the cause. Each
         // further failure halves it again, until the bad operation is alone.
         let (first_group, second_group) = match error.failure {
             CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => (None, None),
-            CallFailure::Unknown => (Some(self.fresh_id()), Some(self.fresh_id())),
+            CallFailure::Unknown => (Some(self.allocate_id()), Some(self.allocate_id())),
         };
         let half = batch.executions.len() / 2;
         for (index, id) in batch.executions.into_iter().enumerate() {
             let group = if index < half { first_group } else { second_group };
             self.retry_later(id, error.failure, group, now_us);
-            self.drop_if_over(id);
+            self.remove_if_finished(id);
         }
     }
 
@@ -86,19 +87,22 @@ impl Engine {
     /// Schedules the retry of an operation that got no reply, for a time when no earlier copy can take effect any more.
     fn retry_later(&mut self, id: u64, failure: CallFailure, group: Option<u64>, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
+
         let may_have_arrived = failure != CallFailure::NeverSent;
         if may_have_arrived && let OperationState::Sent { need, .. } = execution.operation {
             if need == Need::Report && execution.is_large() {
-                self.lanes.narrow_until_us = execution.note_large_failure(now_us);
+                self.lanes.serial_until_us = execution.note_large_failure(now_us);
             }
             if need == Need::Claim {
                 execution.claim_may_have_landed = true;
             }
         }
+
         if execution.has_nothing_to_report() {
             execution.stage = Stage::Gone;
             return;
         }
+
         execution.tries = execution.tries.saturating_add(1);
         let pause_ends_us = now_us.saturating_add(execution.pause_us());
         let until_us = match failure {
@@ -126,45 +130,61 @@ impl Execution {
     }
 }
 
-/// The server's reply in `answer`, or why there is none.
-pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
-    let failure_by_origin = match origin(Route::Direct, &answer.classified()) {
+impl CallError {
+    fn new(failure: CallFailure, message: impl Into<String>) -> Self {
+        Self { failure, message: message.into() }
+    }
+}
+
+/// The server's reply in `result`, or why there is none.
+pub(super) fn read_call_result(result: CallResult) -> Result<RawReply, CallError> {
+    let failure_by_origin = match origin(Route::Direct, &result.classified()) {
         Origin::NeverSent => CallFailure::NeverSent,
         Origin::Upstream(_) | Origin::Filter(_) | Origin::Unknown => CallFailure::Unknown,
     };
-    let error = |failure, message: &str| Err(CallError { failure, message: message.to_owned() });
-    let CallResult::Ended { status, headers, body } = answer else {
-        return error(
+    let CallResult::Ended { status, headers, body } = result else {
+        return Err(CallError::new(
             CallFailure::NeverSent,
             "Envoy rejected the call. Check that `state.cluster` exists, and its circuit breakers",
-        );
+        ));
     };
+
     let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);
     let failure = if is_not_applied { CallFailure::NotApplied } else { failure_by_origin };
+
     match status {
-        Some(200) => match read_reply(&body) {
-            // Each server since 0.6.0 sets this field. If an older one has granted a claim, nothing is sent for it.
-            Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => error(
-                CallFailure::NotApplied,
-                "the server is too old for this filter. Upgrade all servers to 0.6.0 or later",
-            ),
-            Ok(reply) => Ok(reply),
-            Err(cause) => error(CallFailure::Unknown, &format!("invalid response: {cause}")),
-        },
-        Some(401) => error(failure, "the server rejected the token. Check `state.token_env`"),
-        Some(404) => error(
+        Some(200) => decode_reply(&body),
+        Some(401) => {
+            Err(CallError::new(failure, "the server rejected the token. Check `state.token_env`"))
+        }
+        Some(404) => Err(CallError::new(
             CallFailure::NeverSent,
             "status 404. Upgrade the server first, and check `state.cluster`",
-        ),
-        Some(504) => error(
+        )),
+        Some(504) => Err(CallError::new(
             failure_by_origin,
             "status 504, no answer within `state.timeout_ms`. Long or slow links need more",
-        ),
+        )),
         Some(status) => {
             let message = format!("status {status}{}", reason(&body).unwrap_or_default());
-            Err(CallError { failure, message })
+            Err(CallError::new(failure, message))
         }
-        None => error(failure_by_origin, "no answer"),
+        None => Err(CallError::new(failure_by_origin, "no answer")),
+    }
+}
+
+/// The server's reply in the `body` of a response with status 200.
+fn decode_reply(body: &[u8]) -> Result<RawReply, CallError> {
+    match read_reply(body) {
+        // Each server since 0.6.0 sets this field. If an older one has granted a claim, nothing is sent for it.
+        Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => Err(CallError::new(
+            CallFailure::NotApplied,
+            "the server is too old for this filter. Upgrade all servers to 0.6.0 or later",
+        )),
+        Ok(reply) => Ok(reply),
+        Err(cause) => {
+            Err(CallError::new(CallFailure::Unknown, format!("invalid response: {cause}")))
+        }
     }
 }
 
@@ -173,6 +193,7 @@ pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
 fn reason(body: &[u8]) -> Option<String> {
     const BYTES_MAX: usize = 1024;
     let body = String::from_utf8_lossy(body.get(..BYTES_MAX).unwrap_or(body));
+
     // The server sends problem details as JSON, which may be truncated here. Envoy sends plain text.
     let text = match body.split(r#""detail":""#).nth(1) {
         Some(from_detail) => {
@@ -181,5 +202,9 @@ fn reason(body: &[u8]) -> Option<String> {
         }
         None => &*body,
     };
-    (!text.is_empty()).then(|| format!(": {}", text.replace(char::is_control, " ")))
+    if text.is_empty() {
+        return None;
+    }
+
+    Some(format!(": {}", text.replace(char::is_control, " ")))
 }

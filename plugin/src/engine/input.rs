@@ -9,6 +9,7 @@ use latchkey_core::http::rpc::Ending;
 use latchkey_core::request::redirect::Delivery;
 
 use crate::request::{Guarded, size_of};
+use crate::responses::first_header;
 
 /// An event that the filter passes to the engine.
 #[derive(Debug)]
@@ -116,7 +117,7 @@ impl CallResult {
     /// The status and the `Location`, if the response has both.
     pub(crate) fn location(&self) -> Option<(u16, &[u8])> {
         let Self::Ended { status: Some(status), headers, .. } = self else { return None };
-        let (_, location) = headers.iter().find(|(name, _)| name == "location")?;
+        let location = first_header(headers, "location")?;
         Some((*status, location))
     }
 
@@ -129,43 +130,40 @@ impl CallResult {
     ) -> UpstreamResponse<'_> {
         let mut response = self.classified();
         response.payment.was_sent = has_payment;
-        response.correction =
-            self.location().and_then(|(status, to)| delivery.correction(status, to));
+        if let Some((status, location)) = self.location() {
+            response.correction = delivery.correction(status, location);
+        }
         response
     }
 
     /// How an upstream call that uses gRPC status codes has failed, if its HTTP status does not show the failure.
     pub(crate) fn rpc_ending(&self, is_whole: bool) -> Option<Ending> {
-        let Self::Ended { status, headers, body } = self else { return None };
-        Ending::of((*status)?, headers, is_whole.then_some(body.as_slice()))
+        let Self::Ended { status: Some(status), headers, body } = self else { return None };
+        Ending::of(*status, headers, is_whole.then_some(body.as_slice()))
     }
 
     /// The facts from which `core` classifies this response.
     pub(crate) fn classified(&self) -> UpstreamResponse<'_> {
-        match self {
-            Self::NotDispatched => UpstreamResponse::default(),
-            Self::Ended { status, headers, body } => {
-                let first = |wanted: &str| {
-                    let found = headers.iter().find(|(name, _)| name == wanted);
-                    found.map(|(_, value)| value.as_slice())
-                };
-                UpstreamResponse {
-                    status: *status,
-                    details: first(DETAILS_HEADER),
-                    attempts: first(ATTEMPTS_HEADER),
-                    redirected: first(REDIRECTED_HEADER).is_some(),
-                    service_time: first(SERVICE_TIME_HEADER).is_some(),
-                    outcome: first(OUTCOME_HEADER),
-                    described: Described::Nothing,
-                    challenge: status.and_then(|status| Challenge::of(status, headers, body)),
-                    payment: PaymentHeaders { was_sent: false, has_receipt: has_receipt(headers) },
-                    correction: None,
-                    advice: Advice::of(first),
-                    follows_unknown: false,
-                    ending: None,
-                    body,
-                }
-            }
+        let Self::Ended { status, headers, body } = self else {
+            return UpstreamResponse::default();
+        };
+
+        let header = |name: &str| first_header(headers, name);
+        UpstreamResponse {
+            status: *status,
+            details: header(DETAILS_HEADER),
+            attempts: header(ATTEMPTS_HEADER),
+            redirected: header(REDIRECTED_HEADER).is_some(),
+            service_time: header(SERVICE_TIME_HEADER).is_some(),
+            outcome: header(OUTCOME_HEADER),
+            described: Described::Nothing,
+            challenge: status.and_then(|status| Challenge::of(status, headers, body)),
+            payment: PaymentHeaders { was_sent: false, has_receipt: has_receipt(headers) },
+            correction: None,
+            advice: Advice::of(header),
+            follows_unknown: false,
+            ending: None,
+            body,
         }
     }
 }

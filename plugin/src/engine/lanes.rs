@@ -16,7 +16,7 @@ pub(super) enum Lane {
     /// Operations that store a large response.
     Large,
     /// Retries of outcome reports and claim withdrawals that no client waits for.
-    Leftovers,
+    Background,
 }
 
 /// An operation that is queued for the next call to the server.
@@ -30,9 +30,9 @@ pub(super) struct Ready {
 
 impl Ready {
     /// This operation's group id, if its batch has failed and was split into groups for the retry. All groups with
-    /// ids up to `joined_up_to` are merged into one.
-    fn joined_group(&self, joined_up_to: u64) -> Option<u64> {
-        self.group.map(|group| group.max(joined_up_to))
+    /// ids up to `merged_up_to` are merged into one.
+    fn merged_group(&self, merged_up_to: u64) -> Option<u64> {
+        self.group.map(|group| group.max(merged_up_to))
     }
 }
 
@@ -58,22 +58,22 @@ pub(super) struct Lanes {
     pub(super) usual: VecDeque<Ready>,
     retries: VecDeque<Ready>,
     large: VecDeque<Ready>,
-    leftovers: VecDeque<Ready>,
+    background: VecDeque<Ready>,
     /// A failed batch is split into groups for the retry. Groups with ids up to this value may share a call again.
     /// An outage halves batches until each operation is alone, and each would otherwise need its own call later.
-    pub(super) joined_up_to: u64,
+    pub(super) merged_up_to: u64,
     /// After a large outcome has failed to reach the server, large outcomes are sent one at a time until this time.
-    pub(super) narrow_until_us: u64,
+    pub(super) serial_until_us: u64,
 }
 
 impl Lane {
-    pub(super) const ALL: [Self; 4] = [Self::Usual, Self::Retries, Self::Large, Self::Leftovers];
+    pub(super) const ALL: [Self; 4] = [Self::Usual, Self::Retries, Self::Large, Self::Background];
 
     pub(super) fn of(execution: &Execution, need: Need) -> Self {
         match need {
             Need::Claim if execution.needs_retry_token => Self::Retries,
             Need::Report if execution.is_large() => Self::Large,
-            Need::Report | Need::Abandon if execution.is_left_over() => Self::Leftovers,
+            Need::Report | Need::Abandon if execution.is_background_retry() => Self::Background,
             Need::Claim | Need::Renew | Need::Report | Need::Abandon | Need::Nothing => Self::Usual,
         }
     }
@@ -85,29 +85,30 @@ impl Lanes {
             Lane::Usual => &mut self.usual,
             Lane::Retries => &mut self.retries,
             Lane::Large => &mut self.large,
-            Lane::Leftovers => &mut self.leftovers,
+            Lane::Background => &mut self.background,
         }
     }
 
     /// The group id of the first operation in the queue `lane`, if its batch has failed and was split into groups.
     /// `None` if its batch was not split, or the queue is empty.
     pub(super) fn first_group(&mut self, lane: Lane) -> Option<u64> {
-        let joined_up_to = self.joined_up_to;
-        self.of(lane).front()?.joined_group(joined_up_to)
+        let merged_up_to = self.merged_up_to;
+        self.of(lane).front()?.merged_group(merged_up_to)
     }
 
     /// Pops the first execution of the queue `lane`, if its operation is in `group`, a part of a split batch.
     pub(super) fn pop_if_in_group(&mut self, lane: Lane, group: Option<u64>) -> Option<u64> {
-        let joined_up_to = self.joined_up_to;
+        let merged_up_to = self.merged_up_to;
         let ready =
-            self.of(lane).pop_front_if(|ready| ready.joined_group(joined_up_to) == group)?;
+            self.of(lane).pop_front_if(|ready| ready.merged_group(merged_up_to) == group)?;
         Some(ready.execution)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        [&self.usual, &self.retries, &self.large, &self.leftovers]
-            .iter()
-            .all(|lane| lane.is_empty())
+        self.usual.is_empty()
+            && self.retries.is_empty()
+            && self.large.is_empty()
+            && self.background.is_empty()
     }
 }
 
@@ -123,13 +124,11 @@ impl Engine {
 
     /// Requeues each execution in the queues for slow operations. If its lease renewal has become
     /// due meanwhile, it moves to the main queue for the renewal.
-    pub(super) fn sort_slow_lanes(&mut self, now_us: u64) {
-        for lane in [Lane::Retries, Lane::Large, Lane::Leftovers] {
+    pub(super) fn requeue_slow_lanes(&mut self, now_us: u64) {
+        for lane in [Lane::Retries, Lane::Large, Lane::Background] {
             for Ready { execution, group } in std::mem::take(self.lanes.of(lane)) {
-                if self
-                    .executions
-                    .get(&execution)
-                    .is_some_and(|queued| queued.operation == OperationState::Queued)
+                if let Some(queued) = self.executions.get(&execution)
+                    && queued.operation == OperationState::Queued
                 {
                     self.enqueue(execution, group, now_us);
                 }

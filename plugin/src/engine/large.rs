@@ -16,7 +16,7 @@ use crate::responses;
 const PAUSES_US: [u64; 3] = [0, 2_000_000, 4_000_000];
 
 /// How long large responses are sent to the server one at a time after one has failed, in µs.
-const NARROW_US: u64 = 10_000_000;
+const SERIAL_US: u64 = 10_000_000;
 
 impl Failures {
     pub(super) const fn are_too_many(&self) -> bool {
@@ -27,7 +27,8 @@ impl Failures {
 impl Execution {
     pub(super) fn is_large(&self) -> bool {
         let Stage::Reporting { report, .. } = &self.stage else { return false };
-        matches!(report, Report::Complete(Outcome::Response(response)) if response.body.len() > LARGE_BYTES)
+        let Report::Complete(Outcome::Response(response)) = report else { return false };
+        response.body.len() > LARGE_BYTES
     }
 
     /// Records that a large outcome has failed to reach the server: the execution backs off and renews its lease.
@@ -36,8 +37,9 @@ impl Execution {
         let Failures { count, pause_until_us } = &mut self.failures;
         *pause_until_us = now_us.saturating_add(PAUSES_US.get(*count).copied().unwrap_or(0));
         *count = count.saturating_add(1);
+
         self.lease.make_renewal_due(now_us);
-        now_us.saturating_add(NARROW_US)
+        now_us.saturating_add(SERIAL_US)
     }
 }
 
@@ -50,14 +52,16 @@ impl Engine {
             return;
         }
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
         execution.answer_with_fresh_response(Stored::NotInTime, out);
+
         if let Stage::Reporting { report: Report::Complete(outcome), .. } = &mut execution.stage
             && let status = outcome.recorded_status()
             && let Outcome::Response(response) = outcome
         {
             out.push(Command::Warn(format!(
-                "a response of {} bytes does not reach the store in time, so only its status is stored. \
-                 Increase `state.timeout_ms`",
+                "a response of {} bytes does not reach the store in time, so only its status is \
+                 stored. Increase `state.timeout_ms`",
                 response.body.len()
             )));
             *outcome = responses::outcome(status, &response.headers, None, &rule.store);

@@ -21,6 +21,7 @@ use latchkey_core::record::OnAmbiguous;
 
 use super::execution::{Execution, FreshResponse, Listening, OperationState, Report, Stage};
 use super::lease::Lease;
+use super::report::timeout_may_invite_retry;
 use super::{CallResult, Command, Engine};
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
@@ -46,6 +47,7 @@ impl Allowance {
         if self.long_calls.len().saturating_add(self.elsewhere) >= max as usize {
             return Listening::No;
         }
+
         self.long_calls.insert(id);
         let timeout_at_us = now_us.saturating_add(u64::from(timeout_ms).saturating_mul(1_000));
         let until_us = timeout_at_us.saturating_add(u64::from(listen_ms).saturating_mul(1_000));
@@ -104,48 +106,57 @@ impl Engine {
     pub(super) fn time_out(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let timeout =
             CallResult::Ended { status: Some(504), headers: Vec::new(), body: Vec::new() };
-        self.upstream_answered(id, timeout, true, now_us, out);
+        self.on_upstream_response(id, timeout, true, now_us, out);
     }
 
     /// The gateway's own call to the upstream has ended, before or after the rule's timeout.
-    pub(super) fn call_ended(
+    pub(super) fn on_upstream_call_ended(
         &mut self,
         id: u64,
-        answer: CallResult,
+        result: CallResult,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
         self.allowance.long_calls.remove(&id);
+
         let Some(execution) = self.executions.get_mut(&id) else { return };
         match execution.listening {
             Listening::No | Listening::BeforeTimeout { .. } => {
                 execution.listening = Listening::No;
-                self.upstream_answered(id, answer, true, now_us, out);
+                self.on_upstream_response(id, result, true, now_us, out);
             }
-            Listening::AfterTimeout { .. } => self.answered_late(id, answer, now_us, out),
+            Listening::AfterTimeout { .. } => self.on_late_response(id, result, now_us, out),
             Listening::Answered { .. } | Listening::ReportingLate => {}
         }
     }
 
-    fn answered_late(&mut self, id: u64, answer: CallResult, now_us: u64, out: &mut Vec<Command>) {
-        let Some(arrival) = self.arrival(id, &answer, true, now_us) else { return };
+    fn on_late_response(
+        &mut self,
+        id: u64,
+        result: CallResult,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let Some(arrival) = self.arrival(id, &result, true, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.note_digests(&answer, arrival, &self.secrets);
+
+        execution.note_digests(&result, arrival, &self.secrets);
         // Only the server gets this late response. The client has already got a timeout error.
-        let report = execution.interpret(rule, answer, arrival).0.report;
+        let report = execution.interpret(rule, result, arrival).report;
         if !report.is_unknown() {
             out.push(Command::Count(Metric::LateAnswers));
         }
-        self.report_again(id, report, now_us);
+
+        self.report_late_response(id, report, now_us);
     }
 
     /// Reports the upstream's late response, as soon as the server has acknowledged the report of the timeout.
-    fn report_again(&mut self, id: u64, report: Report, now_us: u64) {
+    fn report_late_response(&mut self, id: u64, report: Report, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if let Stage::Listening = execution.stage {
             self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
-            self.memory.add_regardless(execution.client(), 0);
+            self.memory.add_unchecked(execution.client(), 0);
             execution.report_late(report);
             execution.recount(&mut self.memory);
             self.enqueue(id, None, now_us);
@@ -157,13 +168,14 @@ impl Engine {
 
     /// Execution `id` has reported its outcome or timeout to the server. Returns whether the execution must be
     /// kept, to wait for a late upstream response or to report that response.
-    pub(super) fn goes_on_listening(&mut self, id: u64) -> bool {
+    pub(super) fn keep_for_late_response(&mut self, id: u64) -> bool {
         let Some(execution) = self.executions.get_mut(&id) else { return false };
         match std::mem::replace(&mut execution.listening, Listening::No) {
-            open @ Listening::AfterTimeout { .. } => {
-                execution.listening = open;
+            listening @ Listening::AfterTimeout { .. } => {
+                execution.listening = listening;
                 execution.stage = Stage::Listening;
                 execution.operation = OperationState::Idle;
+
                 let bytes = std::mem::take(&mut execution.bytes);
                 self.memory.remove(execution.client(), bytes);
                 self.allowance.only_listening = self.allowance.only_listening.saturating_add(1);
@@ -191,22 +203,22 @@ impl Execution {
         // The other policies invite a retry anyway.
         let holds =
             self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Hold);
-        // Under `on_state_failure: pass`, the retry would pay again if it met an outage of the server.
-        if holds
-            && !rule.passes_without_state()
-            && let Stage::Reporting {
-                answer: Some(FreshResponse::FromFilter { answer, .. }), ..
-            } = &mut self.stage
+        if !holds || !timeout_may_invite_retry(rule) {
+            return;
+        }
+
+        if let Stage::Reporting { response: Some(fresh), .. } = &mut self.stage
+            && let FreshResponse::FromFilter { response, .. } = fresh
         {
-            *answer =
-                HttpResponse::problem(&responses::unknown_while_listening(rule), &rule.responses)
-                    .about(self.key_standing, &rule.responses);
+            let problem = responses::unknown_while_listening(rule);
+            *response = HttpResponse::problem(&problem, &rule.responses)
+                .about(self.key_standing, &rule.responses);
         }
     }
 
     fn report_late(&mut self, report: Report) {
         self.listening = Listening::ReportingLate;
-        self.stage = Stage::Reporting { report, answer: None, answer_by_us: u64::MAX };
+        self.stage = Stage::Reporting { report, response: None, answer_by_us: u64::MAX };
         self.operation = OperationState::Idle;
         self.tries = 0;
         // The execution gave up its lease when it reported the upstream's timeout to the server.

@@ -39,6 +39,7 @@ impl Limit {
         if total_after > self.max {
             return false;
         }
+
         let own_after = own.saturating_add(more);
         let needs_no_share = more == 0 || own == 0;
         let left_by_others = own_after.saturating_add(self.max.saturating_sub(total_after));
@@ -67,13 +68,13 @@ impl Ledger {
     pub fn add(&mut self, client: &str, bytes: u64, limits: &Limits) -> bool {
         let has_room = self.has_room(client, Usage { executions: 1, bytes }, limits);
         if has_room {
-            self.add_regardless(client, bytes);
+            self.add_unchecked(client, bytes);
         }
         has_room
     }
 
     /// Counts a request and its memory without checking the limits, as needed for a request that has already run.
-    pub(super) fn add_regardless(&mut self, client: &str, bytes: u64) {
+    pub(super) fn add_unchecked(&mut self, client: &str, bytes: u64) {
         let own = self.clients.entry(client.to_owned()).or_default();
         for usage in [own, &mut self.total] {
             usage.executions = usage.executions.saturating_add(1);
@@ -105,6 +106,7 @@ impl Ledger {
         for usage in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
             usage.executions = usage.executions.saturating_sub(1);
         }
+
         if self.clients.get(client).is_some_and(|usage| usage.executions == 0) {
             self.clients.remove(client);
         }

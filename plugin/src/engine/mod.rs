@@ -13,7 +13,7 @@
 //!     past deadline: answered 503, abandoning --acknowledged--> gone
 //! ```
 //!
-//! After a timeout, an execution can go on `listening` for the upstream's answer.
+//! After a timeout, an execution can go on `listening` for the upstream's late response.
 //!
 //! A call to the server costs Envoy as much as a request, so operations are batched (**group commit**). The next batch
 //! fills while a call is in flight.
@@ -76,7 +76,7 @@ use clock::ClockEstimate;
 use execution::{Execution, InternalRedirect, Stage};
 use lanes::Batch;
 use listening::Allowance;
-use waiting::Waits;
+use waiting::WaitQueues;
 
 /// A client waits for the server for this many times `state.timeout_ms`.
 pub const STATE_TRIES: u32 = 3;
@@ -84,6 +84,9 @@ pub const STATE_TRIES: u32 = 3;
 /// How long to wait for the new stream after an internal redirect. Envoy starts that stream at
 /// once, so if it is still missing after this time, an earlier filter has rejected the request.
 const ADOPTION_US: u64 = 1_000_000;
+
+/// The shortest time between two warnings in the log.
+const WARNING_INTERVAL_US: u64 = 1_000_000;
 
 /// All executions of one worker under one configuration.
 #[derive(Debug)]
@@ -97,7 +100,7 @@ pub struct Engine {
     batches: BTreeMap<u64, Batch>,
     lanes: lanes::Lanes,
     round_trip: RoundTrip,
-    waits: Waits,
+    waits: WaitQueues,
     memory: Ledger,
     allowance: Allowance,
     kept_calls: send::KeptCalls,
@@ -130,7 +133,7 @@ impl Engine {
             batches: BTreeMap::new(),
             lanes: lanes::Lanes::default(),
             round_trip: RoundTrip::default(),
-            waits: Waits::default(),
+            waits: WaitQueues::default(),
             memory: Ledger::default(),
             allowance: Allowance::default(),
             kept_calls: send::KeptCalls::default(),
@@ -212,7 +215,7 @@ impl Engine {
                     self.submit(stream, *request, cluster, now_us, &mut out);
                 }
                 Input::StateAnswered { batch, answer } => {
-                    self.state_answered(batch, answer, now_us, &mut out);
+                    self.on_state_response(batch, answer, now_us, &mut out);
                 }
                 Input::UpstreamAnswered { execution, answer } => {
                     self.repeat_or_report(execution, answer, now_us, &mut out);
@@ -221,18 +224,18 @@ impl Engine {
                     if !is_paused {
                         self.forget_stream(execution);
                     }
-                    self.upstream_answered(execution, answer, whole, now_us, &mut out);
+                    self.on_upstream_response(execution, answer, whole, now_us, &mut out);
                 }
                 Input::StreamingEnded { execution, stream, answer } => {
-                    self.streaming_ended(execution, stream, answer, now_us, &mut out);
+                    self.on_streaming_ended(execution, stream, answer, now_us, &mut out);
                 }
                 Input::NotForwarded { execution } => {
                     self.forget_stream(execution);
-                    let answer = CallResult::NotDispatched;
-                    self.upstream_answered(execution, answer, true, now_us, &mut out);
+                    let result = CallResult::NotDispatched;
+                    self.on_upstream_response(execution, result, true, now_us, &mut out);
                 }
-                Input::Redirected { execution } => self.redirected(execution, now_us),
-                Input::Adopted { execution, stream } => self.adopted(execution, stream),
+                Input::Redirected { execution } => self.on_internal_redirect(execution, now_us),
+                Input::Adopted { execution, stream } => self.on_adopted(execution, stream),
                 Input::Overloaded => out.push(Command::Count(Metric::Overloads)),
                 Input::StreamGone { stream } => {
                     gone_streams.insert(stream);
@@ -240,10 +243,11 @@ impl Engine {
                 Input::Tick => self.tick(now_us, &mut out),
             }
         }
-        self.streams_gone(&gone_streams, now_us);
+
+        self.on_streams_gone(&gone_streams, now_us);
         self.trim_kept_calls(now_us, &mut out);
         self.flush(now_us, &mut out);
-        self.release_ends(now_us, &mut out);
+        self.release_paused_ends(now_us, &mut out);
         out
     }
 
@@ -260,30 +264,34 @@ impl Engine {
         let Some(rule) = self.config.rules.get(request.rule) else { return };
         if !self.memory.add(&request.claim.subject.client, bytes, &self.config.limits) {
             out.push(Command::Count(Metric::Overloads));
-            let answer =
-                HttpResponse::problem(&responses::overloaded(rule.retry.backoff), &rule.responses);
-            out.push(Command::Answer { stream, answer, attempt: None });
+            let problem = responses::overloaded(rule.retry.backoff);
+            let response = HttpResponse::problem(&problem, &rule.responses);
+            out.push(Command::Answer { stream, answer: response, attempt: None });
             return;
         }
+
         let cluster = match (&rule.execute, cluster) {
             (Execute::Detached { to: ExecuteTo::Cluster(cluster), .. }, _) => cluster.clone(),
-            (Execute::Detached { to: ExecuteTo::Direct, .. } | Execute::Attached, chosen) => {
-                chosen.unwrap_or_default()
+            (Execute::Detached { to: ExecuteTo::Direct, .. } | Execute::Attached, of_route) => {
+                of_route.unwrap_or_default()
             }
         };
         let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&request, now_us);
-        let id = self.fresh_id();
-        let give_up_us = now_us.saturating_add(self.patience_us());
+
+        let id = self.allocate_id();
+        let give_up_us = now_us.saturating_add(self.client_wait_max_us());
         let execution = Execution::new(stream, request, bytes, cluster, now_us, give_up_us);
         self.executions.insert(id, Box::new(execution));
+
         if joins_waiters {
-            return self.join_waiters(id, now_us, out);
+            self.join_waiters(id, now_us, out);
+        } else {
+            self.enqueue(id, None, now_us);
         }
-        self.enqueue(id, None, now_us);
     }
 
     /// How long a client waits for the server.
-    fn patience_us(&self) -> u64 {
+    fn client_wait_max_us(&self) -> u64 {
         self.timeout_us().saturating_mul(u64::from(STATE_TRIES))
     }
 
@@ -292,10 +300,11 @@ impl Engine {
     }
 
     /// Finds the executions of all `gone` streams in one pass: thousands of clients can hang up at once.
-    fn streams_gone(&mut self, gone: &BTreeSet<u32>, now_us: u64) {
+    fn on_streams_gone(&mut self, gone: &BTreeSet<u32>, now_us: u64) {
         if gone.is_empty() {
             return;
         }
+
         let mut waiters = Vec::new();
         for (id, execution) in &mut self.executions {
             if execution.stream.is_some_and(|stream| gone.contains(&stream)) {
@@ -305,8 +314,9 @@ impl Engine {
                 }
             }
         }
+
         for id in waiters {
-            self.waiter_gone(id, now_us);
+            self.end_waiter(id, now_us);
         }
     }
 
@@ -317,7 +327,7 @@ impl Engine {
         }
     }
 
-    fn redirected(&mut self, id: u64, now_us: u64) {
+    fn on_internal_redirect(&mut self, id: u64, now_us: u64) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stream = None;
             let deadline_us = now_us.saturating_add(ADOPTION_US);
@@ -325,7 +335,7 @@ impl Engine {
         }
     }
 
-    fn adopted(&mut self, id: u64, stream: u32) {
+    fn on_adopted(&mut self, id: u64, stream: u32) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stream = Some(stream);
             execution.internal_redirect.stop_waiting();
@@ -333,18 +343,20 @@ impl Engine {
     }
 
     /// Removes an execution that has nothing left to do.
-    fn drop_if_over(&mut self, id: u64) {
+    fn remove_if_finished(&mut self, id: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
-        if matches!(execution.stage, Stage::Gone)
-            && !self.goes_on_listening(id)
-            && let Some(execution) = self.executions.remove(&id)
-        {
+        if !matches!(execution.stage, Stage::Gone) {
+            return;
+        }
+
+        let is_kept = self.keep_for_late_response(id);
+        if !is_kept && let Some(execution) = self.executions.remove(&id) {
             self.memory.remove(execution.client(), execution.bytes);
         }
     }
 
     /// A new id for an execution, a batch, or a part of a split batch.
-    fn fresh_id(&mut self) -> u64 {
+    fn allocate_id(&mut self) -> u64 {
         let id = self.next_id;
         self.next_id = id.wrapping_add(1);
         id
@@ -352,8 +364,9 @@ impl Engine {
 
     /// Logs at most one warning per second.
     fn warn(&mut self, now_us: u64, message: &str, out: &mut Vec<Command>) {
-        let has_just_warned =
-            self.last_warning_us.is_some_and(|at| now_us.saturating_sub(at) < 1_000_000);
+        let has_just_warned = self
+            .last_warning_us
+            .is_some_and(|last_us| now_us.saturating_sub(last_us) < WARNING_INTERVAL_US);
         if !has_just_warned {
             self.last_warning_us = Some(now_us);
             out.push(Command::Warn(message.to_owned()));

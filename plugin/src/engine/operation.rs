@@ -35,7 +35,7 @@ impl Execution {
     /// Whether storing the outcome takes so long that the lease must be renewed meanwhile: the operation has
     /// failed, or is in a queue for slow operations. Usually the outcome is stored before a renewal would matter.
     fn is_report_slow(&self) -> bool {
-        self.tries >= STATE_TRIES || self.is_large() || self.is_left_over()
+        self.tries >= STATE_TRIES || self.is_large() || self.is_background_retry()
     }
 
     /// Builds the operation that `need` asks for: a claim, a lease renewal, an outcome, or the withdrawal of a claim.
@@ -53,10 +53,12 @@ impl Execution {
     }
 
     fn claim_in_session(&self, secrets: &[Secret], now_us: u64) -> Claim {
-        let mut claim =
-            Claim { age_us: now_us.saturating_sub(self.arrived_us), ..self.claim.clone() };
-        if let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } = &self.stage
-            && (claim.waited || claim.age_us > SLOW_CLAIM_US)
+        let age_us = now_us.saturating_sub(self.arrived_us);
+        let mut claim = Claim { age_us, ..self.claim.clone() };
+
+        let may_have_stale_cookies = claim.waited || age_us > SLOW_CLAIM_US;
+        if may_have_stale_cookies
+            && let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } = &self.stage
         {
             request.digests.add_cookies(&mut claim.subject, secrets);
         }
@@ -65,51 +67,48 @@ impl Execution {
 
     fn add_set_cookies(&self, subject: &mut Subject) {
         if !self.response.set_cookies.is_empty() {
-            subject
-                .session
-                .get_or_insert_default()
-                .set_cookies
-                .clone_from(&self.response.set_cookies);
+            let session = subject.session.get_or_insert_default();
+            session.set_cookies.clone_from(&self.response.set_cookies);
         }
     }
 
     fn report_event(&self, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         let Stage::Reporting { report, .. } = &self.stage else { return None };
         match report {
-            Report::Complete(outcome) => self.complete(outcome, secrets),
+            Report::Complete(outcome) => self.complete_event(outcome, secrets),
             Report::Fail { kind, status, retry_after_us, has_timed_out } => {
                 let mut timing = self.listening.timing(now_us);
                 if *has_timed_out && timing == Timing::InTime {
                     timing = Timing::HungUp;
                 }
+
                 let mut fail = self.fail(*kind, *status, *retry_after_us);
                 // In a session, only a final response that was not stored has this kind.
                 if fail.subject.is_session && *kind == FailKind::SendAgain {
-                    fail.subject.session.get_or_insert_default().unstored =
-                        Some(self.response.kind);
+                    let session = fail.subject.session.get_or_insert_default();
+                    session.unstored = Some(self.response.kind);
                     self.add_set_cookies(&mut fail.subject);
                 }
+
                 Some(FilterEvent::Fail(Fail { timing, ..fail }))
             }
         }
     }
 
-    fn complete(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
+    fn complete_event(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
         let mut ticket = Ticket { is_late: self.is_late(), ..self.ticket()?.clone() };
         self.add_set_cookies(&mut ticket.subject);
+
         let lock = Lock {
             identity: &self.identity,
             key: ticket.subject.lock_key(),
             fingerprint: &ticket.candidate.fingerprint,
         };
         let sealed = lock.seal(secrets, self.salt(), outcome.clone())?;
+
         let secret = secrets.iter().find(|secret| secret.id() == sealed.secret)?;
-        let outcome = self.response.attach(
-            sealed,
-            &self.claim.terms,
-            self.request.recipient.as_ref(),
-            secret,
-        );
+        let recipient = self.request.recipient.as_ref();
+        let outcome = self.response.attach(sealed, &self.claim.terms, recipient, secret);
         Some(FilterEvent::Complete { ticket, outcome })
     }
 
@@ -127,6 +126,7 @@ impl Execution {
         // the real event. The sender of this request still gets the header.
         let retry_after_us =
             if self.claim.terms.allows_forged_events() { 0 } else { retry_after_us };
+
         Fail {
             execution: self.claim.execution,
             fence: ticket.map(|ticket| ticket.fence),

@@ -39,6 +39,7 @@ impl Gathering {
         if answered < BUSY_OPERATIONS {
             return Self::default();
         }
+
         // Send the next batch once its size is three quarters of the operations just answered plus those queued,
         // because not every answered client sends another request.
         let operations = answered.saturating_add(waiting).saturating_mul(3) / 4;
@@ -59,7 +60,8 @@ impl Engine {
         if ready == 0 || (lane == Lane::Usual && self.is_gathering(now_us)) {
             return 0;
         }
-        let mut calls_under_way = 0_usize;
+
+        let mut calls_in_flight = 0_usize;
         for batch in self.batches.values() {
             if batch.lane != lane {
                 continue;
@@ -67,9 +69,10 @@ impl Engine {
             if self.should_wait_for(batch, ready, now_us) {
                 return 0;
             }
-            calls_under_way = calls_under_way.saturating_add(1);
+            calls_in_flight = calls_in_flight.saturating_add(1);
         }
-        self.calls_max(lane, now_us).saturating_sub(calls_under_way)
+
+        self.calls_max(lane, now_us).saturating_sub(calls_in_flight)
     }
 
     /// Whether to delay the `ready` queued operations until the `batch` in flight has ended, so that more can join.
@@ -79,11 +82,13 @@ impl Engine {
         if are_enough_for_a_call || takes_long {
             return false;
         }
+
         // Calls on a gRPC stream are cheap, so delay them for batching only under load.
         let is_busy = batch.executions.len().saturating_add(ready) >= BUSY_OPERATIONS;
         if self.has_state_stream && !is_busy {
             return false;
         }
+
         // Do not queue behind a background call, whose clients have all been answered or are gone.
         let mut executions = batch.executions.iter().filter_map(|id| self.executions.get(id));
         executions.any(|execution| execution.stream.is_some())
@@ -96,9 +101,10 @@ impl Engine {
 
     /// The most concurrent calls to the server for the queue `lane`.
     fn calls_max(&self, lane: Lane, now_us: u64) -> usize {
-        if lane == Lane::Leftovers || self.is_narrow(lane, now_us) {
+        if lane == Lane::Background || self.is_serial(lane, now_us) {
             return 1;
         }
+
         let calls_per_round_trip =
             self.round_trip.us().checked_div(self.call_spacing_us()).unwrap_or(0);
         // Allow twice the calls that start in one round trip, because some calls take two round trips.
@@ -106,8 +112,8 @@ impl Engine {
     }
 
     /// Whether large responses are sent to the server one at a time, because one has just failed.
-    pub(super) fn is_narrow(&self, lane: Lane, now_us: u64) -> bool {
-        lane == Lane::Large && now_us < self.lanes.narrow_until_us
+    pub(super) fn is_serial(&self, lane: Lane, now_us: u64) -> bool {
+        lane == Lane::Large && now_us < self.lanes.serial_until_us
     }
 
     /// Whether operations are queued while latency is high. The engine then needs faster ticks, because the next reply

@@ -3,8 +3,8 @@
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
-use latchkey_core::record::Outcome;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
+use latchkey_core::record::{Outcome, Sealed};
 use latchkey_core::wire::{OperationResult, is_refusal_of_form};
 
 use super::client::Stored;
@@ -17,42 +17,45 @@ use crate::responses::{self, HttpResponse};
 
 impl Engine {
     /// The server has answered the operation of execution `id`.
-    pub(super) fn operation_answered(
+    pub(super) fn on_operation_result(
         &mut self,
         id: u64,
-        answer: OperationResult,
-        key: Option<KeyStanding>,
+        result: OperationResult,
+        key_standing: Option<KeyStanding>,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
-        let OperationState::Sent { need, at_us } = execution.operation else { return };
-        let reply = match answer {
+        let OperationState::Sent { need, at_us: sent_us } = execution.operation else { return };
+
+        let reply = match result {
+            OperationResult::Reply(Reply::Void) => return self.retry_void(id, now_us),
             OperationResult::Reply(reply) => reply,
             OperationResult::Alone => {
                 // The server wants this operation in a call of its own.
-                let group = self.fresh_id();
+                let group = self.allocate_id();
                 return self.enqueue(id, Some(group), now_us);
             }
-            OperationResult::Failed(mut why) => {
-                if execution.claim.subject.has_cooldown() && is_refusal_of_form(&why) {
+            OperationResult::Failed(why) => {
+                let why = if execution.claim.subject.has_cooldown() && is_refusal_of_form(&why) {
                     "the server is too old for cooldown_s. Upgrade all servers"
-                        .clone_into(&mut why);
-                }
+                } else {
+                    why.as_str()
+                };
                 self.warn(now_us, &format!("the state could not apply an operation: {why}"), out);
                 return self.retry_unanswered(id, now_us);
             }
-            OperationResult::Unreadable(why) => return self.unreadable(id, &why, now_us, out),
+            OperationResult::Unreadable(why) => {
+                return self.on_unreadable_record(id, &why, now_us, out);
+            }
         };
-        if reply == Reply::Void {
-            return self.retry_void(id, now_us);
-        }
+
         execution.operation = OperationState::Idle;
         if need != Need::Renew && matches!(reply, Reply::NotClaimed(_) | Reply::Fenced(_)) {
-            execution.key_standing = key;
+            execution.key_standing = key_standing;
         }
         if reply == Reply::Reported
-            && key.is_some_and(|key| key.standing == Standing::Running)
+            && key_standing.is_some_and(|key| key.standing == Standing::Running)
             && let Some(rule) = self.config.rules.get(execution.rule)
         {
             execution.invite_retry(rule);
@@ -60,20 +63,22 @@ impl Engine {
         if !matches!(reply, Reply::NeedsRetryToken(_)) {
             execution.needs_retry_token = false;
         }
+
         match need {
-            Need::Claim => self.claim_answered(id, reply, at_us, now_us, out),
+            Need::Claim => self.on_claim_reply(id, reply, sent_us, now_us, out),
             Need::Renew => {
-                self.renewal_answered(id, &reply, at_us, now_us);
+                self.on_renewal_reply(id, &reply, sent_us, now_us);
                 self.drop_body_if_too_many_failures(id, out);
             }
-            Need::Report => self.report_answered(id, reply, now_us, out),
+            Need::Report => self.on_report_reply(id, reply, now_us, out),
             Need::Abandon => execution.stage = Stage::Gone,
             Need::Nothing => {}
         }
+
         self.enqueue_next_operation(id, now_us);
     }
 
-    fn claim_answered(
+    fn on_claim_reply(
         &mut self,
         id: u64,
         reply: Reply,
@@ -83,12 +88,16 @@ impl Engine {
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        if let (Reply::NotClaimed(verdict), Stage::Claiming { .. }) = (&reply, &execution.stage) {
+
+        if let Reply::NotClaimed(verdict) = &reply
+            && let Stage::Claiming { .. } = execution.stage
+        {
             execution.note_conflict(Awaited::of(verdict), out);
         }
+
         match reply {
             Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
-                self.claim_granted(id, claimed, sent_us, now_us, out);
+                self.on_claim_granted(id, claimed, sent_us, now_us, out);
             }
             Reply::NotClaimed(Verdict::Spent) => {
                 execution.answer_spent(rule, out);
@@ -98,13 +107,13 @@ impl Engine {
                 if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
             {
                 self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
-                self.seen_undecided(id, Awaited::Execution, now_us);
+                self.note_still_undecided(id, Awaited::Execution, now_us);
             }
             Reply::NotClaimed(Verdict::Asking { last_status, has_open_call })
                 if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
             {
                 self.wait(id, Verdict::Asking { last_status, has_open_call }, now_us, out);
-                self.seen_undecided(id, Awaited::Answer { has_open_call }, now_us);
+                self.note_still_undecided(id, Awaited::Answer { has_open_call }, now_us);
             }
             // The client already has its response and the claim was refused, so there is nothing to withdraw.
             Reply::NotClaimed(_) | Reply::Fenced(_)
@@ -113,8 +122,8 @@ impl Engine {
                 execution.stage = Stage::Gone;
             }
             Reply::NotClaimed(verdict) | Reply::Fenced(verdict) => {
-                let Some(verdict) = execution.opened(verdict, &self.secrets) else {
-                    return self.forged(id, now_us, out);
+                let Some(verdict) = execution.decrypt_verdict(verdict, &self.secrets) else {
+                    return self.on_forged_outcome(id, now_us, out);
                 };
                 if let Stage::Waiting { .. } = execution.stage {
                     self.answer_waiters_with_verdict(id, verdict, now_us, out);
@@ -131,7 +140,7 @@ impl Engine {
             Reply::Full => {
                 let problem = responses::too_many_held(rule.retry.backoff);
                 execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
-                self.waiter_gone(id, now_us);
+                self.end_waiter(id, now_us);
             }
             Reply::Void | Reply::NeedsRetryToken(_) => self.retry_void(id, now_us),
             // Retry the claim: this reply does not match it, so the claim may or may not have taken effect.
@@ -147,7 +156,7 @@ impl Engine {
         }
     }
 
-    fn claim_granted(
+    fn on_claim_granted(
         &mut self,
         id: u64,
         claimed: Claimed,
@@ -159,10 +168,12 @@ impl Engine {
         // release counts, even if the server believes that its call has ended.
         let may_meet_open_call = claimed.may_meet_open_call || claimed.sent > 1;
         let meets_open_call = may_meet_open_call && self.has_other_open_call(id);
+
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.granted(claimed, sent_us);
+        execution.accept_grant(claimed, sent_us);
         execution.tries = 0;
+
         match execution.stage {
             // Answer "in progress" and withdraw the claim: an earlier attempt is still open on this
             // worker. The server does not know that, because the attempt has lost its lease.
@@ -170,11 +181,8 @@ impl Engine {
                 execution.note_conflict(Some(Awaited::Execution), out);
                 execution.key_standing =
                     Some(KeyStanding { standing: Standing::Running, status: None });
-                execution.answer_with_verdict(
-                    Verdict::InProgress { age_us: 0, lease_left_us: 0 },
-                    rule,
-                    out,
-                );
+                let verdict = Verdict::InProgress { age_us: 0, lease_left_us: 0 };
+                execution.answer_with_verdict(verdict, rule, out);
                 execution.abandon();
                 self.remove_waiter(id, now_us);
             }
@@ -194,9 +202,10 @@ impl Engine {
 
     /// Whether another execution of the same key still waits for the upstream. Checked only for retries.
     fn has_other_open_call(&self, id: u64) -> bool {
-        let identity = self.executions.get(&id).map(|execution| execution.identity);
-        let mut others = self.executions.iter().filter(|(other_id, _)| **other_id != id);
-        others.any(|(_, other)| Some(other.identity) == identity && other.has_open_call())
+        let Some(execution) = self.executions.get(&id) else { return false };
+        self.executions.iter().any(|(other_id, other)| {
+            *other_id != id && other.identity == execution.identity && other.has_open_call()
+        })
     }
 
     /// Changes the claim as the server has asked, for example to find a record stored under a previous rule. The
@@ -204,6 +213,7 @@ impl Engine {
     fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
         match &mut execution.stage {
             Stage::Claiming { request, .. } => {
                 // The server has asked for a changed claim, which may identify the client by another name. The
@@ -211,11 +221,14 @@ impl Engine {
                 if execution.first_client.is_none() {
                     execution.first_client = Some(execution.claim.subject.client.clone());
                 }
+
                 let claim = &mut execution.claim;
                 let identity = match detour {
-                    Detour::OrderName { index, rule: ref name, request: ref stored }
-                        if self.config.is_foreign_order(rule, stored, name) =>
-                    {
+                    Detour::OrderName {
+                        index,
+                        rule: ref stored_rule,
+                        request: ref stored_request,
+                    } if self.config.is_foreign_order(rule, stored_request, stored_rule) => {
                         request.digests.drop_previous(index, claim).map(|()| execution.identity)
                     }
                     Detour::Name(_)
@@ -227,22 +240,19 @@ impl Engine {
                         request.digests.follow(detour, claim, &request.send, &self.secrets)
                     }
                 };
+
                 match identity {
                     Some(identity) => execution.identity = identity,
                     None => execution.answer_with_verdict(Verdict::RuleChanged, rule, out),
                 }
             }
             Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
-                self.claim_anew(id, now_us);
+                self.restart_claim(id, now_us);
             }
             // Tell the waiting duplicates to retry, because the record that they wait for no longer exists.
             Stage::Waiting { .. } => {
-                self.answer_waiters_with_verdict(
-                    id,
-                    Verdict::RetryLater { after_us: 0 },
-                    now_us,
-                    out,
-                );
+                let verdict = Verdict::RetryLater { after_us: 0 };
+                self.answer_waiters_with_verdict(id, verdict, now_us, out);
             }
             Stage::Executing
             | Stage::Reporting { .. }
@@ -252,7 +262,7 @@ impl Engine {
         }
     }
 
-    fn renewal_answered(&mut self, id: u64, reply: &Reply, sent_us: u64, now_us: u64) {
+    fn on_renewal_reply(&mut self, id: u64, reply: &Reply, sent_us: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         match reply {
             Reply::Renewed { lease_left_us } => {
@@ -277,9 +287,10 @@ impl Engine {
         }
     }
 
-    fn report_answered(&mut self, id: u64, reply: Reply, now_us: u64, out: &mut Vec<Command>) {
+    fn on_report_reply(&mut self, id: u64, reply: Reply, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
         match reply {
             Reply::Reported | Reply::Gone => {
                 self.wake_waiters(id, now_us, out);
@@ -289,9 +300,10 @@ impl Engine {
                 }
             }
             Reply::Fenced(verdict) | Reply::NotClaimed(verdict) => {
-                let Some(verdict) = execution.opened(verdict, &self.secrets) else {
-                    return self.forged(id, now_us, out);
+                let Some(verdict) = execution.decrypt_verdict(verdict, &self.secrets) else {
+                    return self.on_forged_outcome(id, now_us, out);
                 };
+
                 // Count the lost claim in the metrics, unless the response came after the timeout, which had ended the
                 // claim.
                 if !execution.is_late() {
@@ -314,17 +326,17 @@ impl Engine {
     }
 
     /// The stored outcome cannot be decrypted: it was changed, or belongs to another key.
-    fn forged(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+    fn on_forged_outcome(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         out.push(Command::Count(Metric::Forged));
-        self.unreadable(id, "its response was changed in the store", now_us, out);
+        self.on_unreadable_record(id, "its response was changed in the store", now_us, out);
     }
 
     /// The key's record is unusable. The request does not run, because it may have run before.
-    fn unreadable(&mut self, id: u64, why: &str, now_us: u64, out: &mut Vec<Command>) {
+    fn on_unreadable_record(&mut self, id: u64, why: &str, now_us: u64, out: &mut Vec<Command>) {
         if let Some(execution) = self.executions.get_mut(&id)
             && let Some(rule) = self.config.rules.get(execution.rule)
         {
-            execution.unreadable(rule, out);
+            execution.give_up_on_record(rule, out);
         }
         self.remove_waiter(id, now_us);
         self.warn(now_us, &format!("unreadable record: {why}"), out);
@@ -354,18 +366,22 @@ impl Execution {
 
     /// Decrypts the stored outcome in the server's `verdict`, if it has one. `None` if decryption
     /// fails for this request.
-    fn opened(&self, verdict: Verdict, secrets: &[Secret]) -> Option<Verdict<Outcome>> {
+    fn decrypt_verdict(&self, verdict: Verdict, secrets: &[Secret]) -> Option<Verdict<Outcome>> {
+        verdict.open(|sealed| self.decrypt(&sealed, secrets))
+    }
+
+    fn decrypt(&self, sealed: &Sealed, secrets: &[Secret]) -> Option<Outcome> {
         let Claim { subject, candidates, .. } = &self.claim;
-        verdict.open(|sealed| {
-            let open = |key: &str| sealed.open(secrets, &self.identity, key, candidates);
-            // Also try to decrypt with the key's masks (keyed digests). If the key is a credential, the server knows
-            // only its mask, so it uses the mask to encrypt an outcome that an operator enters.
-            let mut masks = secrets
-                .iter()
-                .filter(|_| subject.mask.is_some())
-                .map(|secret| secret.mask(subject.key.as_bytes()));
-            open(subject.lock_key()).or_else(|| masks.find_map(|mask| open(&mask)))
-        })
+        let open = |key: &str| sealed.open(secrets, &self.identity, key, candidates);
+
+        let outcome = open(subject.lock_key());
+        if outcome.is_some() || subject.mask.is_none() {
+            return outcome;
+        }
+
+        // Also try to decrypt with the key's masks (keyed digests). If the key is a credential, the server knows
+        // only its mask, so it uses the mask to encrypt an outcome that an operator enters.
+        secrets.iter().find_map(|secret| open(&secret.mask(subject.key.as_bytes())))
     }
 
     /// Whether the request may wait as a duplicate: it has not been sent, and its client is still connected.
@@ -376,7 +392,7 @@ impl Execution {
 
     /// Handles an unreadable record, which a retry will not fix. The request is not sent. If it has
     /// already run, its client gets the response marked `unstored`.
-    fn unreadable(&mut self, rule: &Rule, out: &mut Vec<Command>) {
+    fn give_up_on_record(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         match self.stage {
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.give_up(rule, false, out),
             Stage::Reporting { .. } => self.answer_with_fresh_response(Stored::NotInTime, out),
@@ -387,6 +403,7 @@ impl Execution {
             }
             Stage::Listening | Stage::Abandoning | Stage::Gone => {}
         }
+
         self.stage = Stage::Gone;
         self.operation = OperationState::Idle;
     }

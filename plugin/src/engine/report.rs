@@ -32,12 +32,23 @@ pub(super) struct Arrival {
     at: Option<StoreTime>,
 }
 
-/// The result of an execution: the report for the server, and the response for the client.
-pub(super) struct Ending {
+/// The result of an execution, before it is adapted to a session or a key.
+struct ExecutionResult {
+    /// The outcome or failure to report to the server.
+    report: Report,
+    /// The response to give to the client.
+    response: FreshResponse,
+}
+
+/// What an upstream's response means for the server, the client and the key.
+pub(super) struct Interpretation {
     /// The outcome or failure to report to the server.
     pub(super) report: Report,
     /// The response to give to the client.
     response: FreshResponse,
+    /// The key's new state, such as succeeded or unknown. `None` if the rule locks a login session
+    /// (`one_at_a_time`).
+    key_standing: Option<KeyStanding>,
 }
 
 /// A response's classification: who sent it, its outcome, the key's new state, and retry advice for the client.
@@ -45,77 +56,86 @@ pub(super) struct Ending {
 struct Classified {
     origin: Origin,
     meaning: Meaning,
-    key: KeyStanding,
+    key_standing: KeyStanding,
     hint: Option<Hint>,
 }
 
 impl Engine {
     /// Handles the end of an upstream call: execution `id` starts reporting its outcome to the server.
-    pub(super) fn upstream_answered(
+    pub(super) fn on_upstream_response(
         &mut self,
         id: u64,
-        answer: CallResult,
+        result: CallResult,
         is_whole: bool,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
         self.kept_calls.remove(id);
-        let answer_by_us = now_us.saturating_add(self.patience_us());
-        let Some(arrival) = self.arrival(id, &answer, is_whole, now_us) else { return };
+
+        let answer_by_us = now_us.saturating_add(self.client_wait_max_us());
+        let Some(arrival) = self.arrival(id, &result, is_whole, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         // Only a request that was sent can have an outcome.
-        let Stage::Executing = execution.stage else { return };
+        if !matches!(execution.stage, Stage::Executing) {
+            return;
+        }
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.note_digests(&answer, arrival, &self.secrets);
-        execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
+
+        execution.note_digests(&result, arrival, &self.secrets);
+        execution.begin_reporting(rule, result, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
+
         // Queue the outcome's report. If a lease renewal is in flight, the report goes out after its reply.
         if let OperationState::Idle = execution.operation {
             self.enqueue(id, None, now_us);
         }
     }
 
-    /// Checks whether the upstream's `answer` fits in memory, and whether its client may get it before it is stored.
+    /// Checks whether the upstream's response fits in memory, and whether its client may get it before it is stored.
     pub(super) fn arrival(
         &self,
         id: u64,
-        answer: &CallResult,
+        result: &CallResult,
         is_whole: bool,
         now_us: u64,
     ) -> Option<Arrival> {
         let execution = self.executions.get(&id)?;
         let rule = self.config.rules.get(execution.rule)?;
-        let needed = Usage { executions: 0, bytes: answer.bytes() };
+
+        let needed = Usage { executions: 0, bytes: result.bytes() };
         let has_room = self.memory.has_room(execution.client(), needed, &self.config.limits);
+
         // Answer before storing only with a valid lease. Otherwise another execution may own the
         // key, and the client must wait for the server's reply.
         let may_answer_early =
             rule.store.answer == AnswerWhen::AtOnce && execution.lease.is_valid(now_us);
+
         let at = self.clock.at(now_us).map(StoreTime);
         Some(Arrival { is_whole, has_room, may_answer_early, at })
     }
 }
 
 impl Execution {
-    /// Notes the keyed digests that the server gets of `answer`.
+    /// Notes the keyed digests that the server gets of `result`.
     pub(super) fn note_digests(
         &mut self,
-        answer: &CallResult,
+        result: &CallResult,
         arrival: Arrival,
         secrets: &[Secret],
     ) {
-        self.response.redirect = self.redirect_in(answer, secrets).map(Box::new);
+        self.response.redirect = self.redirect_in(result, secrets).map(Box::new);
+
         if self.claim.subject.is_session
             && let Some(secret) = secrets.first()
         {
             self.response.set_cookies =
-                cookies::set_by(answer.headers(), secret, arrival.at.unwrap_or_default());
+                cookies::set_by(result.headers(), secret, arrival.at.unwrap_or_default());
         }
     }
 
-    /// The target of a redirect in `answer`, if the client may follow it by resending the same request.
-    fn redirect_in(&self, answer: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
-        let (status, location) = answer.location()?;
+    /// The target of a redirect in `result`, if the client may follow it by resending the same request.
+    fn redirect_in(&self, result: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
+        let (status, location) = result.location()?;
         let secret_id = &self.ticket()?.candidate.fingerprint.secret;
         let secret = secrets.iter().find(|secret| secret.id() == secret_id)?;
         self.request.delivery.redirect(status, location, secret)
@@ -124,20 +144,25 @@ impl Execution {
     fn begin_reporting(
         &mut self,
         rule: &Rule,
-        answer: CallResult,
+        result: CallResult,
         arrival: Arrival,
         answer_by_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let (Ending { report, response }, key) = self.interpret(rule, answer, arrival);
-        self.key_standing = key;
+        let Interpretation { report, response, key_standing } =
+            self.interpret(rule, result, arrival);
         if report.is_unknown() {
             out.push(Command::Count(Metric::Ambiguous));
         }
         let is_success = matches!(report, Report::Complete(_)) && self.response.may_be_receipt();
-        self.stage = Stage::Reporting { report, answer: Some(response), answer_by_us };
+        if let Some(stream) = self.stream {
+            out.push(Command::NoteMeaning { stream, meaning: self.meaning_of(&report) });
+        }
+
+        self.key_standing = key_standing;
+        self.stage = Stage::Reporting { report, response: Some(response), answer_by_us };
         self.tries = 0;
-        out.extend(self.stream.and_then(|stream| self.meaning_for(stream)));
+
         if !arrival.has_room {
             // There is no memory to keep the body, so the client gets it at once, and the body is not stored.
             self.answer_with_fresh_response(Stored::NotInTime, out);
@@ -149,159 +174,141 @@ impl Execution {
         }
     }
 
-    /// What the response that is being reported means for the client on `stream`.
-    fn meaning_for(&self, stream: u32) -> Option<Command> {
-        let Stage::Reporting { report, .. } = &self.stage else { return None };
-        let meaning = match report {
+    /// What the response behind `report` means for its client.
+    fn meaning_of(&self, report: &Report) -> Meaning {
+        match report {
             // That is how a session reports a final response whose body is not stored.
             Report::Fail { kind: FailKind::SendAgain, .. } if self.claim.subject.is_session => {
                 Meaning::Final(self.response.kind)
             }
             Report::Fail { kind, .. } => Meaning::Failed(*kind),
             Report::Complete(_) => Meaning::Final(self.response.kind),
-        };
-        Some(Command::NoteMeaning { stream, meaning })
+        }
     }
 
-    /// Turns the upstream's `answer` into a report for the server and a response for the client. Also returns the
-    /// key's new state, such as succeeded or unknown, unless the rule locks a login session (`one_at_a_time`).
+    /// Turns the upstream's response into a report for the server and a response for the client.
     pub(super) fn interpret(
         &mut self,
         rule: &Rule,
-        answer: CallResult,
+        result: CallResult,
         arrival: Arrival,
-    ) -> (Ending, Option<KeyStanding>) {
+    ) -> Interpretation {
         // Use the policy for unknown outcomes from the key's record. It may be stricter than the rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
-        let Classified { origin, meaning, key, hint } =
-            self.classify(rule, &answer, arrival, on_ambiguous);
-        let (status, mut headers, body) = match answer {
+        let Classified { origin, meaning, key_standing, hint } =
+            self.classify(rule, &result, arrival, on_ambiguous);
+
+        let (status, mut headers, body) = match result {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),
         };
         if let Some(key_echo) = &self.key_echo {
             key_echo.restore(&mut headers);
         }
-        let next_attempt = self.next_attempt(rule);
+        let retry_after = self.retry_after(rule);
 
-        let mut ending = match meaning {
+        let mut execution_result = match meaning {
             Meaning::Final(_) => match status {
-                Some(status) => Ending::completed(status, &headers, body, rule, arrival),
-                None => Ending::unknown(None, on_ambiguous, next_attempt, rule),
+                Some(status) => ExecutionResult::completed(status, &headers, body, rule, arrival),
+                None => ExecutionResult::unknown(None, on_ambiguous, retry_after, rule),
             },
             Meaning::Failed(kind) => match (origin, status) {
-                (Origin::Upstream(meant) | Origin::Filter(meant), _) => {
-                    Ending::failed(kind, status.unwrap_or(meant), &headers, body, rule, arrival)
+                (Origin::Upstream(effective_status) | Origin::Filter(effective_status), _) => {
+                    let status = status.unwrap_or(effective_status);
+                    ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
                 }
                 (Origin::NeverSent, None | Some(503)) => {
-                    Ending::unreachable(kind, next_attempt, rule)
+                    ExecutionResult::unreachable(kind, retry_after, rule)
                 }
                 // Envoy has answered for its own reasons, such as a missing route or a rate limit.
                 (Origin::NeverSent, Some(status)) => {
-                    Ending::failed(kind, status, &headers, body, rule, arrival)
+                    ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
                 }
-                (Origin::Unknown, _) => Ending::unknown(status, on_ambiguous, next_attempt, rule),
+                (Origin::Unknown, _) => {
+                    ExecutionResult::unknown(status, on_ambiguous, retry_after, rule)
+                }
             },
         };
 
-        if let (Report::Complete(Outcome::Response(stored)), Some(recipient)) =
-            (&mut ending.report, &self.request.recipient)
+        if let Report::Complete(Outcome::Response(stored)) = &mut execution_result.report
+            && let Some(recipient) = &self.request.recipient
         {
             recipient.leave_note(stored);
         }
-        if let Origin::Upstream(meant) | Origin::Filter(meant) = origin {
-            ending.record_status(meant);
+        if let Origin::Upstream(effective_status) | Origin::Filter(effective_status) = origin {
+            execution_result.record_status(effective_status);
         }
 
         if rule.key.is_session {
-            // The response's body is not stored, so a duplicate, as from a double click, cannot get a replay.
-            // Report a retryable failure, so that the duplicate counts like any other request.
-            if let Report::Complete(Outcome::Tombstone { status, .. }) = ending.report {
-                ending.report = Report::Fail {
-                    kind: FailKind::SendAgain,
-                    status: Some(status),
-                    retry_after_us: 0,
-                    has_timed_out: false,
-                };
-            }
-            return (ending, None);
+            execution_result.for_session()
+        } else {
+            execution_result.for_key(key_standing, hint, rule)
         }
-        ending.response = match ending.response {
-            FreshResponse::FromFilter { answer, is_body_in_outcome } => {
-                let answer = if answer.is_problem {
-                    answer.about(Some(key), &rule.responses)
-                } else {
-                    answer.with_hint(hint)
-                };
-                FreshResponse::FromFilter { answer, is_body_in_outcome }
-            }
-            FreshResponse::PausedInEnvoy { .. } => FreshResponse::PausedInEnvoy { hint },
-        };
-        (ending, Some(key))
     }
 
-    /// Determines whether the upstream or Envoy has sent `answer`, and what it means for the key. Also updates
+    /// Determines whether the upstream or Envoy has sent the response, and what it means for the key. Also updates
     /// `self.response` for the report to the server.
     fn classify(
         &mut self,
         rule: &Rule,
-        answer: &CallResult,
+        result: &CallResult,
         arrival: Arrival,
         on_ambiguous: OnAmbiguous,
     ) -> Classified {
-        let response = self.upstream_response(rule, answer, arrival.is_whole);
+        let response = self.upstream_response(rule, result, arrival.is_whole);
         let was_never_sent =
-            matches!(answer, CallResult::NotDispatched) && !self.internal_redirect.has_happened();
+            matches!(result, CallResult::NotDispatched) && !self.internal_redirect.has_happened();
         let origin =
             if was_never_sent { Origin::NeverSent } else { origin(route(rule), &response) };
-        let meaning =
-            rule.meaning_under(&Terms { on_ambiguous, ..self.claim.terms }, origin, &response);
+        let terms = Terms { on_ambiguous, ..self.claim.terms };
+        let meaning = rule.meaning_under(&terms, origin, &response);
 
         let status = match origin {
             Origin::Upstream(status) | Origin::Filter(status) => Some(status),
             Origin::NeverSent | Origin::Unknown => None,
         };
-        let earlier = self.earlier_attempts.may_have_succeeded;
+        let earlier = self.earlier_attempts;
         self.response.has_sign_of_work |= response.has_sign_of_work();
-        let (key, hint) = match meaning {
+
+        match meaning {
             Meaning::Final(kind) => {
                 self.response.kind = kind;
                 self.response.missing_condition =
-                    rule.statuses.missing_condition(&response, answer.headers());
+                    rule.statuses.missing_condition(&response, result.headers());
+
                 let status = status.unwrap_or_default();
-                let key = KeyStanding::with_result(
-                    kind,
-                    status,
-                    earlier || self.earlier_attempts.may_have_acted,
-                );
-                (key, Hint::for_result(key, status))
+                let earlier_may_have_acted = earlier.may_have_succeeded || earlier.may_have_acted;
+                let key_standing = KeyStanding::with_result(kind, status, earlier_may_have_acted);
+                let hint = Hint::for_result(key_standing, status);
+                Classified { origin, meaning, key_standing, hint }
             }
             Meaning::Failed(kind) => {
-                let standing = Standing::without_result(
-                    earlier || Fate::of_failure(kind, status).may_be_success(),
-                );
-                (
-                    KeyStanding { standing, status },
-                    Hint::for_failure(&response, kind, on_ambiguous, standing),
-                )
+                let may_have_succeeded =
+                    earlier.may_have_succeeded || Fate::of_failure(kind, status).may_be_success();
+                let standing = Standing::without_result(may_have_succeeded);
+                let key_standing = KeyStanding { standing, status };
+                let hint = Hint::for_failure(&response, kind, on_ambiguous, standing);
+                Classified { origin, meaning, key_standing, hint }
             }
-        };
-        Classified { origin, meaning, key, hint }
+        }
     }
 
-    /// The facts from which `core` classifies `answer` for this execution.
+    /// The facts from which `core` classifies `result` for this execution.
     fn upstream_response<'a>(
         &self,
         rule: &Rule,
-        answer: &'a CallResult,
+        result: &'a CallResult,
         is_whole: bool,
     ) -> UpstreamResponse<'a> {
-        let ending = answer.rpc_ending(is_whole);
-        let mut response = answer
+        let ending = result.rpc_ending(is_whole);
+        let mut response = result
             .classified_for(&self.request.delivery, self.request.has_payment)
             .with_ending(ending);
-        if let (CallResult::Ended { headers, body, .. }, Some(status)) = (answer, response.status) {
+
+        if let CallResult::Ended { headers, body, .. } = result
+            && let Some(status) = response.status
+        {
             response.described = rule.statuses.describe_at(
                 self.claim.subject.own_hosts.as_deref(),
                 status,
@@ -309,6 +316,7 @@ impl Execution {
                 is_whole.then_some(body),
             );
         }
+
         response.redirected |= self.internal_redirect.has_happened();
         // An earlier attempt that got a 503 may still be running in the service. `Ticket::follows_unknown` does
         // not count a 503 as an unknown outcome, so also check `may_have_succeeded`.
@@ -318,19 +326,20 @@ impl Execution {
     }
 
     /// How long a client should wait before the next attempt.
-    fn next_attempt(&self, rule: &Rule) -> RetryAfter {
-        rule.retry.backoff.after(self.ticket().map_or(1, |ticket| ticket.attempt))
+    fn retry_after(&self, rule: &Rule) -> RetryAfter {
+        let attempt = self.ticket().map_or(1, |ticket| ticket.attempt);
+        rule.retry.backoff.after(attempt)
     }
 }
 
-impl Ending {
-    /// Puts the effective status `meant` into the report to the server, such as 503 for gRPC-Web's `UNAVAILABLE` in
-    /// a 200. A stored response keeps its HTTP status for replays: `meant` is attached later, on encryption.
-    fn record_status(&mut self, meant: u16) {
+impl ExecutionResult {
+    /// Puts the `effective_status` into the report to the server, such as 503 for gRPC-Web's `UNAVAILABLE` in
+    /// a 200. A stored response keeps its HTTP status for replays: the effective one is attached later, on encryption.
+    fn record_status(&mut self, effective_status: u16) {
         if let Report::Fail { status: Some(status), .. }
         | Report::Complete(Outcome::Tombstone { status, .. }) = &mut self.report
         {
-            *status = meant;
+            *status = effective_status;
         }
     }
 
@@ -344,12 +353,13 @@ impl Ending {
     ) -> Self {
         let body_to_store = (arrival.is_whole && arrival.has_room).then_some(&mut body);
         let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
+
         let response = match rule.execute {
             Execute::Attached => FreshResponse::PausedInEnvoy { hint: None },
             Execute::Detached { .. } => {
                 let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
-                let answer = HttpResponse::fresh(status, headers, body, &rule.responses);
-                FreshResponse::FromFilter { answer, is_body_in_outcome }
+                let response = HttpResponse::fresh(status, headers, body, &rule.responses);
+                FreshResponse::FromFilter { response, is_body_in_outcome }
             }
         };
         Self { report: Report::Complete(outcome), response }
@@ -370,6 +380,7 @@ impl Ending {
                 from_filter(HttpResponse::fresh(status, headers, body, &rule.responses))
             }
         };
+
         let (status, retry_after_us) = match kind {
             // Envoy's own route may have redirected the request. Report that status, so that
             // following the redirect is not charged to the retry budget.
@@ -383,15 +394,14 @@ impl Ending {
                 (Some(status), responses::retry_after_us(status, headers, max_s, arrival.at))
             }
         };
-        Self {
-            report: Report::Fail { kind, status, retry_after_us, has_timed_out: false },
-            response,
-        }
+
+        let report = Report::Fail { kind, status, retry_after_us, has_timed_out: false };
+        Self { report, response }
     }
 
     /// The request has not reached the upstream.
-    fn unreachable(kind: FailKind, next_attempt: RetryAfter, rule: &Rule) -> Self {
-        let problem = responses::unreachable(next_attempt);
+    fn unreachable(kind: FailKind, retry_after: RetryAfter, rule: &Rule) -> Self {
+        let problem = responses::unreachable(retry_after);
         Self {
             report: Report::Fail { kind, status: None, retry_after_us: 0, has_timed_out: false },
             response: from_filter(HttpResponse::problem(&problem, &rule.responses)),
@@ -400,32 +410,76 @@ impl Ending {
 
     /// Ends an execution with an unknown outcome: the request may have run, but the upstream has not answered.
     fn unknown(
-        envoys_status: Option<u16>,
+        envoy_status: Option<u16>,
         on_ambiguous: OnAmbiguous,
-        next_attempt: RetryAfter,
+        retry_after: RetryAfter,
         rule: &Rule,
     ) -> Self {
-        let is_504 = envoys_status == Some(504);
+        let is_504 = envoy_status == Some(504);
         let problem = match on_ambiguous {
             _ if rule.key.is_session => responses::unknown_in_session(is_504),
-            // The retry would run unguarded if it met an outage of the server.
-            _ if is_504 && rule.passes_without_state() => responses::unknown(is_504, None),
-            OnAmbiguous::Reexecute => responses::unknown(is_504, Some(next_attempt)),
+            _ if is_504 && !timeout_may_invite_retry(rule) => responses::unknown(is_504, None),
+            OnAmbiguous::Reexecute => responses::unknown(is_504, Some(retry_after)),
             OnAmbiguous::Ask => responses::unknown_until_asked(is_504, rule),
             OnAmbiguous::Hold => responses::unknown(is_504, None),
         };
+
         // Envoy answers 408 if a stream was idle for too long.
-        let has_timed_out = matches!(envoys_status, Some(408 | 504));
+        let has_timed_out = matches!(envoy_status, Some(408 | 504));
         let kind = FailKind::Ambiguous;
         Self {
             report: Report::Fail { kind, status: None, retry_after_us: 0, has_timed_out },
             response: from_filter(HttpResponse::problem(&problem, &rule.responses)),
         }
     }
+
+    /// Finishes the result of a request that locks a login session (`one_at_a_time`).
+    fn for_session(self) -> Interpretation {
+        let Self { mut report, response } = self;
+
+        // The response's body is not stored, so a duplicate, as from a double click, cannot get a replay.
+        // Report a retryable failure, so that the duplicate counts like any other request.
+        if let Report::Complete(Outcome::Tombstone { status, .. }) = report {
+            report = Report::Fail {
+                kind: FailKind::SendAgain,
+                status: Some(status),
+                retry_after_us: 0,
+                has_timed_out: false,
+            };
+        }
+
+        Interpretation { report, response, key_standing: None }
+    }
+
+    /// Finishes the result of any other request. The gateway's own error gets the key's state, and
+    /// the upstream's response gets the `hint`.
+    fn for_key(self, key_standing: KeyStanding, hint: Option<Hint>, rule: &Rule) -> Interpretation {
+        let response = match self.response {
+            FreshResponse::FromFilter { response, is_body_in_outcome } => {
+                let response = if response.is_problem {
+                    response.about(Some(key_standing), &rule.responses)
+                } else {
+                    response.with_hint(hint)
+                };
+                FreshResponse::FromFilter { response, is_body_in_outcome }
+            }
+            FreshResponse::PausedInEnvoy { .. } => FreshResponse::PausedInEnvoy { hint },
+        };
+
+        Interpretation { report: self.report, response, key_standing: Some(key_standing) }
+    }
 }
 
-fn from_filter(answer: HttpResponse) -> FreshResponse {
-    FreshResponse::FromFilter { answer, is_body_in_outcome: false }
+/// Whether the error for a timeout (504) may tell its client to retry.
+///
+/// Not under `on_state_failure: pass`: if the retry met an outage of the server, it would run
+/// unguarded, and pay again.
+pub(super) fn timeout_may_invite_retry(rule: &Rule) -> bool {
+    !rule.passes_without_state()
+}
+
+fn from_filter(response: HttpResponse) -> FreshResponse {
+    FreshResponse::FromFilter { response, is_body_in_outcome: false }
 }
 
 /// How a rule's calls reach the upstream.

@@ -16,28 +16,29 @@ pub(super) struct PausedEnd {
 
 impl Engine {
     /// A streamed response is complete, and `stream` has paused its last chunk.
-    pub(super) fn streaming_ended(
+    pub(super) fn on_streaming_ended(
         &mut self,
         id: u64,
         stream: u32,
-        answer: CallResult,
+        result: CallResult,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
         self.forget_stream(id);
-        self.upstream_answered(id, answer, true, now_us, out);
-        let release_by_us = now_us.saturating_add(self.patience_us());
+        self.on_upstream_response(id, result, true, now_us, out);
+
+        let release_by_us = now_us.saturating_add(self.client_wait_max_us());
         self.paused_ends.push(PausedEnd { execution: id, stream, release_by_us });
     }
 
     /// Releases the last chunk of each streamed response whose execution has finished, or whose deadline has passed.
-    pub(super) fn release_ends(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn release_paused_ends(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.paused_ends.retain(|&PausedEnd { execution, stream, release_by_us }| {
-            let waits = self.executions.contains_key(&execution) && now_us < release_by_us;
-            if !waits {
+            let stays_paused = self.executions.contains_key(&execution) && now_us < release_by_us;
+            if !stays_paused {
                 out.push(Command::Release { stream, unstored: false, expose: false, hint: None });
             }
-            waits
+            stays_paused
         });
     }
 }

@@ -10,7 +10,7 @@ struct Due {
     /// Executions whose backoff has ended, or that have a new operation due, such as a lease renewal.
     operations: Vec<Ready>,
     /// Executions that have finished.
-    over: Vec<u64>,
+    finished: Vec<u64>,
     /// Executions that have reached their rule's timeout while their call stays open for a late response.
     timed_out: Vec<u64>,
     /// Executions whose request no new stream has continued after an internal redirect.
@@ -19,25 +19,29 @@ struct Due {
 
 impl Engine {
     pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        self.end_waits(now_us, out);
+        self.time_out_waiters(now_us, out);
         // This comes before the timeouts: a request that only waits for its repeat has no unknown outcome.
         self.repeat_paused_calls(now_us, out);
+
         let due = self.check_deadlines(now_us, out);
-        self.sort_slow_lanes(now_us);
+        self.requeue_slow_lanes(now_us);
         for Ready { execution, group } in due.operations {
             self.enqueue(execution, group, now_us);
         }
-        for id in due.over {
-            self.drop_if_over(id);
+
+        for id in due.finished {
+            self.remove_if_finished(id);
         }
+
         for id in due.timed_out {
             self.time_out(id, now_us, out);
         }
+
         for id in due.not_adopted {
             // The request has reached an upstream, so its outcome is unknown.
             let no_response =
                 CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
-            self.upstream_answered(id, no_response, true, now_us, out);
+            self.on_upstream_response(id, no_response, true, now_us, out);
         }
     }
 
@@ -50,17 +54,20 @@ impl Engine {
                 due.timed_out.push(id);
             }
             if let Some(rule) = self.config.rules.get(execution.rule) {
-                execution.lose_patience(rule, now_us, out);
+                execution.check_client_deadline(rule, now_us, out);
             }
+
             execution.recount(&mut self.memory);
             if let Stage::Gone = execution.stage {
-                due.over.push(id);
+                due.finished.push(id);
                 continue;
             }
+
             if execution.internal_redirect.is_overdue(now_us) {
                 execution.internal_redirect.stop_waiting();
                 due.not_adopted.push(id);
             }
+
             match execution.operation {
                 OperationState::Paused { until_us, group } if now_us >= until_us => {
                     due.operations.push(Ready { execution: id, group });

@@ -54,14 +54,14 @@ const WOKEN_MAX: usize = 16;
 
 /// All duplicates on this worker that wait for the outcome of their key.
 #[derive(Debug, Default)]
-pub(super) struct Waits {
-    by_key: BTreeMap<Identity, Wait>,
+pub(super) struct WaitQueues {
+    by_key: BTreeMap<Identity, WaitQueue>,
     waiters: usize,
 }
 
 /// The queue of duplicates that wait for the outcome of one key.
 #[derive(Debug)]
-struct Wait {
+struct WaitQueue {
     rule: usize,
     fingerprint: Fingerprint,
     /// The ids of the waiting executions. The first is the leader, which polls the server for all.
@@ -97,7 +97,7 @@ impl Awaited {
     }
 }
 
-impl Wait {
+impl WaitQueue {
     /// Whether `execution` may join this queue of duplicates. It needs the same fingerprint as the queue, unless
     /// it is an unauthenticated webhook event.
     fn accepts(&self, execution: &Execution) -> bool {
@@ -112,32 +112,36 @@ impl Engine {
     /// just told an identical request to wait. Otherwise the key's attempt may have failed since their last poll,
     /// and a retry after that failure must not join them.
     pub(super) fn can_join_waiters(&self, request: &Guarded, now_us: u64) -> bool {
+        let Some(queue) = self.waits.by_key.get(&queue_id_of(request.identity, &request.claim))
+        else {
+            return false;
+        };
+
         let fingerprint = request.claim.candidates.first().map(|candidate| &candidate.fingerprint);
-        self.waits.by_key.get(&line_of(request.identity, &request.claim)).is_some_and(|wait| {
-            wait.rule == request.rule
-                && Some(&wait.fingerprint) == fingerprint
-                && now_us.saturating_sub(wait.seen_us) < PAUSE_MIN_US
-        })
+        queue.rule == request.rule
+            && Some(&queue.fingerprint) == fingerprint
+            && now_us.saturating_sub(queue.seen_us) < PAUSE_MIN_US
     }
 
     /// Lets a new request wait without a claim of its own. It has found what the other waiters have just found.
     pub(super) fn join_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.operation = OperationState::Idle;
-            let wait = self.waits.by_key.get(&execution.line());
-            execution.note_conflict(wait.map(|wait| wait.awaited), out);
+            let queue = self.waits.by_key.get(&execution.queue_id());
+            execution.note_conflict(queue.map(|queue| queue.awaited), out);
         }
+
         self.wait(id, Verdict::InProgress { age_us: 0, lease_left_us: 0 }, now_us, out);
-        self.drop_if_over(id);
+        self.remove_if_finished(id);
     }
 
     /// Records when the store last told the waiting duplicate `id` that its key has no result yet.
-    pub(super) fn seen_undecided(&mut self, id: u64, awaited: Awaited, now_us: u64) {
+    pub(super) fn note_still_undecided(&mut self, id: u64, awaited: Awaited, now_us: u64) {
         if let Some(execution) = self.executions.get(&id)
-            && let Some(wait) = self.waits.by_key.get_mut(&execution.line())
+            && let Some(queue) = self.waits.by_key.get_mut(&execution.queue_id())
         {
-            wait.seen_us = now_us;
-            wait.awaited = awaited;
+            queue.seen_us = now_us;
+            queue.awaited = awaited;
         }
     }
 
@@ -156,32 +160,36 @@ impl Engine {
             // This waiting duplicate has polled again and the key still has no result, so back off.
             return self.pause_leader(id, now_us);
         }
+
         let has_room = self.waits.waiters < self.config.limits.waiters_max as usize;
-        let others = self.waits.by_key.get(&execution.line());
-        let fits_others = others.is_none_or(|wait| wait.accepts(execution));
+        let queue = self.waits.by_key.get(&execution.queue_id());
+        let fits_queue = queue.is_none_or(|queue| queue.accepts(execution));
         let fingerprint = match execution.fingerprint() {
-            Some(fingerprint) if has_room && fits_others => fingerprint.clone(),
+            Some(fingerprint) if has_room && fits_queue => fingerprint.clone(),
             Some(_) | None => {
-                let (answer, metric) = HttpResponse::verdict(verdict.clone(), rule);
-                execution.report_waited(metric, answer.status, out);
+                let (response, metric) = HttpResponse::verdict(verdict.clone(), rule);
+                execution.report_waited(metric, response.status, out);
                 return execution.answer_with_verdict(verdict, rule, out);
             }
         };
-        execution.begin_waiting(now_us.saturating_add(u64::from(rule.on_conflict.wait_ms) * 1_000));
+
+        let wait_us = u64::from(rule.on_conflict.wait_ms).saturating_mul(1_000);
+        execution.begin_waiting(now_us.saturating_add(wait_us));
         out.push(Command::Count(Metric::Waits));
-        let members = VecDeque::new();
-        let new = Wait {
+
+        let empty_queue = WaitQueue {
             rule: execution.rule,
             fingerprint,
-            members,
+            members: VecDeque::new(),
             tries: 0,
             seen_us: now_us,
             awaited: Awaited::Execution,
         };
-        let wait = self.waits.by_key.entry(execution.line()).or_insert(new);
-        wait.members.push_back(id);
+        let queue = self.waits.by_key.entry(execution.queue_id()).or_insert(empty_queue);
+        queue.members.push_back(id);
         self.waits.waiters = self.waits.waiters.saturating_add(1);
-        if wait.members.len() == 1 {
+
+        if queue.members.len() == 1 {
             self.make_leader(id, now_us);
         }
     }
@@ -198,9 +206,11 @@ impl Engine {
     /// Schedules the next poll (a repeated claim) of the first waiting duplicate, with exponential backoff and jitter.
     fn pause_leader(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
-        let Some(wait) = self.waits.by_key.get_mut(&execution.line()) else { return };
-        let pause_max_us = PAUSE_MIN_US.saturating_mul(1 << wait.tries.min(10)).min(PAUSE_MAX_US);
-        wait.tries = wait.tries.saturating_add(1);
+        let Some(queue) = self.waits.by_key.get_mut(&execution.queue_id()) else { return };
+
+        let pause_max_us = PAUSE_MIN_US.saturating_mul(1 << queue.tries.min(10)).min(PAUSE_MAX_US);
+        queue.tries = queue.tries.saturating_add(1);
+
         // The pause is between 50 % and 100 % of `pause_max_us`.
         let half_us = pause_max_us / 2;
         let jitter_us = execution.jitter_seed().checked_rem(half_us.max(1)).unwrap_or(0);
@@ -211,14 +221,16 @@ impl Engine {
     /// Removes a waiting duplicate from its queue. If it was the first, the next duplicate takes over polling.
     pub(super) fn remove_waiter(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
-        let identity = execution.line();
-        let Some(wait) = self.waits.by_key.get_mut(&identity) else { return };
-        let Some(position) = wait.members.iter().position(|member| *member == id) else { return };
-        wait.members.remove(position);
+        let queue_id = execution.queue_id();
+        let Some(queue) = self.waits.by_key.get_mut(&queue_id) else { return };
+        let Some(position) = queue.members.iter().position(|member| *member == id) else { return };
+
+        queue.members.remove(position);
         self.waits.waiters = self.waits.waiters.saturating_sub(1);
-        match wait.members.front().copied() {
+
+        match queue.members.front().copied() {
             None => {
-                self.waits.by_key.remove(&identity);
+                self.waits.by_key.remove(&queue_id);
             }
             Some(next) if position == 0 => self.make_leader(next, now_us),
             Some(_) => {}
@@ -227,8 +239,9 @@ impl Engine {
 
     /// Takes a webhook event out of the queue of waiting duplicates and restarts its claim, because a forged event
     /// has changed the key's record.
-    pub(super) fn claim_anew(&mut self, id: u64, now_us: u64) {
+    pub(super) fn restart_claim(&mut self, id: u64, now_us: u64) {
         self.remove_waiter(id, now_us);
+
         let Some(execution) = self.executions.get_mut(&id) else { return };
         execution.stage = match std::mem::replace(&mut execution.stage, Stage::Gone) {
             Stage::Waiting { until_us, request, .. } => {
@@ -244,19 +257,20 @@ impl Engine {
     }
 
     /// Ends a waiting duplicate whose client has hung up or has been answered.
-    pub(super) fn waiter_gone(&mut self, id: u64, now_us: u64) {
+    pub(super) fn end_waiter(&mut self, id: u64, now_us: u64) {
         self.remove_waiter(id, now_us);
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stop_waiting();
         }
-        self.drop_if_over(id);
+        self.remove_if_finished(id);
     }
 
     /// Answers the waiters whose deadline has passed, and tells their clients to retry.
-    pub(super) fn end_waits(&mut self, now_us: u64, out: &mut Vec<Command>) {
+    pub(super) fn time_out_waiters(&mut self, now_us: u64, out: &mut Vec<Command>) {
         if self.waits.by_key.is_empty() {
             return;
         }
+
         let mut timed_out = Vec::new();
         for (&id, execution) in &self.executions {
             if let Stage::Waiting { until_us, .. } = execution.stage
@@ -265,33 +279,41 @@ impl Engine {
                 timed_out.push(id);
             }
         }
+
         for id in timed_out {
-            if let Some(execution) = self.executions.get_mut(&id)
-                && let Some(rule) = self.config.rules.get(execution.rule)
-            {
-                let awaited = self.waits.by_key.get(&execution.line()).map(|wait| wait.awaited);
-                let (verdict, standing) = match awaited {
-                    Some(Awaited::Answer { .. }) => (
-                        Verdict::Asking { last_status: None, has_open_call: false },
-                        Standing::Unknown,
-                    ),
-                    Some(Awaited::Execution) | None => {
-                        (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, Standing::Running)
-                    }
-                };
-                // If the request has waited for a different key of the same order, its own key is not running.
-                // So omit the key's state from its error response.
-                let is_own =
-                    execution.claim.subject.order.is_none() || execution.key_standing.is_some();
-                let key = (is_own && !rule.key.is_session)
-                    .then_some(KeyStanding { standing, status: None });
-                let (answer, metric) = HttpResponse::verdict(verdict, rule);
-                out.push(Command::Count(metric));
-                execution.report_waited(metric, answer.status, out);
-                execution.answer_client(answer.about(key, &rule.responses), out);
-            }
-            self.waiter_gone(id, now_us);
+            self.answer_timed_out_waiter(id, out);
+            self.end_waiter(id, now_us);
         }
+    }
+
+    fn answer_timed_out_waiter(&mut self, id: u64, out: &mut Vec<Command>) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
+        let awaited = self.waits.by_key.get(&execution.queue_id()).map(|queue| queue.awaited);
+        let (verdict, standing) = match awaited {
+            Some(Awaited::Answer { .. }) => {
+                (Verdict::Asking { last_status: None, has_open_call: false }, Standing::Unknown)
+            }
+            Some(Awaited::Execution) | None => {
+                (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, Standing::Running)
+            }
+        };
+
+        // If the request has waited for a different key of the same order, its own key is not running.
+        // So omit the key's state from its error response.
+        let waited_for_own_key =
+            execution.claim.subject.order.is_none() || execution.key_standing.is_some();
+        let key_standing = if waited_for_own_key && !rule.key.is_session {
+            Some(KeyStanding { standing, status: None })
+        } else {
+            None
+        };
+
+        let (response, metric) = HttpResponse::verdict(verdict, rule);
+        out.push(Command::Count(metric));
+        execution.report_waited(metric, response.status, out);
+        execution.answer_client(response.about(key_standing, &rule.responses), out);
     }
 
     /// Gives the response of execution `id` to its waiting duplicates, once the server has replied to the report of
@@ -301,32 +323,35 @@ impl Engine {
         if finished.claim.subject.is_session {
             return self.wake_session(finished.identity, now_us);
         }
-        let Some(wait) = self.waits.by_key.get(&finished.line()) else { return };
-        let Some(leader_id) = wait.members.front().copied() else { return };
+
+        let Some(queue) = self.waits.by_key.get(&finished.queue_id()) else { return };
+        let Some(leader_id) = queue.members.front().copied() else { return };
         let Some(leader) = self.executions.get(&leader_id) else { return };
+
         let is_same_request =
             finished.ticket().is_some_and(|ticket| leader.claim.is_request_of(&ticket.candidate));
         if is_same_request
             && let Some(rule) = self.config.rules.get(finished.rule)
-            && let Some((answer, metric)) = finished.answer_for_waiters(rule)
+            && let Some((response, metric)) = finished.response_for_waiters(rule)
         {
-            self.answer_waiters(leader_id, answer, metric, now_us, out);
+            self.answer_waiters(leader_id, response, metric, now_us, out);
         } else if let OperationState::Paused { .. } = leader.operation {
             self.enqueue(leader_id, None, now_us);
         }
     }
 
     fn wake_session(&mut self, session: Identity, now_us: u64) {
-        let lines =
-            self.waits.by_key.range(line_in(session, [0; 16])..=line_in(session, [u8::MAX; 16]));
+        let first_id = session_queue_id(session, [0; 16]);
+        let last_id = session_queue_id(session, [u8::MAX; 16]);
+        let queues = self.waits.by_key.range(first_id..=last_id).take(WOKEN_MAX);
+
         // Ids ascend, so the set sorts these waiters by arrival.
         let mut waiters = BTreeSet::new();
-        waiters.extend(lines.take(WOKEN_MAX).filter_map(|(_, wait)| wait.members.front().copied()));
+        waiters.extend(queues.filter_map(|(_, queue)| queue.members.front().copied()));
+
         for id in waiters {
-            if self
-                .executions
-                .get(&id)
-                .is_some_and(|waiter| matches!(waiter.operation, OperationState::Paused { .. }))
+            if let Some(waiter) = self.executions.get(&id)
+                && let OperationState::Paused { .. } = waiter.operation
             {
                 self.enqueue(id, None, now_us);
             }
@@ -343,37 +368,41 @@ impl Engine {
     ) {
         let Some(execution) = self.executions.get(&leader) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        let (answer, metric) = HttpResponse::verdict(verdict, rule);
-        let answer = answer.about(execution.key_standing, &rule.responses);
-        self.answer_waiters(leader, answer, metric, now_us, out);
+
+        let (response, metric) = HttpResponse::verdict(verdict, rule);
+        let response = response.about(execution.key_standing, &rule.responses);
+        self.answer_waiters(leader, response, metric, now_us, out);
     }
 
-    /// Gives `answer` to the polling duplicate, and to all in its queue with the same fingerprint.
+    /// Gives `response` to the polling duplicate, and to all in its queue with the same fingerprint.
     /// The rest keep waiting.
     fn answer_waiters(
         &mut self,
         leader_id: u64,
-        answer: HttpResponse,
+        response: HttpResponse,
         metric: Metric,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
         let Some(leader) = self.executions.get(&leader_id) else { return };
-        let identity = leader.line();
-        let Some(mut wait) = self.waits.by_key.remove(&identity) else { return };
+        let queue_id = leader.queue_id();
+        let Some(mut queue) = self.waits.by_key.remove(&queue_id) else { return };
+
         let mut answered = Vec::new();
-        for id in std::mem::take(&mut wait.members) {
+        for id in std::mem::take(&mut queue.members) {
             let member = self.executions.get(&id);
             if member.is_none_or(|member| member.fingerprint() == leader.fingerprint()) {
                 answered.push(id);
             } else {
-                wait.members.push_back(id);
+                queue.members.push_back(id);
             }
         }
-        if let Some(next) = wait.members.front().copied() {
-            self.waits.by_key.insert(identity, wait);
+
+        if let Some(next) = queue.members.front().copied() {
+            self.waits.by_key.insert(queue_id, queue);
             self.make_leader(next, now_us);
         }
+
         let mut streams = Vec::new();
         self.waits.waiters = self.waits.waiters.saturating_sub(answered.len());
         for id in answered {
@@ -381,13 +410,14 @@ impl Engine {
                 if let Some(stream) = execution.stream.take() {
                     streams.push(stream);
                     out.push(Command::Count(metric));
-                    execution.report_waited(metric, answer.status, out);
+                    execution.report_waited(metric, response.status, out);
                 }
                 execution.stop_waiting();
             }
-            self.drop_if_over(id);
+            self.remove_if_finished(id);
         }
-        out.push(Command::AnswerAll { streams, answer: answer.exposed() });
+
+        out.push(Command::AnswerAll { streams, answer: response.exposed() });
     }
 }
 
@@ -395,23 +425,21 @@ impl Engine {
 ///
 /// Within an order, each pair of key and fingerprint has its own queue. So if two browser tabs pay with
 /// different keys, the second tab never gets the response to the first tab's declined payment.
-fn line_of(identity: Identity, claim: &Claim) -> Identity {
+fn queue_id_of(identity: Identity, claim: &Claim) -> Identity {
     if claim.subject.is_session {
-        return line_in(identity, claim.execution.0);
+        return session_queue_id(identity, claim.execution.0);
     }
     if claim.subject.order.is_none() {
         return identity;
     }
-    let request = claim.candidates.first().map(|candidate| candidate.fingerprint.digest);
-    Identity(framed_digest([
-        &identity.0,
-        claim.subject.key.as_bytes(),
-        &request.unwrap_or_default(),
-    ]))
+
+    let candidate = claim.candidates.first();
+    let fingerprint = candidate.map(|candidate| candidate.fingerprint.digest).unwrap_or_default();
+    Identity(framed_digest([&identity.0, claim.subject.key.as_bytes(), &fingerprint]))
 }
 
 /// The id of the wait queue of one request in a login `session`. A session's queues share a prefix, for range scans.
-fn line_in(mut session: Identity, execution: [u8; 16]) -> Identity {
+fn session_queue_id(mut session: Identity, execution: [u8; 16]) -> Identity {
     if let Some(end) = session.0.last_chunk_mut() {
         *end = execution;
     }
@@ -419,8 +447,8 @@ fn line_in(mut session: Identity, execution: [u8; 16]) -> Identity {
 }
 
 impl Execution {
-    fn line(&self) -> Identity {
-        line_of(self.identity, &self.claim)
+    fn queue_id(&self) -> Identity {
+        queue_id_of(self.identity, &self.claim)
     }
 
     /// Notes a conflict if this request has `found` its key running. A call that is open after its timeout still runs.
@@ -436,8 +464,8 @@ impl Execution {
     fn report_waited(&self, metric: Metric, status: u16, out: &mut Vec<Command>) {
         let claim = Claim { previous: Vec::new(), omits_deliveries: false, ..self.claim.clone() };
         let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
-        if let Some(claim) = encode_operation(Operation { identity: self.identity, event }) {
-            let waited = Waited::new(claim.encode_to_vec(), wait_result(metric), status);
+        if let Some(operation) = encode_operation(Operation { identity: self.identity, event }) {
+            let waited = Waited::new(operation.encode_to_vec(), wait_result(metric), status);
             out.push(Command::ReportWaited(waited));
         }
     }
@@ -454,6 +482,7 @@ impl Execution {
             | Stage::Gone => stage,
         };
         self.tries = 0;
+
         // An unauthenticated webhook event may still run if the request that it waits for fails,
         // because that request may be forged.
         self.claim.waited = !self.claim.terms.allows_forged_events();
@@ -471,31 +500,39 @@ impl Execution {
     /// The response for duplicates that waited for this execution. `None` if the response is gone or paused in
     /// Envoy, if the request may be a forged webhook event, or if the server will ask the service for the outcome.
     /// The duplicates then poll the server for their response.
-    fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
-        let Stage::Reporting { report, answer, .. } = &self.stage else { return None };
+    fn response_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
+        let Stage::Reporting { report, response, .. } = &self.stage else { return None };
         // A timeout is no result while its call stays open. The server says what a late answer means for the key.
-        let Listening::No = self.listening else { return None };
-        let asks =
-            self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
-        match (report, answer) {
-            (Report::Complete(outcome), _)
-                if self.claim.terms.refuses_event(outcome.status(), self.response.kind) =>
-            {
-                None
+        if !matches!(self.listening, Listening::No) {
+            return None;
+        }
+
+        match report {
+            Report::Complete(outcome) => {
+                if self.claim.terms.refuses_event(outcome.status(), self.response.kind) {
+                    return None;
+                }
+
+                let verdict = Verdict::Completed(outcome.clone());
+                let (replay, metric) = HttpResponse::verdict(verdict, rule);
+                Some((replay.about(self.key_standing, &rule.responses), metric))
             }
-            (Report::Complete(outcome), _) => {
-                let (answer, metric) =
-                    HttpResponse::verdict(Verdict::Completed(outcome.clone()), rule);
-                Some((answer.about(self.key_standing, &rule.responses), metric))
+            Report::Fail { .. } => {
+                let asks = self
+                    .ticket()
+                    .is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
+                if self.claim.terms.allows_forged_events() || (asks && report.is_unknown()) {
+                    return None;
+                }
+                let Some(FreshResponse::FromFilter { response, .. }) = response else {
+                    return None;
+                };
+
+                let recipient = self.request.recipient.as_ref();
+                let made_for = recipient.map(|recipient| recipient.note().to_vec());
+                let shared = HttpResponse { made_for, ..response.clone().shared(rule) };
+                Some((shared, Metric::RetryLater))
             }
-            (Report::Fail { .. }, _) if self.claim.terms.allows_forged_events() => None,
-            (Report::Fail { .. }, _) if asks && report.is_unknown() => None,
-            (Report::Fail { .. }, Some(FreshResponse::FromFilter { answer, .. })) => {
-                let made_for =
-                    self.request.recipient.as_ref().map(|recipient| recipient.note().to_vec());
-                Some((HttpResponse { made_for, ..answer.clone().shared(rule) }, Metric::RetryLater))
-            }
-            (Report::Fail { .. }, Some(FreshResponse::PausedInEnvoy { .. }) | None) => None,
         }
     }
 }

@@ -13,7 +13,7 @@ use super::{HttpResponse, REPLAYED};
 use crate::metric::Metric;
 
 /// The attempt number to assume for the `Retry-After` backoff if the real number is unknown.
-const UNCOUNTED: u32 = 3;
+const ASSUMED_ATTEMPT: u32 = 3;
 
 /// The shortest `Retry-After` while the server asks the service whether a request took effect, in
 /// s. The first answer takes about a second, and some libraries retry only twice.
@@ -28,8 +28,12 @@ impl HttpResponse {
     pub fn verdict(verdict: Verdict<Outcome>, rule: &Rule) -> (Self, Metric) {
         let (problem, metric) = match verdict {
             Verdict::Completed(Outcome::Response(response)) => {
-                let replay = if rule.key.is_session { Self::of_twin } else { Self::replay };
-                return (replay(response, &rule.responses), Metric::Replays);
+                let replay = if rule.key.is_session {
+                    Self::of_twin(response, &rule.responses)
+                } else {
+                    Self::replay(response, &rule.responses)
+                };
+                return (replay, Metric::Replays);
             }
             Verdict::Completed(Outcome::Tombstone { status, location }) => {
                 return (Self::tombstone(status, location, &rule.responses), Metric::Replays);
@@ -41,8 +45,8 @@ impl HttpResponse {
             Verdict::InProgress { .. } => (in_progress(rule), Metric::Conflicts),
             Verdict::RetryLater { after_us } => (retry_later(after_us, rule), Metric::RetryLater),
             Verdict::OverBudget { scope, denied, window_s } => {
-                let answer = Self::over_budget(scope, denied, window_s, &rule.responses);
-                return (answer, Metric::OverBudget);
+                let response = Self::over_budget(scope, denied, window_s, &rule.responses);
+                return (response, Metric::OverBudget);
             }
             Verdict::Exhausted { last_status } => (exhausted(last_status), Metric::Exhausted),
             Verdict::Held { .. } => (held(rule), Metric::Held),
@@ -52,13 +56,14 @@ impl HttpResponse {
             Verdict::MayHavePaid => (may_have_paid(), Metric::Conflicts),
             Verdict::Spent => (retry_later(0, rule), Metric::RetryLater),
         };
+
         (Self::problem(&problem, &rule.responses), metric)
     }
 
     /// The error for a spent retry budget. It says which budget, and how it refills. The key's record does not change.
     fn over_budget(scope: Scope, denied: Denied, window_s: u32, rule: &ResponseRule) -> Self {
         let Denied { quota, after_us } = denied;
-        let seconds = seconds(after_us);
+        let seconds = whole_seconds(after_us);
         let (status, sender) = match scope {
             Scope::Rule => (503, "the service gets"),
             Scope::Client => (429, "you send"),
@@ -67,16 +72,18 @@ impl HttpResponse {
             "This attempt was not sent: {sender} too many retries for the number of new requests. \
              Retry later with the same key."
         );
+
         // The retry budget refills during its time window, so spread the clients' retries over that window.
         let problem = Problem::new(Kind::OverBudget, status, detail)
             .retry_after(RetryAfter::spread(seconds, window_s));
-        let mut answer = Self::problem(&problem, rule);
+        let mut response = Self::problem(&problem, rule);
+
         let quota = quota.min(SF_INTEGER_MAX);
         let policy = format!("\"retry\";q={quota};w={window_s}");
         let left = format!("\"retry\";r=0;t={seconds}");
-        answer.headers.push(("ratelimit-policy".to_owned(), policy.into_bytes()));
-        answer.headers.push(("ratelimit".to_owned(), left.into_bytes()));
-        answer
+        response.headers.push(("ratelimit-policy".to_owned(), policy.into_bytes()));
+        response.headers.push(("ratelimit".to_owned(), left.into_bytes()));
+        response
     }
 
     fn tombstone(status: u16, location: Option<Vec<u8>>, rule: &ResponseRule) -> Self {
@@ -84,6 +91,7 @@ impl HttpResponse {
             // A sender of webhooks needs only the status, so replay that without a body.
             return Self::replay(Response::new(status, Vec::new(), Vec::new()), rule);
         }
+
         let problem = Problem::new(
             Kind::ReplayUnavailable,
             409,
@@ -92,33 +100,31 @@ impl HttpResponse {
                  Look up the operation instead of sending it again."
             ),
         );
-        let mut answer = Self::problem(&problem, rule);
-        answer.headers.extend(location.map(|location| ("location".to_owned(), location)));
-        answer.outcome = REPLAYED;
-        answer
+
+        let mut response = Self::problem(&problem, rule);
+        response.headers.extend(location.map(|location| ("location".to_owned(), location)));
+        response.outcome = REPLAYED;
+        response
     }
 }
 
 /// The error for an unknown outcome. `again` is the `Retry-After` if a retry would run the request again.
 #[must_use]
 pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
-    let status = if timed_out { 504 } else { 502 };
-    if let Some(range) = again {
-        return Problem::new(
-            Kind::OutcomeUnknown,
-            status,
-            "The service did not send a complete response. The request may have been processed. \
-             Retry with the same key to run it again.",
-        )
-        .retryable()
-        .retry_after(range);
+    let status = unknown_status(timed_out);
+    match again {
+        Some(retry_after) => {
+            let detail = "The service did not send a complete response. The request may have been \
+                          processed. Retry with the same key to run it again.";
+            Problem::new(Kind::OutcomeUnknown, status, detail).retryable().retry_after(retry_after)
+        }
+        None => {
+            let detail = "The service did not send a complete response, so we could not confirm \
+                          the result. Do not use a new key, because the request may have gone \
+                          through.";
+            Problem::new(Kind::OutcomeUnknown, status, detail)
+        }
     }
-    Problem::new(
-        Kind::OutcomeUnknown,
-        status,
-        "The service did not send a complete response, so we could not confirm the result. Do not use a new key, \
-         because the request may have gone through.",
-    )
 }
 
 /// The error for an unknown outcome when the server will ask the service whether the request took effect.
@@ -126,20 +132,20 @@ pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
 pub fn unknown_until_asked(timed_out: bool, rule: &Rule) -> Problem {
     Problem::new(
         Kind::OutcomeUnknown,
-        if timed_out { 504 } else { 502 },
+        unknown_status(timed_out),
         "The service did not send a complete response. We are asking it whether the request was \
          processed. Retry with the same key to get the result. Do not use a new key.",
     )
     .retryable()
-    .retry_after(while_asking(rule))
+    .retry_after(retry_after_while_asking(rule))
 }
 
-/// The error for a timeout when the gateway goes on listening for the service's answer.
+/// The error for a timeout when the gateway goes on listening for the service's response.
 #[must_use]
 pub fn unknown_while_listening(rule: &Rule) -> Problem {
     let seconds = rule.on_conflict.retry_after_s;
-    let detail = "The service has not answered in time, and may still process the request. Retry with the same key \
-                  to get the result. Do not use a new key.";
+    let detail = "The service has not answered in time, and may still process the request. Retry \
+                  with the same key to get the result. Do not use a new key.";
     Problem::new(Kind::OutcomeUnknown, 504, detail)
         .retryable()
         .retry_after(RetryAfter::spread(seconds, seconds))
@@ -148,9 +154,13 @@ pub fn unknown_while_listening(rule: &Rule) -> Problem {
 /// The error for an unknown outcome under `one_at_a_time`, where a request has a login session instead of a key.
 #[must_use]
 pub fn unknown_in_session(timed_out: bool) -> Problem {
-    let detail = "The service did not send a complete response, so we could not confirm the result. Check whether \
-                  the operation completed before you send it again.";
-    Problem::new(Kind::OutcomeUnknown, if timed_out { 504 } else { 502 }, detail)
+    let detail = "The service did not send a complete response, so we could not confirm the \
+                  result. Check whether the operation completed before you send it again.";
+    Problem::new(Kind::OutcomeUnknown, unknown_status(timed_out), detail)
+}
+
+const fn unknown_status(timed_out: bool) -> u16 {
+    if timed_out { 504 } else { 502 }
 }
 
 /// The error for a request that did not reach the upstream.
@@ -170,10 +180,10 @@ pub fn state_unavailable(backoff: Backoff) -> Problem {
     Problem::new(
         Kind::StateUnavailable,
         503,
-        "This attempt was not sent: idempotency checks are temporarily unavailable. An earlier attempt \
-         may have been processed. Retry with the same key.",
+        "This attempt was not sent: idempotency checks are temporarily unavailable. An earlier \
+         attempt may have been processed. Retry with the same key.",
     )
-    .retry_after(backoff.after(UNCOUNTED))
+    .retry_after(backoff.after(ASSUMED_ATTEMPT))
 }
 
 /// The error for a worker that has reached its limit of requests or memory.
@@ -184,7 +194,7 @@ pub fn overloaded(backoff: Backoff) -> Problem {
         503,
         "This attempt was not sent: the gateway is at its limit. Retry with the same key.",
     )
-    .retry_after(backoff.after(UNCOUNTED))
+    .retry_after(backoff.after(ASSUMED_ATTEMPT))
 }
 
 /// The error for a rule that has reached its limit of webhook events that wait for an operator's decision.
@@ -193,10 +203,10 @@ pub fn too_many_held(backoff: Backoff) -> Problem {
     Problem::new(
         Kind::TooManyHeld,
         503,
-        "This event was not sent: too many earlier events wait for a decision by the operator of the gateway. \
-         Deliver it again later.",
+        "This event was not sent: too many earlier events wait for a decision by the operator of \
+         the gateway. Deliver it again later.",
     )
-    .retry_after(backoff.after(UNCOUNTED))
+    .retry_after(backoff.after(ASSUMED_ATTEMPT))
 }
 
 /// Another request with this key is being executed.
@@ -210,7 +220,8 @@ fn in_progress(rule: &Rule) -> Problem {
 
     let seconds = rule.on_conflict.retry_after_s;
     let detail = if rule.once_per.is_some() {
-        "A request for this order is still running. Send this request again unchanged to learn how it ends."
+        "A request for this order is still running. Send this request again unchanged to learn \
+         how it ends."
     } else {
         "A request with this key is still running. Retry with the same key to get its response."
     };
@@ -224,26 +235,26 @@ fn asking(rule: &Rule) -> Problem {
     Problem::new(
         Kind::RequestInProgress,
         409,
-        "We are asking the service whether an earlier attempt with this key was processed. Retry with \
-         the same key to get the result. Do not use a new key.",
+        "We are asking the service whether an earlier attempt with this key was processed. Retry \
+         with the same key to get the result. Do not use a new key.",
     )
-    .retry_after(while_asking(rule))
+    .retry_after(retry_after_while_asking(rule))
 }
 
-fn while_asking(rule: &Rule) -> RetryAfter {
+fn retry_after_while_asking(rule: &Rule) -> RetryAfter {
     let seconds = rule.on_conflict.retry_after_s.max(ASKING_RETRY_AFTER_MIN_S);
     RetryAfter::spread(seconds, seconds)
 }
 
 /// Converts µs to whole seconds, rounded up and at least 1.
-fn seconds(us: u64) -> u32 {
+fn whole_seconds(us: u64) -> u32 {
     u32::try_from(us.div_ceil(SECOND_US)).unwrap_or(u32::MAX).max(1)
 }
 
 /// The error for a retry that came too early. Jitter stretches its `Retry-After` to at most twice
 /// the wait, and adds no more than the backoff's cap.
 pub(super) fn retry_later(after_us: u64, rule: &Rule) -> Problem {
-    let seconds = seconds(after_us);
+    let seconds = whole_seconds(after_us);
     let range = RetryAfter::spread(seconds, seconds.min(rule.retry.backoff.cap_s));
     Problem::new(
         Kind::RetryLater,
@@ -254,43 +265,42 @@ pub(super) fn retry_later(after_us: u64, rule: &Rule) -> Problem {
 }
 
 fn exhausted(last_status: Option<u16>) -> Problem {
-    let last = last_status.map_or_else(
-        || "The result is unknown".to_owned(),
-        |status| format!("The last response had status {status}"),
+    let last_attempt = match last_status {
+        Some(status) => format!("The last response had status {status}"),
+        None => "The result is unknown".to_owned(),
+    };
+    let detail = format!(
+        "This key is out of attempts. {last_attempt}. Do not use a new key, because the request \
+         may have gone through."
     );
-    Problem::new(
-        Kind::AttemptsExhausted,
-        409,
-        format!(
-            "This key is out of attempts. {last}. Do not use a new key, \
-         because the request may have gone through."
-        ),
-    )
+    Problem::new(Kind::AttemptsExhausted, 409, detail)
 }
 
 /// The error for an order that another request has completed. The text does not say "paid", because
 /// that request may be a refund or a pending payment.
 fn order_completed(status: u16) -> Problem {
     let detail = format!(
-        "This request was not sent: another request has completed the same order, with status {status}. Look \
-         up the order. A new key does not help."
+        "This request was not sent: another request has completed the same order, with status \
+         {status}. Look up the order. A new key does not help."
     );
     Problem { order_status: Some(status), ..Problem::new(Kind::OrderCompleted, 409, detail) }
 }
 
 /// This error has no `Retry-After`, so that no client pays again by itself.
 fn may_have_paid() -> Problem {
-    let detail = "This request was not sent, because an earlier request of this session may have paid. Look at the \
-                  orders before you pay again.";
+    let detail = "This request was not sent, because an earlier request of this session may have \
+                  paid. Look at the orders before you pay again.";
     Problem::new(Kind::MayHavePaid, 409, detail)
 }
 
 fn held(rule: &Rule) -> Problem {
     if rule.once_per.is_some() {
-        let detail = "We could not confirm the result of a request for this order. No other request for it runs \
-                      until that is known, whatever its key is. Look up the order, or try again later.";
+        let detail = "We could not confirm the result of a request for this order. No other \
+                      request for it runs until that is known, whatever its key is. Look up the \
+                      order, or try again later.";
         return Problem::new(Kind::OutcomeUnknown, 409, detail);
     }
+
     Problem::new(
         Kind::OutcomeUnknown,
         409,
@@ -304,15 +314,19 @@ fn held(rule: &Rule) -> Problem {
 fn mismatch(rule: &Rule) -> Problem {
     let recipe = rule.fingerprints.first();
     let with_account = recipe.and_then(|recipe| recipe.with_headers(rule.account_headers));
-    let headers = with_account.as_ref().or(recipe).into_iter().flat_map(|recipe| &recipe.headers);
-    let mut headers: String = headers.map(|name| format!("`{name}`, ")).collect();
+
+    let mut headers = String::new();
+    if let Some(recipe) = with_account.as_ref().or(recipe) {
+        headers.extend(recipe.headers.iter().map(|name| format!("`{name}`, ")));
+    }
     if rule.once_per.is_some() {
         headers += "order, ";
     }
+
     let detail = format!(
-        "This key was used for a different request. A retry needs the same method, host, path, query, \
-         {headers}content type, content encoding and body. Send the first request unchanged to get its \
-         result. Use a new key only for another operation."
+        "This key was used for a different request. A retry needs the same method, host, path, \
+         query, {headers}content type, content encoding and body. Send the first request \
+         unchanged to get its result. Use a new key only for another operation."
     );
     Problem::new(Kind::KeyReused, rule.mismatch_status, detail)
 }
@@ -321,9 +335,9 @@ fn rule_changed(backoff: Backoff) -> Problem {
     Problem::new(
         Kind::RuleChanged,
         503,
-        "This attempt was not sent: the gateway's secret or rule has changed, so it cannot compare it with \
-         an earlier one, which may have been processed. Retry with the same key. If the error stays, tell \
-         the operator of the gateway.",
+        "This attempt was not sent: the gateway's secret or rule has changed, so it cannot \
+         compare it with an earlier one, which may have been processed. Retry with the same key. \
+         If the error stays, tell the operator of the gateway.",
     )
     .retry_after(backoff.after(1))
 }

@@ -35,10 +35,16 @@ impl ResponseFacts {
         recipient: Option<&Recipient>,
         secret: &Secret,
     ) -> Sealed {
-        let refused = recipient.filter(|_| terms.refuses_event(sealed.status, self.kind));
+        let only_for = match recipient {
+            Some(recipient) if terms.refuses_event(sealed.status, self.kind) => {
+                recipient.signed_body(secret).map(Box::new)
+            }
+            Some(_) | None => None,
+        };
+
         Sealed {
             kind: self.kind,
-            only_for: refused.and_then(|recipient| recipient.signed_body(secret)).map(Box::new),
+            only_for,
             redirect: self.redirect.clone(),
             missing_condition: self.missing_condition.clone(),
             shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,

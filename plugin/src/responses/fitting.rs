@@ -13,7 +13,7 @@ use latchkey_core::request::recipient::{Fit, Recipient};
 use latchkey_core::retention::strangers::is_event_refusal;
 
 use super::errors::retry_later;
-use super::{EXECUTED, HttpResponse, REPLAYED, RETRY_AFTER};
+use super::{EXECUTED, HttpResponse, REPLAYED, RETRY_AFTER, first_header};
 
 /// A kind of client that cannot read errors as `application/problem+json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +28,10 @@ impl Reader {
     /// Detects a gRPC-Web, Connect or browser client. `header` returns a request header by its name in lower case.
     #[must_use]
     pub fn of_request<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> Option<Self> {
-        let protocol = Protocol::of_request(&header).map(Self::Rpc);
-        protocol.or_else(|| page::is_navigation(header).then_some(Self::Person))
+        if let Some(protocol) = Protocol::of_request(&header) {
+            return Some(Self::Rpc(protocol));
+        }
+        page::is_navigation(header).then_some(Self::Person)
     }
 }
 
@@ -39,20 +41,22 @@ impl HttpResponse {
     pub fn for_reader(&self, reader: Reader) -> Option<Self> {
         let problem = self.problem.as_ref()?;
         let ErrorResponse { status, mut headers, body } = match reader {
-            Reader::Rpc(protocol) => {
-                let drawn = self.headers.iter().find(|(name, _)| name == RETRY_AFTER);
-                let seconds =
-                    drawn.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
-                protocol.error(problem, seconds)
-            }
+            Reader::Rpc(protocol) => protocol.error(problem, self.retry_after_s()),
             Reader::Person => ErrorResponse {
                 status: self.status,
                 headers: page::HEADERS.map(|(name, value)| (name.to_owned(), value.into())).into(),
                 body: page::page(problem).into_bytes(),
             },
         };
+
         headers.extend(self.headers.iter().filter(|(name, _)| name != "content-type").cloned());
         Some(Self { status, headers, body, ..self.clone() })
+    }
+
+    /// The seconds in the `Retry-After` header, once [`Self::draw`] has added it.
+    fn retry_after_s(&self) -> Option<u32> {
+        let value = first_header(&self.headers, RETRY_AFTER)?;
+        std::str::from_utf8(value).ok()?.parse().ok()
     }
 
     /// Adapts a response that the service gave to another request: redacts it for an
@@ -62,14 +66,18 @@ impl HttpResponse {
         if self.outcome == EXECUTED {
             return None;
         }
-        let (is_stranger, made_for) =
-            (matches!(recipient, Recipient::Stranger(_)), self.made_for.as_deref());
+
         if self.is_problem {
+            if !matches!(recipient, Recipient::Stranger(_)) {
+                return None;
+            }
             // The error for a response that was not stored includes its `Location`, which an
             // unauthenticated sender must not see.
             let headers = self.headers.iter().filter(|(name, _)| name != "location").cloned();
-            return is_stranger.then(|| Self { headers: headers.collect(), ..self.clone() });
+            return Some(Self { headers: headers.collect(), ..self.clone() });
         }
+
+        let made_for = self.made_for.as_deref();
         let is_refusal =
             rule.is_for_events() && is_event_refusal(self.status, self.has_key_succeeded);
         if is_refusal && recipient.has_other_body(made_for) && self.outcome == REPLAYED {
@@ -77,23 +85,27 @@ impl HttpResponse {
             // with another body. Only an older server replays such a rejection.
             return Some(Self::problem(&retry_later(0, rule), &rule.responses));
         }
+
         let response = match recipient.fit(made_for, self.status, &self.headers, &self.body) {
             Fit::Whole => return None,
             Fit::Changed(response) => response,
-            Fit::Refused if self.outcome == REPLAYED => return Some(self.for_other_ids(rule)),
+            Fit::Refused if self.outcome == REPLAYED => {
+                return Some(self.error_for_other_ids(rule));
+            }
             Fit::Refused => Response::new(self.status, Vec::new(), Vec::new()),
         };
+
         let Response { status, mut headers, body, .. } = response;
-        headers.retain(|line| !is_gateways(line));
-        headers.extend(self.headers.iter().filter(|line| is_gateways(line)).cloned());
-        let (echo, outcome) = (self.echo.clone(), self.outcome);
+        headers.retain(|header| !is_added_by_gateway(header));
+        headers.extend(self.headers.iter().filter(|header| is_added_by_gateway(header)).cloned());
+
         Some(Self {
             status,
             headers,
             body,
             retry_after: None,
-            echo,
-            outcome,
+            echo: self.echo.clone(),
+            outcome: self.outcome,
             is_problem: false,
             problem: None,
             made_for: None,
@@ -101,10 +113,11 @@ impl HttpResponse {
         })
     }
 
-    fn for_other_ids(&self, rule: &Rule) -> Self {
+    fn error_for_other_ids(&self, rule: &Rule) -> Self {
         let detail = format!(
-            "The request was processed with status {}, but its response cannot be given the `id` of this retry. \
-             Send the first request unchanged, or look up the operation. Do not use a new key.",
+            "The request was processed with status {}, but its response cannot be given the `id` \
+             of this retry. Send the first request unchanged, or look up the operation. Do not \
+             use a new key.",
             self.status
         );
         let problem = Problem::new(Kind::ReplayUnavailable, 409, detail);
@@ -113,8 +126,8 @@ impl HttpResponse {
 }
 
 /// Whether the gateway has added this header to the service's response.
-fn is_gateways((name, value): &(String, Vec<u8>)) -> bool {
+fn is_added_by_gateway((name, value): &(String, Vec<u8>)) -> bool {
     [ours::REPLAYED, ours::STATUS, STANDING_HEADER, KEY_STATUS_HEADER, AGE].contains(&name.as_str())
         || SHOULD_RETRY.contains(&name.as_str())
-        || (name.as_str(), value.as_slice()) == (EXPOSE.0, EXPOSE.1.as_bytes())
+        || (name == EXPOSE.0 && value == EXPOSE.1.as_bytes())
 }

@@ -69,9 +69,12 @@ impl HttpResponse {
             // A failure that a waiting duplicate shares with the first request also counts as a replay.
             return if self.outcome == EXECUTED { EXECUTED } else { REPLAYED };
         }
-        // An error for a webhook event has no `problem`, so find its kind by the outcome's name.
-        let by_name = || Kind::ALL.into_iter().find(|kind| kind.outcome() == self.outcome);
-        let kind = self.problem.as_ref().map(|problem| problem.kind).or_else(by_name);
+
+        let kind = match &self.problem {
+            Some(problem) => Some(problem.kind),
+            // An error for a webhook event has no `problem`, so find its kind by the outcome's name.
+            None => Kind::ALL.into_iter().find(|kind| kind.outcome() == self.outcome),
+        };
         kind.map_or(self.outcome, Kind::slug)
     }
 
@@ -81,6 +84,7 @@ impl HttpResponse {
         let is_event = rule.errors == ErrorFormat::Events;
         let status = if is_event { 503 } else { problem.status };
         let problem = Problem { status, ..problem.clone() };
+
         Self {
             status: problem.status,
             headers: problem.headers(rule.errors),
@@ -91,7 +95,7 @@ impl HttpResponse {
             is_problem: true,
             // A webhook sender must see status 503 to redeliver, so never convert its error to gRPC-Web, Connect or
             // HTML.
-            problem: (!is_event).then(|| Box::new(problem)),
+            problem: if is_event { None } else { Some(Box::new(problem)) },
             made_for: None,
             has_key_succeeded: false,
         }
@@ -106,13 +110,12 @@ impl HttpResponse {
         rule: &ResponseRule,
     ) -> Self {
         let headers = headers.iter().filter(|(name, _)| answered(name)).cloned().collect();
-        let echo = rule.echo.clone();
         Self {
             status,
             headers,
             body,
             retry_after: None,
-            echo,
+            echo: rule.echo.clone(),
             outcome: EXECUTED,
             is_problem: false,
             problem: None,
@@ -127,20 +130,20 @@ impl HttpResponse {
         let made_for = take_note(&mut response);
         let Response { status, mut headers, body, .. } = response;
         headers.push((ours::REPLAYED.to_owned(), b"true".to_vec()));
-        let echo = rule.echo.clone();
-        let answer = Self {
+
+        let replay = Self {
             status,
             headers,
             body,
             retry_after: None,
-            echo,
+            echo: rule.echo.clone(),
             outcome: REPLAYED,
             is_problem: false,
             problem: None,
             made_for,
             has_key_succeeded: false,
         };
-        if libraries_retry(status) { answer.without_retry() } else { answer }
+        if libraries_retry(status) { replay.without_retry() } else { replay }
     }
 
     /// The replay for a double click under `one_at_a_time`, which locks a login session. The client has sent no
@@ -186,10 +189,12 @@ impl HttpResponse {
     pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
         let Some(key) = key else { return self };
         self.has_key_succeeded = key.standing == Standing::Succeeded;
+
         if !self.is_problem {
             let hint = Hint::for_result(key, self.status);
             return self.with_hint(hint);
         }
+
         self.headers.extend(key_headers(key));
         if let Some(problem) = &mut self.problem {
             problem.key = Some(key);
@@ -198,11 +203,11 @@ impl HttpResponse {
         self
     }
 
-    /// Adds `Retry-After`, with the random number `lot` as jitter. Call it once per client.
-    pub fn draw(&mut self, lot: u64) {
+    /// Adds `Retry-After`, with the random number `random` as jitter. Call it once per client.
+    pub fn draw(&mut self, random: u64) {
         if let Some(range) = self.retry_after {
             self.headers.retain(|(name, _)| name != RETRY_AFTER);
-            let seconds = range.draw(lot).to_string();
+            let seconds = range.draw(random).to_string();
             self.headers.push((RETRY_AFTER.to_owned(), seconds.into_bytes()));
         }
     }
@@ -213,6 +218,7 @@ impl HttpResponse {
         if self.echo.is_empty() {
             return;
         }
+
         let request = request();
         for name in &self.echo {
             if let Some((_, value)) = request.iter().find(|(header, _)| header == name.as_bytes()) {
@@ -227,15 +233,16 @@ impl HttpResponse {
         &self,
         request: impl FnOnce() -> Vec<(Vec<u8>, Vec<u8>)>,
     ) -> Option<Vec<(String, Vec<u8>)>> {
-        let change = if self.is_problem {
+        let adapt_cors = if self.is_problem {
             cors::allow_error
         } else if self.outcome != EXECUTED && self.headers.iter().any(cors::is_permission) {
             cors::fit_replay
         } else {
             return None;
         };
+
         let mut headers = self.headers.clone();
-        change(&mut headers, &request());
+        adapt_cors(&mut headers, &request());
         Some(headers)
     }
 
@@ -261,6 +268,12 @@ impl HttpResponse {
         self.headers.push((EXPOSE.0.to_owned(), EXPOSE.1.as_bytes().to_vec()));
         self
     }
+}
+
+/// The value of the first header with the name `wanted`.
+pub(crate) fn first_header<'a>(headers: &'a [(String, Vec<u8>)], wanted: &str) -> Option<&'a [u8]> {
+    let (_, value) = headers.iter().find(|(name, _)| name == wanted)?;
+    Some(value)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::headers::{answered, is_hop_by_hop, stored};
 use latchkey_core::time::{SECOND_US, StoreTime};
 
-use super::RETRY_AFTER;
+use super::{RETRY_AFTER, first_header};
 
 /// Media types whose clients read each JSON item as it arrives
 /// (spec.openapis.org/registry/media-type, "Sequential JSON"), with their other usual spellings.
@@ -33,31 +33,43 @@ pub fn outcome(
     body: Option<&mut Vec<u8>>,
     rule: &StoreRule,
 ) -> Outcome {
-    let body = body.filter(|body| body.len() <= rule.response_body_max_bytes as usize);
-    let Some(body) = body.filter(|_| may_store(headers, rule)) else {
-        let location = headers.iter().find(|(name, _)| name == "location");
-        return Outcome::Tombstone { status, location: location.map(|(_, value)| value.clone()) };
-    };
+    let body_max_bytes = rule.response_body_max_bytes as usize;
+    match body {
+        Some(body) if body.len() <= body_max_bytes && may_store(headers, rule) => {
+            let headers = stored_headers(headers, rule);
+            Outcome::Response(Response::new(status, headers, std::mem::take(body)))
+        }
+        Some(_) | None => {
+            let location = first_header(headers, "location").map(<[u8]>::to_vec);
+            Outcome::Tombstone { status, location }
+        }
+    }
+}
+
+fn stored_headers(headers: &[(String, Vec<u8>)], rule: &StoreRule) -> Vec<(String, Vec<u8>)> {
     let connection = connection(headers);
     let is_kept = |name: &str| {
         answered(name) && stored(name, rule.set_cookie) && !is_hop_by_hop(name, &connection)
     };
-    let headers = headers
+
+    headers
         .iter()
         .filter(|(name, _)| is_kept(name) || name == MADE_AT_HEADER)
         .filter(|(name, value)| is_valid(name, value))
         .cloned()
-        .collect();
-    Outcome::Response(Response::new(status, headers, std::mem::take(body)))
+        .collect()
 }
 
 /// Whether a client reads this response while the service still writes it. A JSON sequence with
 /// `Content-Length` is already complete, so it can be stored.
 #[must_use]
 pub fn is_stream(headers: &[(String, Vec<u8>)]) -> bool {
-    has_type(headers, "text/event-stream")
-        || headers.iter().all(|(name, _)| name != "content-length")
-            && SEQUENCES.iter().any(|media_type| has_type(headers, media_type))
+    if has_type(headers, "text/event-stream") {
+        return true;
+    }
+
+    let has_length = headers.iter().any(|(name, _)| name == "content-length");
+    !has_length && SEQUENCES.iter().any(|media_type| has_type(headers, media_type))
 }
 
 fn has_type(headers: &[(String, Vec<u8>)], media_type: &str) -> bool {
@@ -75,7 +87,7 @@ fn may_store(headers: &[(String, Vec<u8>)], rule: &StoreRule) -> bool {
     }
 }
 
-/// How long an upstream's answer asks its client to wait before a retry, in µs and up to `max_s`.
+/// How long an upstream's response asks its client to wait before a retry, in µs and up to `max_s`.
 /// Only 429 and 503 mean the retry of the same request (RFC 6585 §4, RFC 9110 §15.6.4).
 #[must_use]
 pub fn retry_after_us(
@@ -84,15 +96,13 @@ pub fn retry_after_us(
     max_s: u32,
     now: Option<StoreTime>,
 ) -> u64 {
-    let first = |wanted: &str| {
-        let found = headers.iter().find(|(name, _)| name == wanted);
-        found.map(|(_, value)| value.as_slice())
-    };
-    let requested_us = match (status, first(RETRY_AFTER)) {
-        (429 | 503, Some(value)) => upstream_us(value, first("date"), now),
-        (_, Some(_) | None) => None,
-    };
-    requested_us.unwrap_or(0).min(u64::from(max_s).saturating_mul(SECOND_US))
+    if !matches!(status, 429 | 503) {
+        return 0;
+    }
+    let Some(value) = first_header(headers, RETRY_AFTER) else { return 0 };
+
+    let requested_us = upstream_us(value, first_header(headers, "date"), now).unwrap_or(0);
+    requested_us.min(u64::from(max_s).saturating_mul(SECOND_US))
 }
 
 fn connection(headers: &[(String, Vec<u8>)]) -> Vec<String> {

@@ -25,20 +25,24 @@ impl Engine {
         if !execution.may_send(now_us) {
             return;
         }
+
         // Move the request out of the execution's state, so that only `repeats` can send it again.
         let stage = std::mem::replace(&mut execution.stage, Stage::Executing);
         let (Stage::Claiming { request, .. } | Stage::Waiting { request, .. }) = stage else {
             execution.stage = stage;
             return;
         };
+
         execution.listening =
             self.allowance.admit(id, rule, self.config.limits.listening_max, now_us);
         execution.key_echo = execution.key_echo_for(&request, rule).map(Box::new);
+
         match execution.command_to_send(request, rule, id) {
             Some(command) => {
                 let is_first = execution.ticket().is_some_and(|ticket| ticket.attempt == 1);
                 let metric = if is_first { Metric::FirstExecutions } else { Metric::Reexecutions };
                 out.push(Command::Count(metric));
+
                 if let Command::CallUpstream { call, .. } = &command
                     && let Execute::Detached { timeout_ms, .. } = rule.execute
                 {
@@ -49,23 +53,27 @@ impl Engine {
             // Withdraw the claim: the client has hung up, so Envoy's router has no request to send.
             None => execution.abandon(),
         }
+
         execution.recount(&mut self.memory);
     }
 }
 
 impl Execution {
     fn key_echo_for(&self, request: &Request, rule: &Rule) -> Option<KeyEcho> {
-        let is_read = |name: &String| rule.keys().any(|key| key.headers.contains(name));
-        let line = request.client_key.iter().find(|(name, _)| is_read(name));
-        let sent = match line.or(request.client_key.first()) {
+        let derived_key = &self.ticket()?.candidate.derived_key;
+
+        let is_key_header = |name: &String| rule.keys().any(|key| key.headers.contains(name));
+        let key_header = request.client_key.iter().find(|(name, _)| is_key_header(name));
+        let sent = match key_header.or(request.client_key.first()) {
             Some((_, key)) => value::bytes(key).to_vec(),
             None if self.claim.subject.key.is_empty() || rule.key.is_credential => {
-                self.ticket()?.candidate.derived_key.clone().into_bytes()
+                derived_key.clone().into_bytes()
             }
             None => self.claim.subject.key.clone().into_bytes(),
         };
+
         Some(KeyEcho {
-            derived: self.ticket()?.candidate.derived_key.clone(),
+            derived: derived_key.clone(),
             headers: rule.keys().flat_map(|key| key.headers.iter().cloned()).collect(),
             sent,
         })
@@ -74,6 +82,7 @@ impl Execution {
     /// The command that sends the client's request upstream, with Latchkey's headers added.
     fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
         let ticket = self.ticket()?;
+
         let mut our_headers = Vec::with_capacity(8);
         // Send no idempotency key under `one_at_a_time`, where the key stands for a login session. A service that
         // deduplicates by key would treat the session's next purchase as a duplicate.
@@ -82,9 +91,9 @@ impl Execution {
             our_headers.push((ours::FENCE.to_owned(), ticket.fence.0.to_string()));
             set_key_headers(&mut request, &mut our_headers, ticket, rule);
         }
-        our_headers.push((NOT_ENCODED.0.to_owned(), NOT_ENCODED.1.to_owned()));
+        our_headers.push(owned_header(NOT_ENCODED));
         // Disable Envoy's retries, both for a forwarded request and for the filter's own HTTP call.
-        our_headers.push((SENT_ONCE.0.to_owned(), SENT_ONCE.1.to_owned()));
+        our_headers.push(owned_header(SENT_ONCE));
 
         match (request.send, &rule.execute) {
             (
@@ -93,14 +102,14 @@ impl Execution {
             ) => {
                 headers.retain(|(name, _)| !has_header(&our_headers, name));
                 headers.extend(our_headers);
+
                 let listen_ms = if let Listening::No = self.listening { 0 } else { *listen_ms };
                 let timeout_ms = timeout_ms.saturating_add(listen_ms);
                 let call = Call { cluster: request.cluster, headers, body, timeout_ms };
                 Some(Command::CallUpstream { execution: id, call: Rc::new(call) })
             }
             (Send::Attached { remove }, Execute::Attached) => {
-                our_headers
-                    .push((NO_PER_TRY_TIMEOUT.0.to_owned(), NO_PER_TRY_TIMEOUT.1.to_owned()));
+                our_headers.push(owned_header(NO_PER_TRY_TIMEOUT));
                 let forward = Forward {
                     remove,
                     set: our_headers,
@@ -157,4 +166,8 @@ fn set_key_headers(
 
 fn has_header(headers: &[(String, String)], wanted: &str) -> bool {
     headers.iter().any(|(name, _)| name == wanted)
+}
+
+fn owned_header((name, value): (&str, &str)) -> (String, String) {
+    (name.to_owned(), value.to_owned())
 }

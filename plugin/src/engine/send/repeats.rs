@@ -61,26 +61,26 @@ impl KeptCalls {
 }
 
 impl Engine {
-    /// A call of execution `id` has ended with `answer`. Repeats the call if that is safe, and otherwise reports it.
+    /// A call of execution `id` has ended with `result`. Repeats the call if that is safe, and otherwise reports it.
     pub(in crate::engine) fn repeat_or_report(
         &mut self,
         id: u64,
-        answer: CallResult,
+        result: CallResult,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
         // The status spares a success the reading of its headers.
-        if matches!(answer, CallResult::Ended { status: Some(500..), .. })
+        if matches!(result, CallResult::Ended { status: Some(500..), .. })
             && let Some(execution) = self.executions.get(&id)
             && let Some(rule) = self.config.rules.get(execution.rule)
-            && is_refused_by_host(route(rule), &answer.classified())
+            && is_refused_by_host(route(rule), &result.classified())
             && let Some(kept) = self.kept_calls.by_execution.get_mut(&id)
             && let Some(pause_us) = PAUSES_US.get(kept.repeats)
         {
             kept.paused_until_us = Some(now_us.saturating_add(*pause_us));
             self.repeat_if_due(id, now_us, out);
         } else {
-            self.call_ended(id, answer, now_us, out);
+            self.on_upstream_call_ended(id, result, now_us, out);
         }
     }
 
@@ -99,7 +99,7 @@ impl Engine {
         let Some(kept) = self.kept_calls.by_execution.get_mut(&id) else { return };
         let Some(paused_until_us) = kept.paused_until_us else { return };
         if !has_claim || now_us >= kept.last_start_us {
-            self.call_ended(id, CallResult::NotDispatched, now_us, out);
+            self.on_upstream_call_ended(id, CallResult::NotDispatched, now_us, out);
         } else if now_us >= paused_until_us {
             kept.paused_until_us = None;
             kept.repeats = kept.repeats.saturating_add(1);
@@ -119,7 +119,7 @@ impl Engine {
             let is_paused = oldest.paused_until_us.is_some();
             self.kept_calls.remove(id);
             if is_paused {
-                self.call_ended(id, CallResult::NotDispatched, now_us, out);
+                self.on_upstream_call_ended(id, CallResult::NotDispatched, now_us, out);
             }
         }
     }
