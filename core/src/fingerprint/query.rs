@@ -1,18 +1,23 @@
 //! Queries without the parameters that differ between retries: signatures, nonces, timestamps.
 
+use percent_encoding::percent_decode;
+
 /// The query without `excluded` parameters. The others keep their order and spelling.
 #[must_use]
 pub fn without(query: &[u8], excluded: &[String]) -> Vec<u8> {
     if excluded.is_empty() {
         return query.to_vec();
     }
-    let counts = |parameter: &&[u8]| {
-        let name = parameter.split(|byte| *byte == b'=').next().unwrap_or_default();
-        let name = decoded(name);
-        !excluded.iter().any(|excluded_name| excluded_name.as_bytes() == name)
-    };
-    let kept: Vec<_> = query.split(|byte| *byte == b'&').filter(counts).collect();
+
+    let parameters = query.split(|byte| *byte == b'&');
+    let kept: Vec<_> = parameters.filter(|parameter| !is_excluded(parameter, excluded)).collect();
     kept.join(&b'&')
+}
+
+fn is_excluded(parameter: &[u8], excluded: &[String]) -> bool {
+    let name = parameter.split(|byte| *byte == b'=').next().unwrap_or_default();
+    let name = decoded(name);
+    excluded.iter().any(|excluded_name| excluded_name.as_bytes() == name)
 }
 
 /// The names that `paths` can have in a form: `meta.at` itself, and `meta[at]`.
@@ -28,30 +33,14 @@ pub(crate) fn in_brackets(path: &str) -> Option<String> {
 }
 
 /// Decodes `%xx` and `+`. Invalid escapes stay unchanged.
-pub(crate) fn decoded(name: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(name.len());
-    let mut rest = name;
-    while let Some((first, more)) = rest.split_first() {
-        let escaped = (*first == b'%').then(|| more.split_at_checked(2)).flatten();
-        let escaped = escaped.and_then(|(digits, after)| {
-            let digits = std::str::from_utf8(digits).ok()?;
-            let plain = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-            Some((u8::from_str_radix(digits, 16).ok().filter(|_| plain)?, after))
-        });
-        match (escaped, first) {
-            (Some((byte, after)), _) => {
-                out.push(byte);
-                rest = after;
-            }
-            (None, b'+') => {
-                out.push(b' ');
-                rest = more;
-            }
-            (None, byte) => {
-                out.push(*byte);
-                rest = more;
-            }
+pub(crate) fn decoded(text: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(text.len());
+    // Split before decoding, so that `%2B` stays a plus sign.
+    for (index, word) in text.split(|byte| *byte == b'+').enumerate() {
+        if index > 0 {
+            out.push(b' ');
         }
+        out.extend(percent_decode(word));
     }
     out
 }
