@@ -18,9 +18,15 @@ pub(crate) fn cookie_values<'a>(
 /// The names and values in a `line` of `Cookie` or `Set-Cookie`, without quotes.
 pub(crate) fn cookie_pairs(line: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     // Also split at NUL, which the filter appends to a header value that is not UTF-8.
-    line.split(|byte| matches!(byte, b';' | 0)).filter_map(|pair| {
-        let mut halves = pair.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii);
-        let (name, value) = (halves.next()?, halves.next()?);
-        Some((name, if let [b'"', unquoted @ .., b'"'] = value { unquoted } else { value }))
-    })
+    line.split(|byte| matches!(byte, b';' | 0)).filter_map(name_and_value)
+}
+
+fn name_and_value(pair: &[u8]) -> Option<(&[u8], &[u8])> {
+    let mut halves = pair.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii);
+    let name = halves.next()?;
+    let value = match halves.next()? {
+        [b'"', unquoted @ .., b'"'] => unquoted,
+        value => value,
+    };
+    Some((name, value))
 }

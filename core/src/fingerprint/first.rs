@@ -33,7 +33,11 @@ impl Framed {
     pub fn as_at_first(&self, body: &[u8]) -> Option<Self> {
         let version = first_version(self.version)?;
         let body = if version == VERSION_RAW { body } else { &json::tree_digest(body)? };
-        let (head, length) = (self.bytes.get(1..self.body_at)?, (body.len() as u64).to_be_bytes());
-        Some(Self { version, bytes: [&[version as u8], head, &length, body].concat(), ..*self })
+
+        // Everything between the version byte and the body is the same in both formats.
+        let head = self.bytes.get(1..self.body_at)?;
+        let length = (body.len() as u64).to_be_bytes();
+        let bytes = [&[version as u8], head, &length, body].concat();
+        Some(Self { version, bytes, ..*self })
     }
 }

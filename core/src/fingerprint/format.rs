@@ -36,11 +36,13 @@ impl Format {
         body: &[u8],
         excluded: &[String],
     ) -> Option<(Vec<u8>, Vec<u8>)> {
-        let is = |wanted: &[u8]| coding.is_empty() && media_type(content_type) == wanted;
+        let has_type = |wanted: &[u8]| coding.is_empty() && media_type(content_type) == wanted;
         let body = match self {
             Self::Gzip if coding.eq_ignore_ascii_case(b"gzip") => gzip(body)?,
-            Self::Form if is(b"application/x-www-form-urlencoded") => form(body, excluded)?,
-            Self::Multipart if is(b"multipart/form-data") => return upload(content_type, body),
+            Self::Form if has_type(b"application/x-www-form-urlencoded") => form(body, excluded)?,
+            Self::Multipart if has_type(b"multipart/form-data") => {
+                return upload(content_type, body);
+            }
             Self::MultipartByParts if coding.is_empty() => {
                 let digest = multipart::digest(content_type, body, excluded)?;
                 // Headers cannot contain NUL, so this never collides with the content type of a
@@ -74,18 +76,18 @@ fn form(body: &[u8], excluded: &[String]) -> Option<Vec<u8>> {
     {
         return None;
     }
-    let field = |field: &[u8]| {
-        let mut halves = field.splitn(2, |byte| *byte == b'=').map(decoded);
-        (halves.next().unwrap_or_default(), halves.next())
-    };
-    let mut fields: Vec<_> = body.split(|byte| *byte == b'&').map(field).collect();
+
+    let mut fields: Vec<_> = body.split(|byte| *byte == b'&').map(decoded_field).collect();
     let excluded = field_names(excluded);
     fields
         .retain(|(name, _)| !excluded.iter().any(|excluded_name| excluded_name.as_bytes() == name));
+
     // Do not sort if a name has `[]`: in `items[][id]=1&items[][count]=2`, the order says which fields belong together.
-    if !fields.iter().any(|(name, _)| name.windows(2).any(|pair| pair == b"[]")) {
+    let has_list = fields.iter().any(|(name, _)| name.windows(2).any(|pair| pair == b"[]"));
+    if !has_list {
         fields.sort_by(|(one, _), (other, _)| one.cmp(other));
     }
+
     let mut out = String::new();
     for (name, value) in fields {
         out.extend(form_urlencoded::byte_serialize(&name));
@@ -99,6 +101,13 @@ fn form(body: &[u8], excluded: &[String]) -> Option<Vec<u8>> {
     Some(out.into_bytes())
 }
 
+/// The name of a form's field, and its value if it has a `=`.
+fn decoded_field(field: &[u8]) -> (Vec<u8>, Option<Vec<u8>>) {
+    let mut halves = field.splitn(2, |byte| *byte == b'=').map(decoded);
+    let name = halves.next().unwrap_or_default();
+    (name, halves.next())
+}
+
 /// Whether the body needs [`Format::MultipartByParts`], because [`Format::Multipart`] cannot fully normalize it.
 pub(super) fn needs_parts(request: &Parts<'_>, excluded: &[String]) -> bool {
     let Parts { content_type, content_encoding, body, .. } = *request;
@@ -106,6 +115,7 @@ pub(super) fn needs_parts(request: &Parts<'_>, excluded: &[String]) -> bool {
     if !media_type.starts_with(b"multipart/") || !content_encoding.is_empty() {
         return false;
     }
+
     let is_upload =
         media_type == b"multipart/form-data" && upload_type(content_type, body).is_some();
     !is_upload || !multipart::is_flat(content_type, body, excluded)
@@ -118,8 +128,11 @@ fn upload_type(content_type: &[u8], body: &[u8]) -> Option<(String, String)> {
     if body.len() > MULTIPART_MAX_BYTES || !before.trim_ascii_end().ends_with(';') {
         return None;
     }
+
     // Headers cannot contain NUL, so this never collides with the content type of a request that is hashed raw.
-    Some((format!("{before}\0{after}"), format!("--{}", boundary.trim_ascii().trim_matches('"'))))
+    let without_boundary = format!("{before}\0{after}");
+    let delimiter = format!("--{}", boundary.trim_ascii().trim_matches('"'));
+    Some((without_boundary, delimiter))
 }
 
 /// Normalizes a multipart upload by stripping the boundary (RFC 2046 §5.1.1) from its delimiter lines. A flag

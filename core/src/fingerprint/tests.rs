@@ -1,4 +1,8 @@
+use std::borrow::Cow;
+
 use super::*;
+use crate::hex;
+use crate::key::identity::Identity;
 
 const BASE: Parts<'_> = Parts {
     method: b"POST",

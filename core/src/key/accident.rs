@@ -49,10 +49,15 @@ const JOINED_MIN_BYTES: usize = 8;
 
 /// The placeholder that `key` matches, such as `undefined`. All operations of its client would share such a key.
 pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
-    let word = WORDS.into_iter().find(|word| key == *word);
-    let object = || OBJECTS.iter().find(|shape| inside(key, shape).is_some());
-    let unfilled = || TEMPLATES.iter().find(|shape| inside(key, shape).is_some_and(is_unfilled));
-    word.or_else(|| object().or_else(unfilled).map(|shape| shape.shown))
+    if let Some(word) = WORDS.into_iter().find(|word| key == *word) {
+        return Some(word);
+    }
+    if let Some(object) = OBJECTS.iter().find(|shape| inside(key, shape).is_some()) {
+        return Some(object.shown);
+    }
+
+    let unfilled = TEMPLATES.iter().find(|shape| inside(key, shape).is_some_and(is_unfilled))?;
+    Some(unfilled.shown)
 }
 
 /// The template that `key` looks like, such as `{{...}}` for `{{order-17}}`.
@@ -75,16 +80,19 @@ fn inside<'k>(key: &'k str, shape: &Shape) -> Option<&'k str> {
 /// Whether the text inside a template is code such as `order.id`, and not a value such as `order-17`.
 fn is_unfilled(inner: &str) -> bool {
     let name = inner.trim().to_ascii_lowercase().replace(['_', '.'], "");
-    if CODE.iter().any(|it| name.contains(it)) || GENERATORS.iter().any(|it| name.ends_with(it)) {
+    if CODE.iter().any(|code| name.contains(code))
+        || GENERATORS.iter().any(|generator| name.ends_with(generator))
+    {
         return true;
     }
-    if name.contains(|it: char| it.is_ascii_digit()) {
+    if name.contains(|character: char| character.is_ascii_digit()) {
         return false;
     }
+
     // Text in one case without `-` counts as a variable's name: random letters mix both cases, and most languages allow
     // no `-` in a name.
     let has_one_case = inner == inner.to_ascii_lowercase() || inner == inner.to_ascii_uppercase();
-    NAME_ENDS.iter().any(|it| name.ends_with(it)) || has_one_case && !name.contains('-')
+    NAME_ENDS.iter().any(|end| name.ends_with(end)) || (has_one_case && !name.contains('-'))
 }
 
 /// How many equal header lines were joined with commas into `value` (RFC 9110 §5.3). If a retry adds its header again,
@@ -92,6 +100,9 @@ fn is_unfilled(inner: &str) -> bool {
 pub(super) fn joined_lines(value: &str) -> Option<usize> {
     let (first, rest) = value.split_once(',')?;
     let is_list = rest.starts_with(' ') || first.len() >= JOINED_MIN_BYTES;
-    (is_list && rest.split(',').all(|it| it.trim_ascii() == first))
-        .then(|| value.split(',').count())
+    if !is_list || rest.split(',').any(|line| line.trim_ascii() != first) {
+        return None;
+    }
+
+    Some(value.split(',').count())
 }

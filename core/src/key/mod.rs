@@ -86,8 +86,8 @@ pub enum KeyError {
     },
     /// A value such as `undefined`, which a program sends if it has failed to make a key.
     #[error(
-        "`{0}` is a placeholder, which different operations would share. Make a unique key for each \
-         operation, such as a UUID"
+        "`{0}` is a placeholder, which different operations would share. Make a unique key for \
+         each operation, such as a UUID"
     )]
     Placeholder(&'static str),
     /// The field of the body or the query cannot be read.
@@ -144,6 +144,7 @@ pub fn parse(
     if value.is_empty() {
         return Err(KeyError::Empty);
     }
+
     let text = printable(value)?;
     let text = match (syntax, value.first()) {
         (KeySyntax::Strict, _) | (KeySyntax::Lenient, Some(b'"')) => structured_string(value)?,
@@ -184,7 +185,10 @@ fn structured_string(value: &[u8]) -> Result<String, KeyError> {
 }
 
 fn bare(text: String) -> Result<String, KeyError> {
-    accident::joined_lines(&text).map_or(Ok(text), |lines| Err(KeyError::SeveralLines(lines)))
+    match accident::joined_lines(&text) {
+        Some(lines) => Err(KeyError::SeveralLines(lines)),
+        None => Ok(text),
+    }
 }
 
 pub(crate) fn printable(value: &[u8]) -> Result<String, KeyError> {

@@ -13,13 +13,15 @@ use crate::time::StoreTime;
 /// The digests of all cookies in a request's `Cookie` header, in any order: one for each secret.
 #[must_use]
 pub fn guest(header: &[u8], secrets: &[Secret]) -> Vec<u64> {
-    let cookies = || header.splitn(COOKIES_MAX, |byte| *byte == b';').map(<[u8]>::trim_ascii);
-    secrets
-        .iter()
-        .map(|secret| {
-            cookies().map(|cookie| secret.short_digest(cookie)).fold(0, u64::wrapping_add)
-        })
-        .collect()
+    secrets.iter().map(|secret| unordered_digest(header, secret)).collect()
+}
+
+/// Sums the cookies' digests, so that their order does not matter.
+fn unordered_digest(header: &[u8], secret: &Secret) -> u64 {
+    header
+        .splitn(COOKIES_MAX, |byte| *byte == b';')
+        .map(|cookie| secret.short_digest(cookie.trim_ascii()))
+        .fold(0, u64::wrapping_add)
 }
 
 /// The cookies in a request's `Cookie` header, under each secret.
@@ -43,6 +45,7 @@ pub fn set_by(headers: &[(String, Vec<u8>)], secret: &Secret, now: StoreTime) ->
         if has_expired(pairs, now) {
             cookie.value = 0;
         }
+
         cookies.retain(|earlier| earlier.name != cookie.name);
         cookies.push(cookie);
     }
@@ -67,24 +70,27 @@ fn has_expired<'a>(attributes: impl Iterator<Item = (&'a [u8], &'a [u8])>, now: 
             expires = std::str::from_utf8(value).ok();
         }
     }
-    expires
-        .and_then(parse_date)
-        .is_some_and(|time| time <= UNIX_EPOCH + Duration::from_micros(now.0))
+
+    let Some(expires_at) = expires.and_then(parse_date) else { return false };
+    expires_at <= UNIX_EPOCH + Duration::from_micros(now.0)
 }
 
 /// Browsers accept more than HTTP's dates, such as `Thu, 1-Jan-70 00:00:01 UTC` (RFC 6265 §5.1.1).
 fn parse_date(date: &str) -> Option<SystemTime> {
-    httpdate::parse_http_date(date).ok().or_else(|| {
-        let words: Vec<_> =
-            date.split([' ', ',', '-']).filter(|word| !word.is_empty()).take(5).collect();
-        let [weekday, day, month, year, time] = words[..] else { return None };
-        let year = match year.parse::<u16>().ok()? {
-            year @ ..70 => year + 2000,
-            year @ 70..100 => year + 1900,
-            100..1970 => return Some(UNIX_EPOCH),
-            year => year,
-        };
-        httpdate::parse_http_date(&format!("{weekday:.3}, {day:0>2} {month:.3} {year} {time} GMT"))
-            .ok()
-    })
+    if let Ok(time) = httpdate::parse_http_date(date) {
+        return Some(time);
+    }
+
+    let words: Vec<_> =
+        date.split([' ', ',', '-']).filter(|word| !word.is_empty()).take(5).collect();
+    let [weekday, day, month, year, time] = words[..] else { return None };
+    let year = match year.parse::<u16>().ok()? {
+        year @ ..70 => year + 2000,
+        year @ 70..100 => year + 1900,
+        100..1970 => return Some(UNIX_EPOCH),
+        year => year,
+    };
+
+    let http_date = format!("{weekday:.3}, {day:0>2} {month:.3} {year} {time} GMT");
+    httpdate::parse_http_date(&http_date).ok()
 }

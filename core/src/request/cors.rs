@@ -16,7 +16,7 @@ pub fn is_permission((name, value): &(String, Vec<u8>)) -> bool {
 /// Removes the CORS headers of a stored response, unless they allow the origin of `request`.
 pub fn fit_replay(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
     let mut allowed = headers.iter().filter(|(name, _)| name == ALLOW_ORIGIN);
-    let fits = match (first(request, "origin"), allowed.next(), allowed.next()) {
+    let fits = match (first_header(request, "origin"), allowed.next(), allowed.next()) {
         (Some(origin), Some((_, allowed)), None) => allowed == origin || allowed == b"*",
         _ => false,
     };
@@ -26,7 +26,9 @@ pub fn fit_replay(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
 /// Lets a page read an error of the gateway if its `request` has passed a preflight. The service or Envoy
 /// has then allowed this origin for this URL, with cookies if the request has any.
 pub fn allow_error(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
-    if let Some(origin) = first(request, "origin").filter(|_| is_preflighted(request)) {
+    if let Some(origin) = first_header(request, "origin")
+        && is_preflighted(request)
+    {
         headers.push((ALLOW_ORIGIN.to_owned(), origin.to_vec()));
         headers.push((ALLOW_CREDENTIALS.to_owned(), b"true".to_vec()));
     }
@@ -35,11 +37,12 @@ pub fn allow_error(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
 /// Whether the browser must have sent a preflight for this request (Fetch, "CORS-safelisted request-header").
 fn is_preflighted(request: &Request) -> bool {
     let is_json = |value| is_media_type(value, "application/json");
-    first(request, "sec-fetch-mode") == Some(b"cors")
-        && (first(request, crate::http::our_headers::KEY).is_some()
-            || first(request, "content-type").is_some_and(is_json))
+    first_header(request, "sec-fetch-mode") == Some(b"cors")
+        && (first_header(request, crate::http::our_headers::KEY).is_some()
+            || first_header(request, "content-type").is_some_and(is_json))
 }
 
-fn first<'a>(request: &'a Request, name: &str) -> Option<&'a [u8]> {
-    request.iter().find(|(it, _)| it == name.as_bytes()).map(|(_, value)| value.as_slice())
+fn first_header<'a>(request: &'a Request, name: &str) -> Option<&'a [u8]> {
+    let (_, value) = request.iter().find(|(header, _)| header == name.as_bytes())?;
+    Some(value)
 }

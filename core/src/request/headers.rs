@@ -147,8 +147,8 @@ pub fn is_forged(name: &str) -> bool {
 #[must_use]
 pub fn is_lookalike(name: &str, rule: &Rule) -> bool {
     let Cow::Owned(name) = hyphenated(name) else { return false };
-    let is_part =
-        rule.key.forms.iter().flatten().any(|it| matches!(it, Part::Header(it) if *it == name));
+    let mut key_parts = rule.key.forms.iter().flatten();
+    let is_part = key_parts.any(|part| matches!(part, Part::Header(header) if *header == name));
     is_client(&name, rule) || is_key(&name, &rule.key) || is_part || is_ours(&name)
 }
 
@@ -176,7 +176,8 @@ pub fn may_be_reserved(name: &[u8]) -> bool {
 }
 
 fn is_client(name: &str, rule: &Rule) -> bool {
-    rule.clients().any(|client| matches!(&client.name, ClientName::Header(it) if it == name))
+    rule.clients()
+        .any(|client| matches!(&client.name, ClientName::Header(header) if header == name))
 }
 
 /// Whether the gateway's own call to the upstream (detached mode) forwards the request header `name`, in lower case.
@@ -199,7 +200,7 @@ pub fn is_end_to_end(name: &str) -> bool {
         || ACCEPTED_ENCODINGS.contains(&name)
         || name == "content-length"
         || name == "expect"
-        || name.starts_with("x-envoy-") && !ENVOY_FACTS.contains(&name)
+        || (name.starts_with("x-envoy-") && !ENVOY_FACTS.contains(&name))
         || HOP_BY_HOP.contains(&name)
         || is_ours(name))
 }
@@ -248,28 +249,34 @@ pub fn with_derived_key(
     };
     let mut headers: Vec<_> =
         standard.iter().map(|name| ((*name).to_owned(), derived.to_owned())).collect();
-    let mut add = |name: &String, value: &str| {
-        let is_new = headers.iter().all(|(other, _)| other != name);
-        if is_new && is_end_to_end(name) && !is_withheld(name, &rule.key) {
-            headers.push((name.clone(), value.to_owned()));
-        }
-    };
+
     if rule.is_for_events() {
-        client_key.iter().for_each(|(name, id)| add(name, id));
+        for (name, id) in client_key {
+            add_key_header(&mut headers, name, id, &rule.key);
+        }
         return headers;
     }
+
     if let Some(preferred) = rule.key.headers.first() {
-        add(preferred, derived);
+        add_key_header(&mut headers, preferred, derived, &rule.key);
     }
     for (name, _) in client_key {
         // Also set the key header of a previous version of the rule: an earlier attempt may have sent the derived
         // key there.
         let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
         if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
-            add(name, derived);
+            add_key_header(&mut headers, name, derived, &rule.key);
         }
     }
     headers
+}
+
+/// Adds the header `name`, unless it is already in `headers` or must not reach the upstream.
+fn add_key_header(headers: &mut Vec<(String, String)>, name: &str, value: &str, key: &KeyRule) {
+    let is_new = headers.iter().all(|(other, _)| other != name);
+    if is_new && is_end_to_end(name) && !is_withheld(name, key) {
+        headers.push((name.to_owned(), value.to_owned()));
+    }
 }
 
 fn keeps_key(key: &KeyRule) -> bool {
@@ -311,10 +318,12 @@ pub fn stored(name: &str, set_cookie: bool) -> bool {
     if matches!(name, "set-cookie" | "set-cookie2") {
         return set_cookie;
     }
+
     // Store these CORS headers. A replay has them only if they allow the retry's origin.
     if [ALLOW_ORIGIN, ALLOW_CREDENTIALS, EXPOSE.0].contains(&name) {
         return true;
     }
+
     !(NOT_STORED.contains(&name)
         || NOT_STORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
 }

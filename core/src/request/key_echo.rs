@@ -31,11 +31,13 @@ impl KeyEcho {
             if !is_echo {
                 return true;
             }
+
             changed.push(name.clone());
             value.clone_from(&self.sent);
             // Drop the header if the client's key is not a valid header value, which can happen to a key from a body.
             is_valid(name, value)
         });
+
         sort(&mut changed);
         changed.dedup();
         changed
@@ -64,12 +66,14 @@ impl KeyEcho {
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let mut lines = bytes.splitn(3, |byte| *byte == b'\n');
-        let derived = std::str::from_utf8(lines.next()?).ok()?.to_owned();
-        let headers = std::str::from_utf8(lines.next()?).ok()?.split_terminator(',');
+        let derived = std::str::from_utf8(lines.next()?).ok()?;
+        let headers = std::str::from_utf8(lines.next()?).ok()?;
+        let sent = lines.next()?;
+
         Some(Self {
-            derived,
-            headers: headers.map(str::to_owned).collect(),
-            sent: lines.next()?.to_vec(),
+            derived: derived.to_owned(),
+            headers: headers.split_terminator(',').map(str::to_owned).collect(),
+            sent: sent.to_vec(),
         })
     }
 }

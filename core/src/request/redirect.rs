@@ -76,16 +76,22 @@ impl Delivery {
     #[must_use]
     pub fn of(request: &Parts<'_>, scheme: &[u8]) -> Self {
         let Parts { method, authority, path, query, body, .. } = *request;
+
         let mut hash = blake3::Hasher::new();
         hash.update(&(body.len() as u64).to_be_bytes());
-        hash.update(body.get(..BODY_BYTES_MAX).unwrap_or(body)).update(method);
+        hash.update(truncated(body, BODY_BYTES_MAX));
+        hash.update(method);
         let content = hash.finalize().into();
-        let kept = |it: &[u8]| it.get(..BASE_BYTES_MAX).unwrap_or(it).to_vec();
+
         let is_long = [authority, path, query].iter().any(|part| part.len() > BASE_BYTES_MAX);
-        let digest = is_long.then(|| digest(&content, authority, path, query));
-        let query = if is_long { Vec::new() } else { query.to_vec() };
-        let transport = Transport::of(scheme.eq_ignore_ascii_case(b"https"), authority);
-        Self { content, digest, host: kept(authority), path: kept(path), query, transport }
+        Self {
+            content,
+            digest: is_long.then(|| digest(&content, authority, path, query)),
+            host: truncated(authority, BASE_BYTES_MAX).to_vec(),
+            path: truncated(path, BASE_BYTES_MAX).to_vec(),
+            query: if is_long { Vec::new() } else { query.to_vec() },
+            transport: Transport::of(scheme.eq_ignore_ascii_case(b"https"), authority),
+        }
     }
 
     fn digest(&self) -> [u8; 32] {
@@ -98,7 +104,8 @@ impl Delivery {
     pub fn signed(&self, secrets: &[Secret]) -> Vec<[u8; 32]> {
         let digest = self.digest();
         let plain = secrets.iter().map(|secret| secret.keyed(b"delivery", &digest));
-        plain.chain(secrets.iter().map(|secret| self.transport.signed(&digest, secret))).collect()
+        let with_transport = secrets.iter().map(|secret| self.transport.signed(&digest, secret));
+        plain.chain(with_transport).collect()
     }
 
     /// The keyed digest of the request's method and body, which all hops of a redirect share.
@@ -113,6 +120,7 @@ impl Delivery {
         if !matches!(status, 302 | 307 | 308) {
             return None;
         }
+
         let destination = self.destination(location)?;
         let to = if status != 302 {
             secret.keyed(b"delivery", &destination.digest)
@@ -131,6 +139,7 @@ impl Delivery {
         if !matches!(status, 301 | 307 | 308) {
             return None;
         }
+
         let destination = self.destination(location)?;
         if self.asks_for_other_transport(&destination) {
             return Some(AddressCorrection::Transport);
@@ -150,6 +159,7 @@ impl Delivery {
         if reference.is_empty() {
             return None;
         }
+
         let (reference, query) = split(reference, b'?');
         let (scheme, rest) = split(reference, b':');
         let (is_https, reference) = match scheme.to_ascii_lowercase().as_slice() {
@@ -157,13 +167,19 @@ impl Delivery {
             b"https" => (true, rest),
             _ => (self.transport.is_https, reference),
         };
+
         let (host, path) = self.resolve(reference);
-        let path = without_dots(&path);
-        let other_path =
-            path.strip_suffix(b"/").map_or_else(|| [&path[..], b"/"].concat(), <[u8]>::to_vec);
-        let [digest, with_other_slash] =
-            [path, other_path].map(|path| digest(&self.content, host, &path, query));
-        Some(Destination { digest, with_other_slash, transport: Transport::of(is_https, host) })
+        let path = without_dot_segments(&path);
+        let other_path = match path.strip_suffix(b"/") {
+            Some(without_slash) => without_slash.to_vec(),
+            None => [path.as_slice(), b"/"].concat(),
+        };
+
+        Some(Destination {
+            digest: digest(&self.content, host, &path, query),
+            with_other_slash: digest(&self.content, host, &other_path, query),
+            transport: Transport::of(is_https, host),
+        })
     }
 
     /// The host and path of a reference without a scheme (RFC 3986 §5.2).
@@ -185,20 +201,28 @@ fn digest(content: &[u8; 32], authority: &[u8], path: &[u8], query: &[u8]) -> [u
     framed_digest([content.as_slice(), &plain_host(authority), &decoded(path), &decoded(query)])
 }
 
-fn split(text: &[u8], at: u8) -> (&[u8], &[u8]) {
-    let mut halves = text.splitn(2, |byte| *byte == at);
+fn truncated(bytes: &[u8], length_max: usize) -> &[u8] {
+    bytes.get(..length_max).unwrap_or(bytes)
+}
+
+/// The text before and after the first `separator`. Without a separator, the second half is empty.
+fn split(text: &[u8], separator: u8) -> (&[u8], &[u8]) {
+    let mut halves = text.splitn(2, |byte| *byte == separator);
     (halves.next().unwrap_or_default(), halves.next().unwrap_or_default())
 }
 
-fn without_dots(path: &[u8]) -> Vec<u8> {
+fn without_dot_segments(path: &[u8]) -> Vec<u8> {
     let mut segments: Vec<&[u8]> = Vec::new();
     for segment in path.split(|byte| *byte == b'/') {
         match segment {
-            b".." if segments.len() > 1 => drop(segments.pop()),
+            b".." if segments.len() > 1 => {
+                segments.pop();
+            }
             b"." | b".." => {}
             _ => segments.push(segment),
         }
     }
+
     if path.ends_with(b"/.") || path.ends_with(b"/..") {
         segments.push(b"");
     }

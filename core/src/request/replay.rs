@@ -14,15 +14,18 @@ use super::headers::EXPOSE;
 /// A value that a later filter has replaced stays, because it may be a new signature.
 #[must_use]
 pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> Vec<&'a str> {
-    let (sent_counts, counts_now) = (count_values(sent), count_values(now));
+    let sent_counts = count_values(sent);
+    let counts_now = count_values(now);
+
     let mut doubled = Vec::new();
     for (name, value) in sent {
         // The gateway's own `Access-Control-Expose-Headers` was never stored, and must not replace the route's.
-        let is_stored = (name.as_str(), value.as_slice()) != (EXPOSE.0, EXPOSE.1.as_bytes());
+        let is_stored = name != EXPOSE.0 || value != EXPOSE.1.as_bytes();
         if is_stored && counts_now.get(name.as_str()) > sent_counts.get(name.as_str()) {
             doubled.push(name.as_str());
         }
     }
+
     sort(&mut doubled);
     doubled.dedup();
     doubled

@@ -40,11 +40,12 @@ type Text<'a> = std::borrow::Cow<'a, [u8]>;
 
 /// The canonical form of a request's body. `None` if the body must be hashed raw.
 pub(super) fn canonical(request: &Parts<'_>, numbers: Numbers, recipe: &Recipe) -> Option<Vec<u8>> {
-    let coded = !(request.content_encoding.is_empty()
-        || request.content_encoding.eq_ignore_ascii_case(b"identity"));
-    if coded || !is_json(request.content_type) || request.body.len() > BODY_MAX_BYTES {
+    let coding = request.content_encoding;
+    let is_encoded = !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity");
+    if is_encoded || !is_json(request.content_type) || request.body.len() > BODY_MAX_BYTES {
         return None;
     }
+
     let mut out = Vec::with_capacity(request.body.len() + 1);
     let mut value = Reader::read(request.body)?;
     let steps_max = if recipe.dotted_names.are_excluded { usize::MAX } else { 1 };
@@ -101,7 +102,11 @@ impl Value<'_> {
     /// `a.b`, can match up to `steps_max` segments of `path`.
     fn remove(&mut self, path: &[&str], steps_max: usize) {
         match self {
-            Self::Array(items) => items.iter_mut().for_each(|item| item.remove(path, steps_max)),
+            Self::Array(items) => {
+                for item in items {
+                    item.remove(path, steps_max);
+                }
+            }
             Self::Object(members) => members.retain_mut(|(name, value)| {
                 let steps = steps_in(name, path).filter(|steps| *steps <= steps_max);
                 match steps.and_then(|steps| path.get(steps..)) {
@@ -137,14 +142,19 @@ impl Value<'_> {
     fn write(&self, numbers: Numbers, out: &mut Vec<u8>) {
         match self {
             Self::Plain(text) => {
-                let number = (numbers == Numbers::ByValue).then(|| exact(text)).flatten();
+                let number = match numbers {
+                    Numbers::ByValue => exact(text),
+                    Numbers::AsWritten => None,
+                };
                 out.extend_from_slice(number.as_deref().unwrap_or(text));
                 out.push(END);
             }
             Self::Text(text) => write_text(text, out),
             Self::Array(items) => {
                 out.push(b'[');
-                items.iter().for_each(|item| item.write(numbers, out));
+                for item in items {
+                    item.write(numbers, out);
+                }
                 out.push(b']');
             }
             Self::Object(members) => {
@@ -162,30 +172,36 @@ impl Value<'_> {
 /// A number's exact value: its digits without zeros at either end, and its exponent. `None` if it
 /// is not a number, or out of range.
 fn exact(number: &[u8]) -> Option<Vec<u8>> {
-    let (negative, number) = match number.strip_prefix(b"-") {
-        Some(rest) => (true, rest),
-        None => (false, number),
+    let (sign, number): (&[u8], _) = match number.strip_prefix(b"-") {
+        Some(rest) => (b"-", rest),
+        None => (b"", number),
     };
     if !number.first()?.is_ascii_digit() {
         return None;
     }
+
     let mut halves = number.splitn(2, |byte| matches!(byte, b'e' | b'E'));
     let mantissa = halves.next()?;
-    let power =
-        halves.next().map_or(Some(0), |text| std::str::from_utf8(text).ok()?.parse().ok())?;
-    let fraction = mantissa.iter().position(|byte| *byte == b'.');
-    let decimals = fraction.map_or(0, |at| mantissa.len().saturating_sub(at).saturating_sub(1));
+    let exponent: i64 = match halves.next() {
+        Some(text) => std::str::from_utf8(text).ok()?.parse().ok()?,
+        None => 0,
+    };
+    let decimals = match mantissa.iter().position(|byte| *byte == b'.') {
+        Some(point) => mantissa.len().saturating_sub(point).saturating_sub(1),
+        None => 0,
+    };
+
     let mut digits: Vec<u8> = mantissa.iter().copied().filter(u8::is_ascii_digit).collect();
-    let zeros = digits.iter().rev().take_while(|digit| **digit == b'0').count();
-    digits.truncate(digits.len().saturating_sub(zeros));
+    let trailing_zeros = digits.iter().rev().take_while(|digit| **digit == b'0').count();
+    digits.truncate(digits.len().saturating_sub(trailing_zeros));
     let digits: Vec<u8> = digits.into_iter().skip_while(|digit| *digit == b'0').collect();
     if digits.is_empty() {
         return Some(b"0".to_vec());
     }
-    let power = i64::checked_add(power, i64::try_from(zeros).ok()?)?;
-    let power = power.checked_sub(i64::try_from(decimals).ok()?)?;
-    let sign: &[u8] = if negative { b"-" } else { b"" };
-    Some([sign, &digits, b"e", power.to_string().as_bytes()].concat())
+
+    let exponent = exponent.checked_add(i64::try_from(trailing_zeros).ok()?)?;
+    let exponent = exponent.checked_sub(i64::try_from(decimals).ok()?)?;
+    Some([sign, &digits, b"e", exponent.to_string().as_bytes()].concat())
 }
 
 fn write_text(text: &[u8], out: &mut Vec<u8>) {

@@ -19,14 +19,15 @@ impl<'a> Reader<'a> {
         // Validate UTF-8 once for the whole body. Its strings are then valid too, because the parser never slices
         // inside a character.
         std::str::from_utf8(body).ok()?;
+
         let mut reader = Self { rest: body, values: 0 };
-        reader.space();
+        reader.skip_whitespace();
         let value = reader.value(DEPTH_MAX)?;
-        reader.space();
+        reader.skip_whitespace();
         reader.rest.is_empty().then_some(value)
     }
 
-    fn space(&mut self) {
+    fn skip_whitespace(&mut self) {
         while let Some((b' ' | b'\t' | b'\n' | b'\r', more)) = self.rest.split_first() {
             self.rest = more;
         }
@@ -38,13 +39,14 @@ impl<'a> Reader<'a> {
         Some(*first)
     }
 
-    fn takes(&mut self, text: &[u8]) -> Option<()> {
+    /// Consumes `text`. `None` if the input does not go on with it.
+    fn consume(&mut self, text: &[u8]) -> Option<()> {
         self.rest = self.rest.strip_prefix(text)?;
         Some(())
     }
 
     /// Runs `read`, and returns the raw bytes that it consumed.
-    fn written(&mut self, read: impl FnOnce(&mut Self) -> Option<()>) -> Option<&'a [u8]> {
+    fn consumed_by(&mut self, read: impl FnOnce(&mut Self) -> Option<()>) -> Option<&'a [u8]> {
         let before = self.rest;
         read(self)?;
         before.get(..before.len().checked_sub(self.rest.len())?)
@@ -55,14 +57,15 @@ impl<'a> Reader<'a> {
         if self.values > VALUES_MAX {
             return None;
         }
+
         match self.rest.first()? {
             b'{' => self.object(depth.checked_sub(1)?),
             b'[' => self.array(depth.checked_sub(1)?),
             b'"' => self.string().map(Value::Text),
-            b't' => self.written(|reader| reader.takes(b"true")).map(Value::Plain),
-            b'f' => self.written(|reader| reader.takes(b"false")).map(Value::Plain),
-            b'n' => self.written(|reader| reader.takes(b"null")).map(Value::Plain),
-            _ => self.written(Self::number).map(Value::Plain),
+            b't' => self.consumed_by(|reader| reader.consume(b"true")).map(Value::Plain),
+            b'f' => self.consumed_by(|reader| reader.consume(b"false")).map(Value::Plain),
+            b'n' => self.consumed_by(|reader| reader.consume(b"null")).map(Value::Plain),
+            _ => self.consumed_by(Self::number).map(Value::Plain),
         }
     }
 
@@ -70,15 +73,17 @@ impl<'a> Reader<'a> {
         let mut members = Vec::new();
         self.items(b'}', |reader| {
             let name = reader.string()?;
-            reader.space();
-            reader.takes(b":")?;
-            reader.space();
+            reader.skip_whitespace();
+            reader.consume(b":")?;
+            reader.skip_whitespace();
             members.push((name, reader.value(depth)?));
             Some(())
         })?;
+
         members.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        let twice = members.windows(2).any(|pair| matches!(pair, [(a, _), (b, _)] if a == b));
-        (!twice).then_some(Value::Object(members))
+        let has_duplicate =
+            members.windows(2).any(|pair| matches!(pair, [(a, _), (b, _)] if a == b));
+        (!has_duplicate).then_some(Value::Object(members))
     }
 
     fn array(&mut self, depth: usize) -> Option<Value<'a>> {
@@ -93,14 +98,15 @@ impl<'a> Reader<'a> {
     /// Parses an array or an object from its opening bracket to `end`, and calls `item` for each element.
     fn items(&mut self, end: u8, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.next()?;
-        self.space();
-        if self.takes(&[end]).is_some() {
+        self.skip_whitespace();
+        if self.consume(&[end]).is_some() {
             return Some(());
         }
+
         loop {
-            self.space();
+            self.skip_whitespace();
             item(self)?;
-            self.space();
+            self.skip_whitespace();
             match self.next()? {
                 b',' => {}
                 byte if byte == end => return Some(()),
@@ -111,17 +117,20 @@ impl<'a> Reader<'a> {
 
     /// Parses a string, and returns it unescaped, in UTF-8.
     fn string(&mut self) -> Option<Text<'a>> {
-        self.takes(b"\"")?;
+        self.consume(b"\"")?;
+
         let mut out = Text::Borrowed(&[][..]);
         loop {
-            let special = |byte: &u8| matches!(byte, b'"' | b'\\' | 0..=0x1f);
-            let (plain, more) = self.rest.split_at_checked(self.rest.iter().position(special)?)?;
+            let is_special = |byte: &u8| matches!(byte, b'"' | b'\\' | 0..=0x1f);
+            let (plain, more) =
+                self.rest.split_at_checked(self.rest.iter().position(is_special)?)?;
             self.rest = more;
             if out.is_empty() {
                 out = Text::Borrowed(plain);
             } else {
                 out.to_mut().extend_from_slice(plain);
             }
+
             match self.next()? {
                 b'"' => return Some(out),
                 b'\\' => self.escape(out.to_mut())?,
@@ -151,20 +160,22 @@ impl<'a> Reader<'a> {
 
     /// Decodes a `\u` escape, or a surrogate pair of two. A lone surrogate is invalid.
     fn escaped_character(&mut self) -> Option<char> {
-        let first = self.unit()?;
+        let first = self.code_unit()?;
         let second = match first {
             0xd800..0xdc00 => {
-                self.takes(b"\\u")?;
-                Some(self.unit()?)
+                self.consume(b"\\u")?;
+                Some(self.code_unit()?)
             }
             _ => None,
         };
+
         let mut decoded = char::decode_utf16([first].into_iter().chain(second));
         let character = decoded.next()?.ok()?;
         decoded.next().is_none().then_some(character)
     }
 
-    fn unit(&mut self) -> Option<u16> {
+    /// Parses the four hexadecimal digits of a UTF-16 code unit.
+    fn code_unit(&mut self) -> Option<u16> {
         let (digits, more) = self.rest.split_at_checked(4)?;
         if !digits.iter().all(u8::is_ascii_hexdigit) {
             return None;
@@ -175,15 +186,17 @@ impl<'a> Reader<'a> {
 
     /// Consumes a JSON number (RFC 8259 §6).
     fn number(&mut self) -> Option<()> {
-        let _ = self.takes(b"-");
-        if self.takes(b"0").is_none() {
+        let _ = self.consume(b"-");
+        if self.consume(b"0").is_none() {
             self.digits()?;
         }
-        if self.takes(b".").is_some() {
+
+        if self.consume(b".").is_some() {
             self.digits()?;
         }
-        if self.takes(b"e").or_else(|| self.takes(b"E")).is_some() {
-            let _ = self.takes(b"+").or_else(|| self.takes(b"-"));
+
+        if self.consume(b"e").or_else(|| self.consume(b"E")).is_some() {
+            let _ = self.consume(b"+").or_else(|| self.consume(b"-"));
             self.digits()?;
         }
         Some(())

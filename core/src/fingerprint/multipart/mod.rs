@@ -25,12 +25,10 @@ pub(super) fn digest(content_type: &[u8], body: &[u8], excluded: &[String]) -> O
 /// Whether the multipart `body` has neither a nested multipart body nor an `excluded` form field.
 pub(super) fn is_flat(content_type: &[u8], body: &[u8], excluded: &[String]) -> bool {
     let excluded = field_names(excluded);
-    let is_plain = |part: &BodyPart<'_>| {
-        let is_nested = HeaderValue::parse(part.header("content-type")).is_multipart();
-        !is_nested && !is_excluded(part, &excluded)
-    };
+
     // An invalid multipart body counts as having no nested or excluded parts, because it has no parts to compare.
-    parts(&HeaderValue::parse(content_type), body).unwrap_or_default().iter().all(is_plain)
+    let parts = parts(&HeaderValue::parse(content_type), body).unwrap_or_default();
+    parts.iter().all(|part| !is_nested(part) && !is_excluded(part, &excluded))
 }
 
 fn digest_at(
@@ -43,35 +41,43 @@ fn digest_at(
         return None;
     }
     let parts = parts(content_type, body)?;
+
     let mut hash = blake3::Hasher::new();
-    // A tag and a length prefix make the hash input unambiguous.
-    let mut add = |tag: u8, bytes: &[u8]| {
-        hash.update(&[tag]).update(&(bytes.len() as u64).to_be_bytes()).update(bytes);
-    };
-    add(b't', &content_type.kind);
+    add_tagged(&mut hash, b't', &content_type.kind);
     let mut parameters: Vec<_> =
         content_type.parameters.iter().filter(|parameter| parameter.name != b"boundary").collect();
     sort_by(&mut parameters, |one, other| one.name.cmp(&other.name));
     for parameter in parameters {
-        add(b'p', &parameter.name);
-        add(b'v', &parameter.value);
+        add_tagged(&mut hash, b'p', &parameter.name);
+        add_tagged(&mut hash, b'v', &parameter.value);
     }
+
     for part in parts.iter().filter(|part| !is_excluded(part, excluded)) {
         let inner_type = HeaderValue::parse(part.header("content-type"));
         let nested = digest_at(depth + 1, &inner_type, part.content, &[]);
         for header in &part.headers {
             let is_wrapping = header.name == b"content-type" || header.name == b"content-length";
             if nested.is_none() || !is_wrapping {
-                add(b'h', &header.name);
-                add(b'v', header.value);
+                add_tagged(&mut hash, b'h', &header.name);
+                add_tagged(&mut hash, b'v', header.value);
             }
         }
         match nested {
-            Some(digest) => add(b'm', &digest),
-            None => add(b'c', part.content),
+            Some(digest) => add_tagged(&mut hash, b'm', &digest),
+            None => add_tagged(&mut hash, b'c', part.content),
         }
     }
+
     Some(hash.finalize().into())
+}
+
+/// A tag and a length prefix make the hash input unambiguous.
+fn add_tagged(hash: &mut blake3::Hasher, tag: u8, bytes: &[u8]) {
+    hash.update(&[tag]).update(&(bytes.len() as u64).to_be_bytes()).update(bytes);
+}
+
+fn is_nested(part: &BodyPart<'_>) -> bool {
+    HeaderValue::parse(part.header("content-type")).is_multipart()
 }
 
 fn is_excluded(part: &BodyPart<'_>, excluded: &[String]) -> bool {

@@ -38,27 +38,18 @@ pub(super) struct Header<'a> {
 
 impl HeaderValue {
     pub(crate) fn parse(value: &[u8]) -> Self {
-        let mut pieces = Vec::new();
-        let mut piece = Vec::new();
-        let mut is_quoted = false;
-        let mut bytes = value.iter().copied();
-        while let Some(byte) = bytes.next() {
-            match byte {
-                b'"' => is_quoted = !is_quoted,
-                b'\\' if is_quoted => piece.extend(bytes.next()),
-                b';' if !is_quoted => pieces.push(std::mem::take(&mut piece)),
-                _ => piece.push(byte),
-            }
-        }
-        pieces.push(piece);
+        let pieces = split_at_semicolons(value);
         let mut pieces = pieces.iter().map(|piece| piece.trim_ascii());
         let kind = pieces.next().unwrap_or_default().to_ascii_lowercase();
+
         let mut parameters = Vec::new();
         for piece in pieces.filter(|piece| !piece.is_empty()) {
             let mut halves = piece.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii);
             let name = halves.next().unwrap_or_default().to_ascii_lowercase();
-            parameters.push(Parameter { name, value: halves.next().unwrap_or_default().to_vec() });
+            let value = halves.next().unwrap_or_default().to_vec();
+            parameters.push(Parameter { name, value });
         }
+
         Self { kind, parameters }
     }
 
@@ -83,10 +74,12 @@ impl<'a> BodyPart<'a> {
             if let Some(content) = after_line_break(rest) {
                 return Some(Self { headers, content });
             }
+
             let (line, after) = rest.split_at_checked(header_length(rest))?;
             if part.len() - after.len() > HEAD_BYTES_MAX {
                 return None;
             }
+
             let mut halves = line.splitn(2, |byte| *byte == b':').map(<[u8]>::trim_ascii);
             let name = halves.next()?.to_ascii_lowercase();
             headers.push(Header { name, value: halves.next()? });
@@ -113,39 +106,73 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
     if !content_type.is_multipart() || boundary.is_empty() {
         return None;
     }
+
     let delimiter = [b"--", boundary].concat();
     let mut parts = Vec::new();
     let mut part_start = None;
     // Hand-written multipart bodies often end lines with a bare LF. In such a body, a CR belongs to the content.
     let mut line_break: &[u8] = b"\r\n";
     for at in memmem::find_iter(body, &delimiter) {
-        let (before, after) = (body.get(..at)?, body.get(at + delimiter.len()..)?);
-        let (is_last, after) =
-            after.strip_prefix(b"--").map_or((false, after), |rest| (true, rest));
+        let before = body.get(..at)?;
+        let after = body.get(at + delimiter.len()..)?;
+        let is_last = after.starts_with(b"--");
+        let after = after.strip_prefix(b"--").unwrap_or(after);
         let padding = after.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
         let after = after.get(padding..)?;
+
         let is_line_start = before.is_empty() || before.ends_with(b"\n");
-        let next_line = after_line_break(after).or((is_last && after.is_empty()).then_some(after));
-        let Some(next_line) = next_line.filter(|_| is_line_start) else {
+        let next_line = if !is_line_start {
+            None
+        } else if is_last && after.is_empty() {
+            Some(after)
+        } else {
+            after_line_break(after)
+        };
+        let Some(next_line) = next_line else {
             // The boundary is not on a line of its own. Inside a part, treat it as content. Before
             // the first part, give up, because a lenient server could start a part here.
             part_start?;
             continue;
         };
+
         if let Some(start) = part_start {
-            parts.push(BodyPart::parse(before.get(start..)?.strip_suffix(line_break)?)?);
+            let part = before.get(start..)?.strip_suffix(line_break)?;
+            parts.push(BodyPart::parse(part)?);
         } else if after.starts_with(b"\n") {
             line_break = b"\n";
         }
         if parts.len() > PARTS_MAX {
             return None;
         }
+
         if is_last {
-            return memmem::find(next_line, &delimiter).is_none().then_some(parts);
+            let has_later_delimiter = memmem::find(next_line, &delimiter).is_some();
+            return if has_later_delimiter { None } else { Some(parts) };
         }
         part_start = Some(body.len() - next_line.len());
     }
+
     None
+}
+
+/// Splits a header's value at each `;` outside quotes, and removes quotes and their escapes.
+fn split_at_semicolons(value: &[u8]) -> Vec<Vec<u8>> {
+    let mut pieces = Vec::new();
+    let mut piece = Vec::new();
+    let mut is_quoted = false;
+
+    let mut bytes = value.iter().copied();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            b'\\' if is_quoted => piece.extend(bytes.next()),
+            b';' if !is_quoted => pieces.push(std::mem::take(&mut piece)),
+            _ => piece.push(byte),
+        }
+    }
+
+    pieces.push(piece);
+    pieces
 }
 
 fn after_line_break(text: &[u8]) -> Option<&[u8]> {

@@ -1,27 +1,23 @@
 //! Finds a request's key: in a header, in its query, in a field of its body, or in several parts.
 
+mod label;
 mod order;
 mod session;
 mod spelling;
+mod values;
 mod when;
 
 pub use order::{Order, OrderError};
 pub use spelling::Spelling;
 pub use when::{Arrived, BEGINNING_BYTES, SMALL_BYTES, Selection};
 
-use std::borrow::Cow;
-
 use sha2::{Digest as _, Sha256};
 
 use super::headers::ours;
-use crate::config::{KeyRule, Match, Part, Target};
-use crate::fingerprint::{cookie_values, decoded};
-use crate::http::body_fields::{Body, Field, Fields, Reading, pairs};
+use crate::config::{KeyRule, Match, Part};
+use crate::http::body_fields::{Field, Fields, Reading};
 use crate::key::identity::framed_digest;
-use crate::key::{FieldError, Key, KeyError, checked, parse, printable};
-
-/// The longest label (a searchable name such as an order number), in bytes.
-const LABEL_BYTES_MAX: usize = 128;
+use crate::key::{KEY_LENGTH_MAX_BYTES, Key, KeyError, checked, parse, printable};
 
 /// The request data in which an idempotency key is looked for.
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +72,8 @@ impl Found {
     /// The keys that earlier releases read from this request, where they differ from the current key.
     #[must_use]
     pub fn former_names(&self) -> Vec<Self> {
-        self.former.as_deref().cloned().into_iter().chain(self.with_one_part()).collect()
+        let former = self.former.as_deref().cloned();
+        former.into_iter().chain(self.with_one_part()).collect()
     }
 
     fn with_one_part(&self) -> Option<Self> {
@@ -110,32 +107,58 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             return self.session(rule);
         }
         if !rule.forms.is_empty() {
-            // First try the key locations outside the body, so that a large body is parsed only if they have no key.
-            let in_headers =
-                rule.forms.iter().take_while(|form| form.iter().all(|part| part.path().is_none()));
-            let (first, others) = rule.forms.split_at(in_headers.count());
-            for forms in [first, others] {
-                let paths: Vec<_> = forms.iter().flatten().filter_map(Part::path).collect();
-                let found =
-                    self.key_in(&paths, |fields| self.key_of_parts(rule, forms, fields, spelling))?;
-                if found.is_some() {
-                    return Ok(found);
-                }
-            }
-            return if self.has_empty_parameter(rule) { Err(KeyError::Empty) } else { Ok(None) };
+            return self.key_from_forms(rule, spelling);
         }
         if let Some(path) = &rule.body {
-            return self.key_in(&[path], |fields| {
-                let Some(text) = fields.text()? else { return Ok(None) };
-                Ok(Some(Found::alone(checked(printable(text.as_bytes())?, rule.length_max)?)))
-            });
+            return self.key_from_body_field(rule, path);
         }
+        self.key_from_headers(rule)
+    }
+
+    /// The key from the first of the rule's `forms` that the request has. A form lists the parts of
+    /// one key, such as a header and a body field.
+    fn key_from_forms(
+        &self,
+        rule: &KeyRule,
+        spelling: Spelling,
+    ) -> Result<Option<Found>, KeyError> {
+        // First try the key locations outside the body, so that a large body is parsed only if they have no key.
+        let outside_body = rule.forms.iter().take_while(|form| !has_body_field(form)).count();
+        let (first, others) = rule.forms.split_at(outside_body);
+
+        for forms in [first, others] {
+            let paths: Vec<_> = forms.iter().flatten().filter_map(Part::path).collect();
+            let found =
+                self.key_in(&paths, |fields| self.key_of_parts(rule, forms, fields, spelling))?;
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+
+        if self.has_empty_parameter(rule) { Err(KeyError::Empty) } else { Ok(None) }
+    }
+
+    fn key_from_body_field(
+        &self,
+        rule: &KeyRule,
+        path: &[String],
+    ) -> Result<Option<Found>, KeyError> {
+        self.key_in(&[path], |fields| {
+            let Some(text) = fields.text()? else { return Ok(None) };
+            let key = checked(printable(text.as_bytes())?, rule.length_max)?;
+            Ok(Some(Found::alone(key)))
+        })
+    }
+
+    fn key_from_headers(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         let mut lines: Vec<_> = rule.headers.iter().flat_map(|name| self.lines(name)).collect();
         // Accept identical key headers from another Latchkey in front: it puts its derived key into several headers.
         if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
             lines.dedup();
         }
-        Ok(parse(&lines, rule.syntax, rule.length_max)?.map(Found::alone))
+
+        let key = parse(&lines, rule.syntax, rule.length_max)?;
+        Ok(key.map(Found::alone))
     }
 
     /// The event's id as its sender displays it, even if the id is invalid or the body is truncated.
@@ -144,9 +167,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         if rule.is_credential {
             return None;
         }
-        let plain = rule.headers.iter().cloned().map(Part::Header);
-        let last = rule.forms.iter().filter_map(|form| form.last().cloned());
-        let ids: Vec<_> = plain.chain(rule.body.clone().map(Part::Field)).chain(last).collect();
+
+        let in_headers = rule.headers.iter().cloned().map(Part::Header);
+        let in_body = rule.body.clone().map(Part::Field);
+        let last_parts = rule.forms.iter().filter_map(|form| form.last().cloned());
+        let ids: Vec<_> = in_headers.chain(in_body).chain(last_parts).collect();
+
         let paths: Vec<_> = ids.iter().filter_map(Part::path).collect();
         let mut fields = self.with_body(|body| body.read(&paths).values).into_iter();
         ids.iter().find_map(|id| match id {
@@ -162,34 +188,6 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         })
     }
 
-    /// The request's searchable label, such as an order number: the first of `parts` that has a
-    /// value, as one line. A label never makes a request invalid.
-    #[must_use]
-    pub fn label(&self, parts: &[Part]) -> String {
-        self.label_as(parts, one_line)
-    }
-
-    /// The request's searchable label: the first of `parts` that has a value, formatted by `show`.
-    pub fn label_as(&self, parts: &[Part], show: impl Fn(&[u8]) -> String) -> String {
-        self.label_spelled(parts, Spelling::Preferred, show)
-    }
-
-    /// [`Self::label_as`], with this `spelling` of cookies.
-    pub fn label_spelled(
-        &self,
-        parts: &[Part],
-        spelling: Spelling,
-        show: impl Fn(&[u8]) -> String,
-    ) -> String {
-        let value = |part: &Part| {
-            let field = self.with_body(|body| body.read(part.path().as_slice()).values.pop());
-            let field = field.unwrap_or_default();
-            let value = self.value(part, &field, self.body, spelling)?.ok()?;
-            Some(show(&value)).filter(|it| !it.is_empty())
-        };
-        parts.iter().find_map(value).unwrap_or_default()
-    }
-
     /// The key that `find` builds from the body fields at `paths`. If the parser of 0.3.0 finds a
     /// different key, that key is kept too, so that its record is still found.
     fn key_in(
@@ -203,6 +201,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             if fields.is_plain {
                 return found;
             }
+
             let Ok(Some(former)) = find(&body.read_plain(paths)) else { return found };
             match found {
                 Ok(Some(found)) if !found.has_name_of(&former) => {
@@ -225,75 +224,32 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let mut next_fields = fields.values.iter();
         for form in forms {
             // If the key reads body fields, use the decompressed body: compressing an event again can give other bytes.
-            let has_fields = form.iter().any(|part| part.path().is_some());
-            let body = if has_fields { &*fields.content } else { self.body };
+            let body = if has_body_field(form) { &*fields.content } else { self.body };
+
             let mut values = Vec::new();
-            let mut has_id = true;
+            // The last part is the id, which cannot be `true` or `false`.
+            let mut ends_with_flag = false;
             for part in form {
-                let field = part.path().and_then(|_| next_fields.next());
-                let field = field.filter(|_| fields.reading == Reading::Complete);
-                has_id = !matches!(field, Some(Field::Flag(_)));
-                values.extend(self.value(part, field.unwrap_or(&Field::Missing), body, spelling));
+                let next_field = if part.path().is_some() { next_fields.next() } else { None };
+                let field = match next_field {
+                    Some(field) if fields.reading == Reading::Complete => field,
+                    Some(_) | None => &Field::Missing,
+                };
+                ends_with_flag = matches!(field, Field::Flag(_));
+                values.extend(self.value(part, field, body, spelling));
             }
-            if has_id && values.len() == form.len() {
+
+            let has_all_parts = values.len() == form.len();
+            if has_all_parts && !ends_with_flag {
                 let values = values.into_iter().collect::<Result<Vec<_>, _>>()?;
-                return found(rule, form, &values.iter().map(|it| &**it).collect::<Vec<_>>());
+                let values: Vec<&[u8]> = values.iter().map(|value| &**value).collect();
+                return key_from_values(rule, form, &values);
             }
         }
+
         match fields.reading {
             Reading::Unreadable(error) => Err(error.into()),
             Reading::Complete | Reading::OtherFormat => Ok(None),
-        }
-    }
-
-    /// The value of one `part` of the request, such as a header or a body field. `None` if it is missing or empty.
-    fn value<'a>(
-        &'a self,
-        part: &'a Part,
-        field: &'a Field,
-        body: &'a [u8],
-        spelling: Spelling,
-    ) -> Option<Result<Cow<'a, [u8]>, KeyError>> {
-        let value: Cow<'a, [u8]> = match (part, field) {
-            (Part::Header(_) | Part::Query(_) | Part::Cookie(_) | Part::Path(_), _) => {
-                let mut values = self.head_values(part, spelling);
-                match (values.len(), part) {
-                    (0 | 1, _) => values.pop()?,
-                    (lines, Part::Header(_)) => return Some(Err(KeyError::SeveralLines(lines))),
-                    (_, Part::Query(_)) => return Some(Err(FieldError::TwiceInQuery.into())),
-                    (_, _) => return Some(Err(FieldError::TwiceInCookies.into())),
-                }
-            }
-            (Part::Body, _) => body.into(),
-            (Part::Field(_), Field::Text(text)) => text.as_bytes().into(),
-            (Part::Field(_), Field::Flag(flag)) => flag.to_string().into_bytes().into(),
-            (
-                Part::Field(_),
-                Field::Missing | Field::Nested(_) | Field::Unread(FieldError::Invalid),
-            ) => return None,
-            (Part::Field(_), Field::Unread(error)) => return Some(Err((*error).into())),
-        };
-        (!value.is_empty()).then_some(Ok(value))
-    }
-
-    /// All values of a header, cookie, query parameter or path parameter. Every field of a rule reads them here.
-    fn head_values<'a>(&'a self, part: &'a Part, spelling: Spelling) -> Vec<Cow<'a, [u8]>> {
-        match part {
-            Part::Header(name) => {
-                let name = if name == "host" { ":authority" } else { name };
-                self.lines(name).map(|line| line.trim_ascii().into()).collect()
-            }
-            Part::Cookie(name) => cookie_values(self.lines("cookie"), name)
-                .into_iter()
-                .map(|sent| spelling.of(sent).into())
-                .collect(),
-            Part::Query(name) => self.parameters(name).map(Cow::Owned).collect(),
-            Part::Path(name) => {
-                let target =
-                    Target::new(Vec::new(), b"", self.lines(":path").next().unwrap_or_default());
-                self.matches.path_value(&target, name).map(Cow::Owned).into_iter().collect()
-            }
-            Part::Field(_) | Part::Body => Vec::new(),
         }
     }
 
@@ -308,74 +264,68 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             | None => false,
         })
     }
-
-    /// The values of the query parameter `name`, without their escapes.
-    fn parameters<'a>(&'a self, name: &'a str) -> impl Iterator<Item = Vec<u8>> {
-        let target = self.lines(":path").next().unwrap_or_default();
-        let target = target.split(|byte| *byte == b'#').next().unwrap_or_default();
-        let query = target.splitn(2, |byte| *byte == b'?').nth(1).unwrap_or_default();
-        pairs(query).filter(move |(it, _)| it == name.as_bytes()).map(|(_, value)| decoded(value))
-    }
-
-    fn with_body<R>(&self, then: impl FnOnce(Body<'_>) -> R) -> R {
-        let content_type = self.lines("content-type").next().unwrap_or_default();
-        let codings = self.lines("content-encoding").collect::<Vec<_>>().join(&b',');
-        then(Body { content_type, codings: &codings, bytes: self.body })
-    }
-
-    fn lines<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
-        let named = self.headers.iter().filter(move |(it, _)| it.as_ref() == name.as_bytes());
-        named.map(|(_, value)| value.as_ref())
-    }
-}
-
-/// `value` as one trimmed line of text, cut to the length limit of labels.
-fn one_line(value: &[u8]) -> String {
-    let value = value.trim_ascii();
-    let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
-    let mut text = text.replace(char::is_control, " ");
-    text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX));
-    text.trim().to_owned()
 }
 
 /// Builds a key from `values`, one for each request part (header, body field and so on) that `form` lists.
-fn found(rule: &KeyRule, form: &[Part], values: &[&[u8]]) -> Result<Option<Found>, KeyError> {
-    let Some((id, others)) = values.split_last() else { return Ok(None) };
-    let shown =
-        others.iter().zip(form).filter(|(_, part)| **part != Part::Body && !part.is_credential());
-    let other_parts = shown.map(|(value, _)| escaped(value)).collect::<Vec<_>>().join(" ");
-    let mut others = others.to_vec();
+fn key_from_values(
+    rule: &KeyRule,
+    form: &[Part],
+    values: &[&[u8]],
+) -> Result<Option<Found>, KeyError> {
+    let Some((id, leading_values)) = values.split_last() else { return Ok(None) };
+    let other_parts = shown_parts(form, leading_values);
+
+    let mut hashed_values = leading_values.to_vec();
     let key = if let Some(Part::Header(_)) = form.last() {
-        parse(&[id], rule.syntax, rule.length_max)?
+        let Some(key) = parse(&[id], rule.syntax, rule.length_max)? else { return Ok(None) };
+        key
     } else {
         let text = escaped(id);
         // Hash the raw id too, so that `é` and a literal `%C3%A9` stay different keys.
-        others.extend((text.len() != id.len()).then_some(id));
-        Some(checked(text, rule.length_max)?)
+        if text.len() != id.len() {
+            hashed_values.push(id);
+        }
+        checked(text, rule.length_max)?
     };
+
     // Hash the key's parts with BLAKE3: one can be a large body, and SHA-256 is much slower in the filter.
-    let digests: Vec<_> = others.into_iter().map(blake3::hash).collect();
-    let within =
-        (!digests.is_empty()).then(|| framed_digest(digests.iter().map(|it| &it.as_bytes()[..])));
+    let digests: Vec<_> = hashed_values.into_iter().map(blake3::hash).collect();
+    let within = if digests.is_empty() {
+        None
+    } else {
+        Some(framed_digest(digests.iter().map(|digest| digest.as_bytes().as_slice())))
+    };
+
     let had_one_part = within.is_some() && form.last() == rule.first_id.as_ref();
-    Ok(key.map(|key| Found {
-        key,
-        other_parts,
-        within,
-        had_one_part,
-        former: None,
-        is_of_guests: false,
-    }))
+    Ok(Some(Found { key, other_parts, within, had_one_part, former: None, is_of_guests: false }))
+}
+
+/// The `values` of the parts in `form` as text for operators, without bodies and credentials.
+fn shown_parts(form: &[Part], values: &[&[u8]]) -> String {
+    let shown: Vec<_> = values
+        .iter()
+        .zip(form)
+        .filter(|(_, part)| **part != Part::Body && !part.is_credential())
+        .map(|(value, _)| escaped(value))
+        .collect();
+    shown.join(" ")
+}
+
+fn has_body_field(form: &[Part]) -> bool {
+    form.iter().any(|part| part.path().is_some())
 }
 
 /// `id` with `%XX` for bytes that keys cannot have, as `CloudEvents` writes an id in a header (HTTP
 /// binding, "HTTP Header Values"). A long id is cut one byte past the longest valid key.
 fn escaped(id: &[u8]) -> String {
-    let byte = |byte: &u8| match byte {
-        b' '..=b'~' => char::from(*byte).to_string(),
+    id.iter().take(KEY_LENGTH_MAX_BYTES + 1).copied().map(escaped_byte).collect()
+}
+
+fn escaped_byte(byte: u8) -> String {
+    match byte {
+        b' '..=b'~' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),
-    };
-    id.iter().take(crate::key::KEY_LENGTH_MAX_BYTES + 1).map(byte).collect()
+    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use latchkey_basics::sort::sort;
 
-use super::{Field, Reading, Request, Spelling, one_line};
+use super::label::one_line;
+use super::{Field, Reading, Request, Spelling};
 use crate::config::{KeyRule, OncePer, Part};
 use crate::fingerprint::{BodyMode, Format, Recipe, Secret};
 use crate::key::{FieldError, KeyError, placeholder};
@@ -46,15 +47,17 @@ impl Order {
     /// The order's digest with each UUID in lower case, as RFC 9562 §4 prints them. `None` if that changes nothing.
     #[must_use]
     pub fn lower_case_digest(&self, orders: Option<&str>) -> Option<OrderDigest> {
-        let is_changed =
-            |value: &Vec<u8>| is_uuid(value) && value.iter().any(u8::is_ascii_uppercase);
-        let lower = |value: &Vec<u8>| {
-            if is_changed(value) { value.to_ascii_lowercase() } else { value.clone() }
-        };
-        self.0
-            .iter()
-            .any(is_changed)
-            .then(|| Self(self.0.iter().map(lower).collect()).digest(orders))
+        if !self.0.iter().any(|value| is_uuid_with_capitals(value)) {
+            return None;
+        }
+
+        let mut lower_case = self.clone();
+        for value in &mut lower_case.0 {
+            if is_uuid_with_capitals(value) {
+                value.make_ascii_lowercase();
+            }
+        }
+        Some(lower_case.digest(orders))
     }
 
     /// The order id as one line of text, by which operators can search.
@@ -70,10 +73,15 @@ impl Order {
     /// The order id as one line of text for operators, with each credential among `parts` replaced by its keyed digest.
     #[must_use]
     pub fn masked_label(&self, parts: &[Part], secret: &Secret) -> String {
-        let shown = |(value, part): (&Vec<u8>, &Part)| {
-            if part.is_credential() { secret.mask(value).into_bytes() } else { value.clone() }
-        };
-        Self(self.0.iter().zip(parts).map(shown).collect()).label()
+        let mut shown = Vec::with_capacity(self.0.len());
+        for (value, part) in self.0.iter().zip(parts) {
+            if part.is_credential() {
+                shown.push(secret.mask(value).into_bytes());
+            } else {
+                shown.push(value.clone());
+            }
+        }
+        Self(shown).label()
     }
 }
 
@@ -100,11 +108,13 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 (fields.values, fields.reading)
             })
         };
+
         let mut fields = fields.into_iter();
         let mut values = Vec::new();
         for part in &rule.parts {
             let unreadable = |error| OrderError::Unreadable(part.clone(), error);
-            let field = match (part.path().and_then(|_| fields.next()), reading) {
+            let next_field = if part.path().is_some() { fields.next() } else { None };
+            let field = match (next_field, reading) {
                 (Some(_), Reading::Unreadable(error)) => return Err(unreadable(error.into())),
                 (Some(Field::Flag(_)), _) if rule.parts.len() == 1 => {
                     return Err(unreadable(FieldError::Invalid.into()));
@@ -112,15 +122,19 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 (Some(field), Reading::Complete) => field,
                 (Some(_) | None, _) => Field::Missing,
             };
+
             let value =
                 self.value(part, &field, self.body, spelling).transpose().map_err(unreadable)?;
-            let value = value.as_deref().map(<[u8]>::trim_ascii).filter(|value| !value.is_empty());
-            let value = value.ok_or_else(|| OrderError::Missing(part.clone()))?;
+            let value = value.as_deref().unwrap_or_default().trim_ascii();
+            if value.is_empty() {
+                return Err(OrderError::Missing(part.clone()));
+            }
             if let Some(placeholder) = std::str::from_utf8(value).ok().and_then(placeholder) {
                 return Err(OrderError::Placeholder(part.clone(), placeholder));
             }
             values.push(value.to_vec());
         }
+
         Ok(Order(values))
     }
 }
@@ -134,14 +148,17 @@ impl KeyRule {
         let is_key_header = |name: &String| self.headers.contains(name);
         let is_only_in_headers = self.body.is_none() && self.forms.is_empty();
         if recipe.body == BodyMode::Ignore
-            || is_only_in_headers && !recipe.headers.iter().any(is_key_header)
+            || (is_only_in_headers && !recipe.headers.iter().any(is_key_header))
         {
             return None;
         }
+
         let mut without = recipe.clone();
         without.headers.retain(|name| !is_key_header(name));
+
         let in_body = self.body.clone().map(Part::Field);
-        for part in self.forms.iter().filter(|form| form.len() == 1).flatten().chain(&in_body) {
+        let single_parts = self.forms.iter().filter(|form| form.len() == 1).flatten();
+        for part in single_parts.chain(&in_body) {
             match part {
                 Part::Header(name) => without.headers.retain(|header| header != name),
                 Part::Query(name) if !without.query_exclude.contains(name) => {
@@ -158,9 +175,14 @@ impl KeyRule {
                 Part::Cookie(_) | Part::Path(_) | Part::Query(_) | Part::Field(_) | Part::Body => {}
             }
         }
+
         sort(&mut without.body_exclude);
         sort(&mut without.normalize);
         without.normalize.dedup();
         (without != *recipe).then_some(without)
     }
+}
+
+fn is_uuid_with_capitals(value: &[u8]) -> bool {
+    is_uuid(value) && value.iter().any(u8::is_ascii_uppercase)
 }

@@ -24,6 +24,9 @@ const SECRET_CHARACTERS_MIN: usize = 16;
 /// Shorter values, such as `0` and `-1`, stand for "no cart".
 const NUMBER_CHARACTERS_MIN: usize = 3;
 
+/// Longer `Basic` tokens have a real name or password, and are not worth decoding.
+const GUEST_BASIC_BYTES_MAX: usize = 28;
+
 impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The key for the request's session cookie or token. It is a digest, so a cookie can have any
     /// length and any bytes.
@@ -33,8 +36,10 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         if values.is_empty() {
             return Ok(None);
         }
+
         let OrderDigest(digest) = OrderDigest::new(Some("one at a time"), &values);
         let found = Found::alone(checked(hex::encode(&digest), KEY_LENGTH_MAX_BYTES)?);
+
         let is_cookie = matches!(part, Part::Cookie(_));
         let has_one_owner = |value: &Vec<u8>| is_secret(value) || (is_cookie && is_number(value));
         let is_of_guests = part.is_credential() && !values.iter().any(has_one_owner);
@@ -58,16 +63,11 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             if let Reading::Unreadable(error) = reading {
                 return Err(error.into());
             }
-            values.extend(
-                self.value(part, &field, self.body, Spelling::Plain).transpose()?.map(Vec::from),
-            );
+            let value = self.value(part, &field, self.body, Spelling::Plain).transpose()?;
+            values.extend(value.map(Vec::from));
         }
-        // `Bearer null` and PHP's `deleted` say that there is no session.
-        values.retain(|value| {
-            let text = String::from_utf8_lossy(value);
-            let token = text.strip_prefix("Bearer").unwrap_or(&text).trim();
-            !matches!(token, "" | "deleted") && placeholder(token).is_none()
-        });
+
+        values.retain(|value| !means_no_session(value));
         Ok(values)
     }
 
@@ -84,13 +84,15 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         } else {
             rule.stranger_keys_max
         };
+        let guest = if session.is_of_guests {
+            cookies::guest(&self.cookies(), secrets)
+        } else {
+            Vec::new()
+        };
+
         let request = SessionRequest {
             cooldown_us: u64::from(rule.cooldown_s) * SECOND_US,
-            guest: if session.is_of_guests {
-                cookies::guest(&self.cookies(), secrets)
-            } else {
-                Vec::new()
-            },
+            guest,
             stranger_keys_max: (keys_max != KEYS_MAX_DEFAULT).then_some(keys_max),
             names_success: rule.statuses.names_success(),
             ..SessionRequest::default()
@@ -108,18 +110,21 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// response has cookies, and a caller who only knows a cart's id must not get them.
     #[must_use]
     pub fn identifying_headers(&self, part: &Part) -> Vec<&str> {
-        let is_secret = part.is_credential()
+        let is_session_secret = part.is_credential()
             && self
                 .session_values(part)
                 .is_ok_and(|values| values.iter().any(|value| is_secret(value)));
+
         let mut names = Vec::new();
         for (name, _) in self.headers {
             let name = name.as_ref();
-            let counts = if name == b"cookie" { !is_secret } else { names_caller(name) };
-            if counts {
+            let identifies =
+                if name == b"cookie" { !is_session_secret } else { names_caller(name) };
+            if identifies {
                 names.extend(std::str::from_utf8(name));
             }
         }
+
         sort(&mut names);
         names.dedup();
         names
@@ -133,6 +138,13 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     }
 }
 
+/// `Bearer null` and PHP's `deleted` say that there is no session.
+fn means_no_session(value: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(value);
+    let token = text.strip_prefix("Bearer").unwrap_or(&text).trim();
+    matches!(token, "" | "deleted") || placeholder(token).is_some()
+}
+
 /// Whether a cookie has a cart's short number, such as `48213` or `c-17`.
 fn is_number(cookie: &[u8]) -> bool {
     let characters = String::from_utf8_lossy(cookie).chars().count();
@@ -140,31 +152,41 @@ fn is_number(cookie: &[u8]) -> bool {
         && cookie.iter().any(u8::is_ascii_digit)
 }
 
+/// Whether a credential is long enough to be a secret, and is not what a page sends for a guest.
 fn is_secret(credential: &[u8]) -> bool {
-    let is_long = |text: &str| text.chars().nth(SECRET_CHARACTERS_MIN - 1).is_some();
     let text = String::from_utf8_lossy(credential);
-    let token = match text.trim().split_once([' ', '\t']) {
-        // A long first word with digits is no scheme, as in a cookie with a session's id and a user's name.
-        Some((first, rest))
-            if !is_long(first) || !first.bytes().any(|byte| byte.is_ascii_digit()) =>
-        {
-            rest.trim()
-        }
-        Some(_) | None => text.trim(),
-    };
-    if is_basic_without_user(token) {
+    let token = without_scheme(text.trim());
+    if !is_long(token) || is_basic_without_user(token) || placeholder(token).is_some() {
         return false;
     }
+
     // A cookie can have `+` for the space after its scheme.
-    let after_plus = token.split_once('+').map(|(_, rest)| rest).filter(|rest| rest.len() > 3);
-    is_long(token) && placeholder(token).or_else(|| placeholder(after_plus?)).is_none()
+    match token.split_once('+') {
+        Some((_, after_plus)) if after_plus.len() > 3 => placeholder(after_plus).is_none(),
+        Some(_) | None => true,
+    }
+}
+
+/// `credential` without a leading scheme, such as `Bearer`.
+fn without_scheme(credential: &str) -> &str {
+    let Some((first_word, rest)) = credential.split_once([' ', '\t']) else { return credential };
+
+    // A long first word with digits is no scheme, as in a cookie with a session's id and a user's name.
+    let is_id = is_long(first_word) && first_word.bytes().any(|byte| byte.is_ascii_digit());
+    if is_id { credential } else { rest.trim() }
+}
+
+fn is_long(text: &str) -> bool {
+    text.chars().nth(SECRET_CHARACTERS_MIN - 1).is_some()
 }
 
 /// Whether this is `Basic`'s encoding of what a page has for a guest, such as `undefined:undefined`.
 fn is_basic_without_user(token: &str) -> bool {
-    // Longer tokens have a real name or password, and are not worth decoding.
-    let decoded =
-        (token.len() <= 28).then(|| STANDARD_NO_PAD.decode(token.trim_end_matches('=')).ok());
-    let Some(Ok(text)) = decoded.flatten().map(String::from_utf8) else { return false };
+    if token.len() > GUEST_BASIC_BYTES_MAX {
+        return false;
+    }
+
+    let Ok(decoded) = STANDARD_NO_PAD.decode(token.trim_end_matches('=')) else { return false };
+    let Ok(text) = String::from_utf8(decoded) else { return false };
     text.contains(':') && text.split(':').all(|half| half.is_empty() || placeholder(half).is_some())
 }

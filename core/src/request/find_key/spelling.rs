@@ -36,15 +36,21 @@ pub enum Spelling {
 
 impl Spelling {
     pub(super) fn of(self, sent: &[u8]) -> Vec<u8> {
-        if self == Self::Sent || self != Self::Escaped && !sent.contains(&b'%') {
+        let stays_as_sent = match self {
+            Self::Sent => true,
+            Self::Preferred | Self::Plain => !sent.contains(&b'%'),
+            Self::Escaped => false,
+        };
+        if stays_as_sent {
             return sent.to_vec();
         }
+
         let plain: Vec<_> = percent_decode(sent).collect();
         let escaped = percent_encode(&plain, ESCAPED).to_string().into_bytes();
-        if self == Self::Escaped || self == Self::Preferred && escaped == sent {
-            escaped
-        } else {
-            plain
+        match self {
+            Self::Escaped => escaped,
+            Self::Preferred if escaped == sent => escaped,
+            Self::Preferred | Self::Plain | Self::Sent => plain,
         }
     }
 }
@@ -53,23 +59,31 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The further spellings under which the request's key, order or label may be stored. Usually there are none.
     #[must_use]
     pub fn other_spellings(&self, rule: &Rule) -> &'static [Spelling] {
-        let has_escapes = |part: &Part| {
-            let Part::Cookie(name) = part else { return false };
-            cookie_values(self.lines("cookie"), name).into_iter().any(|sent| {
-                percent_encode(sent, ESCAPED).next().is_some_and(|start| start.as_bytes() != sent)
-            })
-        };
-        let orders = rule.once_per.iter().chain(rule.previous.iter().flat_map(|old| &old.once_per));
-        let mut lists = rule
-            .keys()
-            .flat_map(|key| &key.forms)
-            .chain(orders.map(|order| &order.parts))
-            .chain([&rule.label]);
         // A session is always named without escapes.
-        if !rule.key.is_session && lists.any(|parts| parts.iter().any(has_escapes)) {
+        if rule.key.is_session {
+            return &[];
+        }
+
+        let key_parts = rule.keys().flat_map(|key| &key.forms);
+        let previous_orders = rule.previous.iter().flat_map(|previous| &previous.once_per);
+        let order_parts = rule.once_per.iter().chain(previous_orders).map(|order| &order.parts);
+        let mut lists = key_parts.chain(order_parts).chain([&rule.label]);
+
+        if lists.any(|parts| parts.iter().any(|part| self.has_several_spellings(part))) {
             &[Spelling::Plain, Spelling::Escaped, Spelling::Sent]
         } else {
             &[]
         }
     }
+
+    /// Whether `part` is a cookie with a value that escaping would change.
+    fn has_several_spellings(&self, part: &Part) -> bool {
+        let Part::Cookie(name) = part else { return false };
+        cookie_values(self.lines("cookie"), name).into_iter().any(needs_escapes)
+    }
+}
+
+fn needs_escapes(value: &[u8]) -> bool {
+    // The encoder's first chunk is the whole value if nothing needs an escape.
+    percent_encode(value, ESCAPED).next().is_some_and(|chunk| chunk.as_bytes() != value)
 }

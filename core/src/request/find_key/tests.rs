@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::config::Config;
+use crate::http::body_fields::Body;
+use crate::key::FieldError;
 
 fn rule(rule: Value) -> KeyRule {
     whole_rule(rule).unwrap().key

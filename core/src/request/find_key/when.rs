@@ -3,12 +3,13 @@
 //! JSON, URL-encoded forms and small bodies are read whole. Any other body may be a large upload, so it is read only
 //! until its fields decide.
 
+use std::borrow::Cow;
+
 use super::{Field, Reading, Request, Spelling};
 use crate::config::Part;
 use crate::fingerprint::multipart::HeaderValue;
 use crate::http::body_fields::{Body, FORM, Fields, OPEN};
 use crate::http::condition::{Condition, Fit, accept, searched};
-
 use crate::key::FieldError;
 
 /// Up to this `Content-Length`, a body of any type is read whole. Browsers send ordinary forms as multipart too.
@@ -72,29 +73,13 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         if !self.fits_head(when) {
             return Selection::Other;
         }
+
         let paths: Vec<_> = when.fields().collect();
         if paths.is_empty() {
             return Selection::Fits;
         }
-        self.with_body(|body| {
-            let declared = self.declared();
-            let needs_whole = declared == Declared::Fields
-                || declared != Declared::Upload && body.looks_like_json();
-            match arrived {
-                _ if declared == Declared::Grpc => without_fields(when, &paths),
-                Arrived::Headers => Selection::NeedsBody,
-                Arrived::Beginning if needs_whole => Selection::NeedsBody,
-                Arrived::Beginning => {
-                    let is_last =
-                        declared == Declared::Upload && body.bytes.len() > BEGINNING_BYTES;
-                    let arrived = if is_last { Arrived::TooMuch } else { arrived };
-                    by_beginning(when, &paths, body, arrived)
-                }
-                Arrived::TooMuch if needs_whole => Selection::TooLarge,
-                Arrived::TooMuch => by_beginning(when, &paths, body, arrived),
-                Arrived::Whole => by_whole(when, &paths, body, declared),
-            }
-        })
+
+        self.with_body(|body| by_body(when, &paths, body, self.declared(), arrived))
     }
 
     /// Whether the body may be a large upload, whose beginning can decide.
@@ -106,23 +91,26 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The request's `Content-Length`.
     #[must_use]
     pub fn length(&self) -> Option<u64> {
-        std::str::from_utf8(self.lines("content-length").next()?).ok()?.parse().ok()
+        let value = self.lines("content-length").next()?;
+        std::str::from_utf8(value).ok()?.parse().ok()
     }
 
     pub(in crate::request) fn fits_head<'a>(&'a self, when: &'a Condition) -> bool {
-        let values = |part: &'a Part| {
-            let mut values = self.head_values(part, Spelling::Plain);
-            // A condition may have a cookie's escapes, as the browser's tools show them.
-            if let Part::Cookie(_) = part {
-                values.extend(
-                    [Spelling::Sent, Spelling::Escaped]
-                        .into_iter()
-                        .flat_map(|spelling| self.head_values(part, spelling)),
-                );
-            }
-            values
-        };
-        when.fits_head(values, |_, choices, value| accept(choices, value))
+        when.fits_head(
+            |part| self.values_to_match(part),
+            |_, choices, value| accept(choices, value),
+        )
+    }
+
+    /// The values of `part` with which a condition is compared.
+    fn values_to_match<'a>(&'a self, part: &'a Part) -> Vec<Cow<'a, [u8]>> {
+        let mut values = self.head_values(part, Spelling::Plain);
+        // A condition may have a cookie's escapes, as the browser's tools show them.
+        if let Part::Cookie(_) = part {
+            values.extend(self.head_values(part, Spelling::Sent));
+            values.extend(self.head_values(part, Spelling::Escaped));
+        }
+        values
     }
 
     fn declared(&self) -> Declared {
@@ -141,13 +129,39 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     }
 }
 
+/// Decides by as much of the `body` as has arrived. `paths` are the condition's body fields.
+fn by_body(
+    when: &Condition,
+    paths: &[&[String]],
+    body: Body<'_>,
+    declared: Declared,
+    arrived: Arrived,
+) -> Selection {
+    if declared == Declared::Grpc {
+        return without_fields(when, paths);
+    }
+
+    let is_upload = declared == Declared::Upload;
+    let needs_whole = declared == Declared::Fields || (!is_upload && body.looks_like_json());
+    match arrived {
+        Arrived::Headers => Selection::NeedsBody,
+        Arrived::Beginning if needs_whole => Selection::NeedsBody,
+        Arrived::Beginning if is_upload && body.bytes.len() > BEGINNING_BYTES => {
+            by_beginning(when, paths, body, Arrived::TooMuch)
+        }
+        Arrived::TooMuch if needs_whole => Selection::TooLarge,
+        Arrived::Beginning | Arrived::TooMuch => by_beginning(when, paths, body, arrived),
+        Arrived::Whole => by_whole(when, paths, body, declared),
+    }
+}
+
 fn by_whole(
     when: &Condition,
     paths: &[&[String]],
     body: Body<'_>,
     declared: Declared,
 ) -> Selection {
-    let fields = read(when, paths, body);
+    let fields = read_fields(when, paths, body);
     match fields.reading {
         Reading::Unreadable(FieldError::TooLarge) if declared != Declared::Upload => {
             Selection::TooLarge
@@ -159,16 +173,13 @@ fn by_whole(
         {
             Selection::Fits
         }
-        Reading::Complete if fields.is_batch(paths) => match fields.of_members(paths) {
-            Some(members)
-                if members.iter().all(|member| when.fits_body(paths, member) == Fit::No) =>
-            {
-                Selection::Other
-            }
-            Some(_) | None => Selection::Batch,
-        },
+        Reading::Complete if fields.is_batch(paths) => {
+            let Some(members) = fields.of_members(paths) else { return Selection::Batch };
+            let none_fits = members.iter().all(|member| when.fits_body(paths, member) == Fit::No);
+            if none_fits { Selection::Other } else { Selection::Batch }
+        }
         Reading::Complete | Reading::OtherFormat | Reading::Unreadable(_) => {
-            selection(when, paths, &fields.values)
+            by_fields(when, paths, &fields.values)
         }
     }
 }
@@ -180,66 +191,69 @@ fn by_beginning(
     body: Body<'_>,
     arrived: Arrived,
 ) -> Selection {
-    let is_last = arrived == Arrived::TooMuch;
+    let is_final = arrived == Arrived::TooMuch;
     let Some(beginning) = body.beginning(arrived == Arrived::Beginning) else {
         return without_fields(when, paths);
     };
-    let fields = read(when, paths, Body { codings: b"", bytes: &beginning.bytes, ..body });
-    if is_last
-        && fields.is_batch(paths)
-        && fields
-            .of_first_members(paths)
-            .iter()
-            .any(|member| when.fits_body(paths, member) == Fit::Yes)
-    {
-        return Selection::Batch;
+    let fields = read_fields(when, paths, Body { codings: b"", bytes: &beginning.bytes, ..body });
+
+    if is_final && fields.is_batch(paths) {
+        let members = fields.of_first_members(paths);
+        if members.iter().any(|member| when.fits_body(paths, member) == Fit::Yes) {
+            return Selection::Batch;
+        }
     }
-    let (mut fields, mut lacks_field) = (fields.values, false);
-    for field in
-        fields.iter_mut().filter(|field| matches!(field, Field::Missing | Field::Unread(_)))
-    {
-        lacks_field = true;
-        *field = if is_last { Field::Missing } else { OPEN };
+
+    let mut values = fields.values;
+    let mut lacks_field = false;
+    for field in &mut values {
+        if matches!(field, Field::Missing | Field::Unread(_)) {
+            lacks_field = true;
+            *field = if is_final { Field::Missing } else { OPEN };
+        }
     }
-    match when.fits_body(paths, &fields) {
+
+    match when.fits_body(paths, &values) {
         Fit::Yes => Selection::Fits,
-        Fit::No if is_last && lacks_field => Selection::Undecided,
-        Fit::No if is_last || !beginning.may_repeat_fields => Selection::Other,
-        Fit::Unreadable if is_last => Selection::Unreadable(FieldError::Invalid),
+        Fit::No if is_final && lacks_field => Selection::Undecided,
+        Fit::No if is_final || !beginning.may_repeat_fields => Selection::Other,
+        Fit::Unreadable if is_final => Selection::Unreadable(FieldError::Invalid),
         Fit::No | Fit::Unreadable => Selection::NeedsBody,
     }
 }
 
 /// Of a form's repeated field, this takes a value that fits: as in a query, one is enough. Forms often have a hidden
 /// field and a button with one name. Likewise, one reading of a part with a transfer encoding is enough.
-fn read<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a> {
+fn read_fields<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a> {
     let mut fields = body.read(paths);
     let mut values = std::mem::take(&mut fields.values);
+
     let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
     for ((path, choices), field) in wanted.zip(&mut values) {
         // `Body::read` skips a list under a name with dots, because that can be no key.
         if *field == Field::Missing && path.len() > 1 && searched(choices).next().is_some() {
             *field = body.read_json(&[path]).and_then(|mut found| found.pop()).unwrap_or_default();
         }
+
         let is_unread =
             *field == Field::Missing && matches!(fields.reading, Reading::Unreadable(_));
-        if (is_unread || *field == Field::Unread(FieldError::Twice))
-            && let Some(value) = fields
-                .repeated(body.content_type, path)
-                .into_iter()
-                .max_by_key(|value| accept(choices, value))
-        {
-            *field = Field::Text(String::from_utf8_lossy(&value).into_owned());
+        let is_repeated = *field == Field::Unread(FieldError::Twice);
+        if is_unread || is_repeated {
+            let candidates = fields.repeated(body.content_type, path);
+            if let Some(value) = candidates.into_iter().max_by_key(|value| accept(choices, value)) {
+                *field = Field::Text(String::from_utf8_lossy(&value).into_owned());
+            }
         }
     }
+
     Fields { values, ..fields }
 }
 
 fn without_fields(when: &Condition, paths: &[&[String]]) -> Selection {
-    selection(when, paths, &vec![Field::Missing; paths.len()])
+    by_fields(when, paths, &vec![Field::Missing; paths.len()])
 }
 
-fn selection(when: &Condition, paths: &[&[String]], fields: &[Field]) -> Selection {
+fn by_fields(when: &Condition, paths: &[&[String]], fields: &[Field]) -> Selection {
     match when.fits_body(paths, fields) {
         Fit::Yes => Selection::Fits,
         Fit::No => Selection::Other,

@@ -1,18 +1,16 @@
 //! Why a request is not guarded. Statistics, the dashboard and the debug log all give this reason.
 
+mod counts;
 mod path;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-
-use latchkey_basics::sort::sort;
-
+pub use self::counts::{MissCounts, keep_leading};
 pub use self::path::is_words;
 use super::find_key::Request;
 use super::headers::ours;
 use crate::config::{Config, PathMatch, Rule};
-use crate::http::condition::Choice;
+use crate::http::condition::{Choice, Condition};
 use crate::http::syntax::plain_host;
 
 /// The methods that count even if no rule comes close.
@@ -121,7 +119,8 @@ impl Reason {
             ),
             Self::NoSession => (
                 "no session",
-                "Compare the rule's `one_at_a_time` with the cookie or header that clients send now.",
+                "Compare the rule's `one_at_a_time` with the cookie or header that clients send \
+                 now.",
             ),
             Self::NoKey => (
                 "no key",
@@ -158,12 +157,15 @@ pub fn why<T: AsRef<[u8]>>(
     headers: &[(T, T)],
     reached: Reached,
 ) -> Option<Missed> {
-    let method = first(headers, ":method")?;
+    let method = first_header(headers, ":method")?;
     if matches!(method, b"OPTIONS" | b"HEAD") {
         return None;
     }
-    let path = first(headers, ":path")?.split(|byte| matches!(byte, b'?' | b'#')).next()?;
-    let (mut reasons, mut template, mut hides_path) = (Vec::new(), None, false);
+    let path = first_header(headers, ":path")?.split(|byte| matches!(byte, b'?' | b'#')).next()?;
+
+    let mut reasons = Vec::new();
+    let mut template = None;
+    let mut hides_path = false;
     for (index, rule) in config.rules.iter().enumerate() {
         let similar = rule.matches.similar_path(path);
         let reason = match reached {
@@ -178,33 +180,56 @@ pub fn why<T: AsRef<[u8]>>(
                 only_difference(rule, headers, method, has_path, reached)
             }
         };
+
         // A template hides its parts for sure, and one of them may be a credential.
-        if let Some(PathMatch::Regex(pattern)) = similar {
-            template = template.or(pattern.template().filter(|_| reason != Some(Reason::Path)));
+        if template.is_none()
+            && reason != Some(Reason::Path)
+            && let Some(PathMatch::Regex(pattern)) = similar
+        {
+            template = pattern.template();
         }
         hides_path |= !rule.store.request && (reason.is_some() || similar.is_some());
-        reasons.extend(reason.map(|reason| (Some(index), reason)));
+        if let Some(reason) = reason {
+            reasons.push((Some(index), reason));
+        }
     }
-    let changing = CHANGING.into_iter().find(|known| known.as_bytes().eq_ignore_ascii_case(method));
+
+    let changing_method =
+        CHANGING.into_iter().find(|known| known.as_bytes().eq_ignore_ascii_case(method));
     let mut resembles_payment = true;
     if reasons.is_empty() {
-        changing?;
+        // No rule comes close, so the request counts only if it can change something.
+        changing_method?;
         reasons.push((None, Reason::Path));
-        let needs_key_header = |rule: &Rule| rule.key.required && !rule.key.headers.is_empty();
         resembles_payment =
             !config.rules.iter().all(needs_key_header) || has_key_header(config, headers);
         hides_path |= config.rules.iter().all(|rule| !rule.store.request);
     }
-    let mut request = String::new();
-    if !hides_path {
-        request.reserve(64);
-        request.extend([changing.unwrap_or(if method == b"GET" { "GET" } else { "OTHER" }), " "]);
-        match template {
-            Some(template) => request.extend(template.chars().take(path::BYTES_MAX)),
-            None => path::push_without_ids(path, &mut request),
-        }
-    }
+
+    let shown_method = match changing_method {
+        Some(known) => known,
+        None if method == b"GET" => "GET",
+        None => "OTHER",
+    };
+    let request =
+        if hides_path { String::new() } else { request_line(shown_method, path, template) };
     Some(Missed { reasons, request, resembles_payment })
+}
+
+fn needs_key_header(rule: &Rule) -> bool {
+    rule.key.required && !rule.key.headers.is_empty()
+}
+
+/// The `method` with a rule's path `template`, or else with the `path` without its ids.
+fn request_line(method: &str, path: &[u8], template: Option<&str>) -> String {
+    let mut line = String::with_capacity(64);
+    line.push_str(method);
+    line.push(' ');
+    match template {
+        Some(template) => line.extend(template.chars().take(path::BYTES_MAX)),
+        None => path::push_without_ids(path, &mut line),
+    }
+    line
 }
 
 /// A rule comes close if one thing keeps it from matching. Without its path, it needs a condition that names a value.
@@ -215,19 +240,15 @@ fn only_difference<T: AsRef<[u8]>>(
     has_path: bool,
     reached: Reached,
 ) -> Option<Reason> {
-    let (matches, when) = (&rule.matches, rule.matches.when.as_ref());
-    let names_value = || {
-        let mut parts = when.iter().flat_map(|when| &when.parts);
-        parts.any(|(part, choices)| {
-            part.path().is_none() && !choices.contains(&Choice::Present(false))
-        })
-    };
-    if !has_path && !names_value() {
+    let matches = &rule.matches;
+    let when = matches.when.as_ref();
+    if !has_path && !when.is_some_and(names_value) {
         return None;
     }
+
     let has_method = matches.methods.iter().any(|own| own.as_bytes().eq_ignore_ascii_case(method));
-    let has_host =
-        matches.hosts.is_empty() || matches.has_host(&plain_host(first(headers, ":authority")?));
+    let has_host = matches.hosts.is_empty()
+        || matches.has_host(&plain_host(first_header(headers, ":authority")?));
     let reason = match (has_method, has_host, has_path) {
         (true, true, true) if when.is_some() && !matches!(reached, Reached::NoRule(_)) => {
             return Some(Reason::Condition);
@@ -237,42 +258,30 @@ fn only_difference<T: AsRef<[u8]>>(
         (true, false, true) => Reason::Host,
         _ => return None,
     };
-    when.is_none_or(|when| Request { headers, body: &[], matches }.fits_head(when))
-        .then_some(reason)
+
+    let request = Request { headers, body: &[], matches };
+    let fits_condition = when.is_none_or(|when| request.fits_head(when));
+    fits_condition.then_some(reason)
+}
+
+/// Whether the condition needs a value outside the body, so that not every request fits it.
+fn names_value(when: &Condition) -> bool {
+    when.parts
+        .iter()
+        .any(|(part, choices)| part.path().is_none() && !choices.contains(&Choice::Present(false)))
 }
 
 /// Whether the request has `Idempotency-Key`, or the key header of any rule.
 #[must_use]
 pub fn has_key_header<T: AsRef<[u8]>>(config: &Config, headers: &[(T, T)]) -> bool {
     let names = config.rules.iter().flat_map(|rule| &rule.key.headers).map(String::as_str);
-    first(headers, ours::KEY).is_some()
-        || names.filter(|name| *name != ours::KEY).any(|name| first(headers, name).is_some())
+    first_header(headers, ours::KEY).is_some()
+        || names.filter(|name| *name != ours::KEY).any(|name| first_header(headers, name).is_some())
 }
 
-fn first<'a, T: AsRef<[u8]>>(headers: &'a [(T, T)], wanted: &str) -> Option<&'a [u8]> {
+fn first_header<'a, T: AsRef<[u8]>>(headers: &'a [(T, T)], wanted: &str) -> Option<&'a [u8]> {
     headers
         .iter()
         .find(|(name, _)| name.as_ref() == wanted.as_bytes())
         .map(|(_, value)| value.as_ref())
-}
-
-/// Counts of misses, by what a kind `K` of them has in common, and by method and path. Each has `N` parts.
-pub type MissCounts<K, const N: usize> = BTreeMap<(K, String), [u64; N]>;
-
-/// Keeps the `kept` most frequent paths, and counts the others under an empty one. No sum changes.
-pub fn keep_leading<K: Ord, const N: usize>(counts: &mut MissCounts<K, N>, kept: usize) {
-    let total = |parts: &[u64; N]| parts.iter().copied().fold(0, u64::saturating_add);
-    let mut totals: Vec<_> = counts
-        .iter()
-        .filter(|((_, path), _)| !path.is_empty())
-        .map(|(_, parts)| total(parts))
-        .collect();
-    sort(&mut totals);
-    let Some(&rare_max) = totals.iter().rev().nth(kept) else { return };
-    for ((kind, path), parts) in std::mem::take(counts) {
-        let path = if total(&parts) > rare_max { path } else { String::new() };
-        for (sum, part) in counts.entry((kind, path)).or_insert([0; N]).iter_mut().zip(parts) {
-            *sum = sum.saturating_add(part);
-        }
-    }
 }

@@ -12,11 +12,18 @@ const WORD_LETTERS_MAX: u8 = 15;
 pub(super) fn push_without_ids(path: &[u8], text: &mut String) {
     for segment in path.split(|byte| *byte == b'/').skip(1) {
         if text.len() > BYTES_MAX {
-            return text.push_str("/...");
+            text.push_str("/...");
+            return;
         }
+
         text.push('/');
-        let words = is_words(segment).then(|| std::str::from_utf8(segment).ok());
-        text.push_str(words.flatten().unwrap_or("{id}"));
+        if is_words(segment)
+            && let Ok(words) = std::str::from_utf8(segment)
+        {
+            text.push_str(words);
+        } else {
+            text.push_str("{id}");
+        }
     }
 }
 
@@ -26,7 +33,11 @@ pub fn is_words(segment: &[u8]) -> bool {
     if segment.len() > SEGMENT_BYTES_MAX {
         return false;
     }
-    let (mut letters, mut consonants, mut previous) = (0, 0, b'/');
+
+    // The letters of the current word, and the consonants in a row at its end.
+    let mut letters = 0;
+    let mut consonants = 0;
+    let mut previous = b'/';
     for &byte in segment {
         (letters, consonants) = match byte {
             b'a' | b'e' | b'i' | b'o' | b'u' | b'y' => (letters + 1, 0),

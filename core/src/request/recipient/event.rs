@@ -41,18 +41,10 @@ pub struct Delivery {
 
 impl Delivery {
     pub(super) fn of(request: &Parts<'_>, is_named_by_id: bool, secrets: &[Secret]) -> Self {
-        let is_credential = |name: &str| CREDENTIAL_WORDS.iter().any(|word| name.contains(word));
-        let mut credentials: Vec<_> =
-            request.headers.iter().filter(|(name, _)| is_credential(name)).collect();
-        sort(&mut credentials);
-        let lines = credentials.into_iter().flat_map(|(name, value)| [name, value]);
-        let mut proof = blake3::Hasher::new();
-        for part in lines.map(String::as_bytes).chain([request.query]) {
-            proof.update(&(part.len() as u64).to_be_bytes()).update(part);
-        }
-        let digests: [[u8; 32]; 2] = [blake3::hash(request.body).into(), proof.finalize().into()];
-        let keyed = |secret: &Secret| digests.map(|digest| secret.keyed(b"event note", &digest));
-        let notes = secrets.iter().map(keyed).map(note_of).collect();
+        let body_digest = blake3::hash(request.body).into();
+        let digests = [body_digest, credentials_digest(request)];
+
+        let notes = secrets.iter().map(|secret| keyed_note(digests, secret)).collect();
         Self { notes, unkeyed_note: note_of(digests), is_named_by_id }
     }
 
@@ -94,6 +86,7 @@ impl Delivery {
         if is_same_delivery {
             return Fit::Whole;
         }
+
         let mut confirmation = Response::new(status, Vec::new(), Vec::new());
         if only_confirms(body) {
             let content_type = headers.iter().filter(|(name, _)| name == "content-type");
@@ -102,6 +95,28 @@ impl Delivery {
         }
         Fit::Changed(confirmation)
     }
+}
+
+/// The unkeyed digest of the request's credentials and query.
+fn credentials_digest(request: &Parts<'_>) -> [u8; 32] {
+    let mut credentials: Vec<_> =
+        request.headers.iter().filter(|(name, _)| is_credential(name)).collect();
+    sort(&mut credentials);
+
+    let names_and_values = credentials.into_iter().flat_map(|(name, value)| [name, value]);
+    let mut hash = blake3::Hasher::new();
+    for part in names_and_values.map(String::as_bytes).chain([request.query]) {
+        hash.update(&(part.len() as u64).to_be_bytes()).update(part);
+    }
+    hash.finalize().into()
+}
+
+fn is_credential(header: &str) -> bool {
+    CREDENTIAL_WORDS.iter().any(|word| header.contains(word))
+}
+
+fn keyed_note(digests: [[u8; 32]; 2], secret: &Secret) -> String {
+    note_of(digests.map(|digest| secret.keyed(b"event note", &digest)))
 }
 
 fn note_of(digests: [[u8; 32]; 2]) -> String {
@@ -114,9 +129,14 @@ fn body_part(note: &[u8]) -> &[u8] {
 }
 
 fn only_confirms(body: &[u8]) -> bool {
-    let is_between_words = |byte: &u8| b"{}[]\":, \r\n".contains(byte);
-    let confirms =
-        |word: &[u8]| CONFIRMING_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()));
-    (1..=CONFIRMATION_BYTES_MAX).contains(&body.len())
-        && body.split(is_between_words).all(|word| word.is_empty() || confirms(word))
+    if body.is_empty() || body.len() > CONFIRMATION_BYTES_MAX {
+        return false;
+    }
+
+    let mut words = body.split(|byte| b"{}[]\":, \r\n".contains(byte));
+    words.all(|word| word.is_empty() || is_confirming(word))
+}
+
+fn is_confirming(word: &[u8]) -> bool {
+    CONFIRMING_WORDS.iter().any(|known| word.eq_ignore_ascii_case(known.as_bytes()))
 }

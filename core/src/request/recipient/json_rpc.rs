@@ -2,7 +2,7 @@
 //!
 //! A JSON-RPC client finds the call of a response by its `id` (JSON-RPC 2.0, §5), and gives a retry a new one.
 //! With the old `id`, the replay would answer no call, or another one. So each `id` in a replay becomes that of
-//! the call at the same place in the retry. A batch's responses can come in any order (§6), so the
+//! the call at the same index in the retry. A batch's responses can come in any order (§6), so the
 //! first request's ids are stored with the response. All other bytes stay as they are.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use crate::record::Response;
 const NOTE_BYTES_MAX: usize = 8 * 1024;
 
 /// Response headers that depend on the body's exact bytes, so that rewriting the body would invalidate them.
-const SEALS: [&str; 6] =
+const BODY_BOUND_HEADERS: [&str; 6] =
     ["content-digest", "content-encoding", "content-md5", "digest", "repr-digest", "signature"];
 
 const NULL: &str = "null";
@@ -42,13 +42,13 @@ struct Message<'a> {
     jsonrpc: Option<IgnoredAny>,
     method: Option<IgnoredAny>,
     params: Option<IgnoredAny>,
-    #[serde(default, deserialize_with = "is_there")]
+    #[serde(default, deserialize_with = "is_present")]
     result: bool,
     error: Option<IgnoredAny>,
 }
 
 /// Returns `true` for any member that is present, because a JSON-RPC `result` can be `null`.
-fn is_there<'de, D: Deserializer<'de>>(member: D) -> Result<bool, D::Error> {
+fn is_present<'de, D: Deserializer<'de>>(member: D) -> Result<bool, D::Error> {
     IgnoredAny::deserialize(member).map(|_| true)
 }
 
@@ -63,7 +63,10 @@ enum NewIds<'a> {
 impl<'a> Message<'a> {
     fn read(json: &'a str) -> Option<Self> {
         // Accept only a JSON object: Serde would also deserialize the struct from an array.
-        is_object(json).then(|| serde_json::from_str(json).ok()).flatten()
+        if !is_object(json) {
+            return None;
+        }
+        serde_json::from_str(json).ok()
     }
 
     /// Whether the message is a JSON-RPC call. Version 1.0 has no member `jsonrpc`, so `params` counts too.
@@ -80,22 +83,34 @@ impl<'a> Message<'a> {
 impl Calls {
     /// Reads the ids of the JSON-RPC calls in a request's `body`. `None` unless `body` is JSON-RPC.
     pub(super) fn of(body: &[u8]) -> Option<Self> {
-        let (mut ids, mut has_call, mut is_understood) = (Vec::new(), false, true);
+        let mut ids = Vec::new();
+        let mut has_call = false;
+        let mut is_understood = true;
         for json in messages(std::str::from_utf8(body).ok()?)? {
-            let message = Message::read(json);
-            has_call |=
-                message.as_ref().map_or_else(|| json.contains("\"jsonrpc\""), Message::is_call);
-            // A service answers a message that is not a JSON object with the id `null` (JSON-RPC 2.0, §7). But an
-            // object that fails to parse, as with a duplicate `id`, has an unknown id.
-            is_understood &= message.is_some() || !is_object(json);
-            ids.push(message.and_then(|it| it.id).map_or(NULL, RawValue::get));
+            match Message::read(json) {
+                Some(message) => {
+                    has_call |= message.is_call();
+                    ids.push(message.id.map_or(NULL, RawValue::get));
+                }
+                None => {
+                    has_call |= json.contains("\"jsonrpc\"");
+                    // A service answers a message that is not a JSON object with the id `null` (JSON-RPC 2.0, §7). But an
+                    // object that fails to parse, as with a duplicate `id`, has an unknown id.
+                    is_understood &= !is_object(json);
+                    ids.push(NULL);
+                }
+            }
         }
+        if !has_call {
+            return None;
+        }
+
         let mut note = format!("[{}]", ids.join(","));
         if !is_understood || note.len() > NOTE_BYTES_MAX || note.contains(char::is_control) {
-            let known = if is_understood { note.as_bytes() } else { body };
-            note = hex::encode(blake3::hash(known).as_bytes());
+            let hashed = if is_understood { note.as_bytes() } else { body };
+            note = hex::encode(blake3::hash(hashed).as_bytes());
         }
-        has_call.then_some(Self { note })
+        Some(Self { note })
     }
 
     pub(super) fn note(&self) -> &[u8] {
@@ -111,24 +126,29 @@ impl Calls {
         body: &[u8],
     ) -> Fit {
         let Some(new_ids) = self.new_ids(made_for) else { return Fit::Refused };
+
         let is_stream = headers.iter().any(|(name, value)| {
             name == "content-type" && is_media_type(value, "text/event-stream")
         });
-        let has = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
+        let has_header = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
         let text = std::str::from_utf8(body).ok();
-        let changed =
-            text.and_then(
-                |text| if is_stream { new_ids.in_events(text) } else { new_ids.in_json(text) },
-            );
+        let changed = match text {
+            Some(text) if is_stream => new_ids.in_events(text),
+            Some(text) => new_ids.in_json(text),
+            None => None,
+        };
+
         match changed {
             Some(changed) if changed.as_bytes() == body => Fit::Whole,
-            Some(changed) if !SEALS.into_iter().any(has) => {
+            Some(changed) if !BODY_BOUND_HEADERS.into_iter().any(has_header) => {
                 let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
                 Fit::Changed(Response::new(status, headers, changed.into_bytes()))
             }
             // Replay a body without a JSON object unchanged, such as an error page: no client finds an id in it.
             None if body.is_empty() => Fit::Whole,
-            None if !has("content-encoding") && text.is_some_and(|it| !it.contains('{')) => {
+            None if !has_header("content-encoding")
+                && text.is_some_and(|text| !text.contains('{')) =>
+            {
                 Fit::Whole
             }
             Some(_) | None => Fit::Refused,
@@ -142,16 +162,18 @@ impl Calls {
             let [only] = own[..] else { return None };
             return Some(NewIds::Only(only.get()));
         };
+
         let first: Vec<&RawValue> = serde_json::from_slice(made_for).ok()?;
         if first.len() != own.len() {
             return None;
         }
+
         let mut by_old = BTreeMap::new();
         for (old, new) in first.into_iter().zip(own) {
             if (old.get() == NULL) != (new.get() == NULL) {
                 return None;
             }
-            if old.get() != NULL && by_old.insert(plain(old)?, new.get()).is_some() {
+            if old.get() != NULL && by_old.insert(canonical_id(old)?, new.get()).is_some() {
                 return None;
             }
         }
@@ -162,18 +184,25 @@ impl Calls {
 impl NewIds<'_> {
     /// `json` with the retry's JSON-RPC ids. `None` if it is invalid, or has a response to an unknown call.
     fn in_json(&self, json: &str) -> Option<String> {
-        let (mut changed, mut copied) = (String::with_capacity(json.len()), 0);
+        let mut changed = String::with_capacity(json.len());
+        let mut copied = 0;
         for message in messages(json)? {
             let message = Message::read(message)?;
-            let Some(old) = message.id.filter(|_| message.is_response()) else { continue };
+            if !message.is_response() {
+                continue;
+            }
+            let Some(old) = message.id else { continue };
             let new = match self {
                 Self::Only(new) => new,
-                Self::ByOld(by_old) => by_old.get(&plain(old)?)?,
+                Self::ByOld(by_old) => by_old.get(&canonical_id(old)?)?,
             };
+
+            // `old` borrows from `json`, so its address gives its offset.
             let start = old.get().as_ptr().addr().checked_sub(json.as_ptr().addr())?;
             changed.extend([json.get(copied..start)?, new]);
             copied = start + old.get().len();
         }
+
         changed.push_str(json.get(copied..)?);
         Some(changed)
     }
@@ -207,7 +236,7 @@ fn is_object(json: &str) -> bool {
 }
 
 /// The canonical spelling of a JSON-RPC id, because a service can escape a string in another way than its client.
-fn plain(id: &RawValue) -> Option<String> {
+fn canonical_id(id: &RawValue) -> Option<String> {
     if !id.get().starts_with('"') {
         return Some(id.get().to_owned());
     }

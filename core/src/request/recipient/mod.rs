@@ -8,7 +8,7 @@ mod event;
 mod json_rpc;
 
 use crate::config::Rule;
-use crate::fingerprint::{BodyMode, Parts, Secret};
+use crate::fingerprint::{BodyMode, Parts, Recipe, Secret};
 use crate::record::{Response, Terms};
 
 /// The stored header in which filters of 0.5.0 record which request a response has answered.
@@ -40,18 +40,20 @@ impl Recipient {
     /// for an ordinary request, which gets its replay unchanged.
     #[must_use]
     pub fn of(rule: &Rule, terms: &Terms, request: &Parts<'_>, secrets: &[Secret]) -> Option<Self> {
-        let earlier = rule.previous.iter().flat_map(|it| &it.fingerprints);
-        let mut recipes = rule.fingerprints.iter().chain(earlier);
+        let previous_recipes = rule.previous.iter().flat_map(|previous| &previous.fingerprints);
+        let mut recipes = rule.fingerprints.iter().chain(previous_recipes);
+
         if let Some(strangers) = terms.strangers {
-            let is_named_by_id = recipes.clone().any(|it| it.body == BodyMode::Ignore);
+            let is_named_by_id = recipes.clone().any(|recipe| recipe.body == BodyMode::Ignore);
             if strangers.are_events || (strangers.is_certain && is_named_by_id) {
                 return Some(Self::Stranger(event::Delivery::of(request, is_named_by_id, secrets)));
             }
         }
-        let ignores_id = recipes.any(|recipe| {
-            recipe.body == BodyMode::Ignore || recipe.body_exclude.iter().any(|path| path == "id")
-        });
-        ignores_id.then(|| json_rpc::Calls::of(request.body)).flatten().map(Self::JsonRpc)
+
+        if !recipes.any(ignores_id) {
+            return None;
+        }
+        json_rpc::Calls::of(request.body).map(Self::JsonRpc)
     }
 
     /// What to store with the response to identify this request: an event's digests, or the JSON-RPC ids.
@@ -74,7 +76,10 @@ impl Recipient {
             // 0.5.0 refuses the retry of a batch.
             Self::JsonRpc(calls) => Some(calls.note()),
         };
-        response.headers.extend(header.map(|value| (MADE_FOR_HEADER.to_owned(), value.to_vec())));
+
+        if let Some(value) = header {
+            response.headers.push((MADE_FOR_HEADER.to_owned(), value.to_vec()));
+        }
     }
 
     /// Adapts a stored response for its replay to this request. `made_for` identifies the original request.
@@ -108,6 +113,11 @@ impl Recipient {
         let Self::Stranger(delivery) = self else { return false };
         made_for.is_some_and(|note| delivery.has_other_body(note))
     }
+}
+
+/// Whether requests whose JSON bodies differ in `id` have the same fingerprint.
+fn ignores_id(recipe: &Recipe) -> bool {
+    recipe.body == BodyMode::Ignore || recipe.body_exclude.iter().any(|path| path == "id")
 }
 
 /// Removes and returns the value that says which request a stored `response` has answered.

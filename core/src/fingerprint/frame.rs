@@ -1,0 +1,198 @@
+//! Builds a fingerprint's hash input: a version byte, and each compared part with its length.
+
+use std::borrow::Cow;
+
+use sha2::{Digest, Sha256};
+
+use super::json::{self, Numbers};
+use super::{
+    BodyMode, DottedNames, HostMode, LARGE_BYTES, Parts, Recipe, RequestDigest, VERSION_IGNORE,
+    VERSION_JSON, VERSION_LARGE, VERSION_RAW, VERSION_VALUES, cookie_values, query,
+};
+
+/// The hash input for a request's fingerprint. The host is left out, and added when the digest is computed.
+#[derive(Clone, Debug)]
+pub struct Framed {
+    pub(super) version: u32,
+    pub(super) bytes: Vec<u8>,
+    pub(super) host: HostMode,
+    /// The offset in `bytes` at which the host belongs. `None` if nothing is hashed.
+    pub(super) host_at: Option<usize>,
+    /// The offset in `bytes` at which the body's length and the body begin.
+    pub(super) body_at: usize,
+}
+
+/// The form in which a body is hashed: raw bytes, canonical JSON, or the digest of a large body.
+struct HashedBody<'a> {
+    version: u32,
+    content_type: Cow<'a, [u8]>,
+    bytes: Cow<'a, [u8]>,
+}
+
+impl Framed {
+    /// The digest of the request with this `:authority`.
+    #[must_use]
+    pub fn digest(&self, authority: &[u8]) -> RequestDigest {
+        let authority = if self.host == HostMode::Compare { authority } else { &[] };
+        let mut hash = Sha256::new();
+        if let Some(host_at) = self.host_at
+            && let Some((before, after)) = self.bytes.split_at_checked(host_at)
+        {
+            for part in [before, &(authority.len() as u64).to_be_bytes(), authority, after] {
+                hash.update(part);
+            }
+        }
+        RequestDigest { version: self.version, digest: hash.finalize().into() }
+    }
+
+    /// Drops the body from the fingerprint's hash input, to save memory. What remains is only good for
+    /// [`Self::as_at_first`], which rebuilds the hash input in the format of Latchkey's first release.
+    pub fn drop_body(&mut self) {
+        self.bytes.truncate(self.body_at);
+        self.bytes.shrink_to_fit();
+    }
+
+    /// The memory that the request's hash input uses, in bytes.
+    #[must_use]
+    pub const fn size(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
+impl Recipe {
+    /// Hashes the parts of `request` that these fingerprint settings compare.
+    ///
+    /// Under [`BodyMode::Json`] a body is hashed raw if it is no plain JSON, has a content coding,
+    /// or is too large, too deep or has too many values. Its fingerprint then has a raw-body format version, so
+    /// it only equals the same bytes, and never a body that was read as JSON.
+    #[must_use]
+    pub fn digest(&self, request: &Parts<'_>) -> RequestDigest {
+        let body = self.hashed_body(request);
+        self.frame(request, body.as_ref()).digest(request.authority)
+    }
+
+    /// Builds the fingerprint's hash input for each of `recipes`. Recipes with the same body
+    /// settings share one pass over the body.
+    #[must_use]
+    pub fn frame_all(recipes: &[Cow<'_, Self>], request: &Parts<'_>) -> Vec<Framed> {
+        let mut bodies = Vec::<(Self, Option<HashedBody<'_>>)>::new();
+        let mut frames = Vec::with_capacity(recipes.len());
+        for recipe in recipes {
+            let for_body = recipe.for_body();
+            if let Some((_, body)) = bodies.iter().find(|(known, _)| *known == for_body) {
+                frames.push(recipe.frame(request, body.as_ref()));
+            } else {
+                let body = for_body.hashed_body(request);
+                frames.push(recipe.frame(request, body.as_ref()));
+                bodies.push((for_body, body));
+            }
+        }
+        frames
+    }
+
+    /// A copy with only the fingerprint's body settings, and defaults for headers, query and host.
+    fn for_body(&self) -> Self {
+        Self {
+            headers: Vec::new(),
+            query_exclude: Vec::new(),
+            host: HostMode::default(),
+            dotted_names: DottedNames { is_in_checksum: false, ..self.dotted_names },
+            ..self.clone()
+        }
+    }
+
+    /// The body in the form that is hashed. `None` under [`BodyMode::Ignore`].
+    fn hashed_body<'a>(&self, request: &Parts<'a>) -> Option<HashedBody<'a>> {
+        let as_json = match self.body {
+            BodyMode::Ignore => return None,
+            BodyMode::Raw => None,
+            BodyMode::Json => self.json_body(request, Numbers::AsWritten),
+            BodyMode::JsonValues => self.json_body(request, Numbers::ByValue),
+        };
+        Some(as_json.unwrap_or_else(|| self.raw_body(request)))
+    }
+
+    /// The body as canonical JSON. `None` if it must be hashed raw.
+    fn json_body<'a>(&self, request: &Parts<'a>, numbers: Numbers) -> Option<HashedBody<'a>> {
+        let bytes = json::canonical(request, numbers, self)?.into();
+        let (version, content_type) = match numbers {
+            Numbers::AsWritten => (VERSION_JSON, request.content_type.into()),
+            Numbers::ByValue => (VERSION_VALUES, json::media_type(request.content_type).into()),
+        };
+        Some(HashedBody { version, content_type, bytes })
+    }
+
+    fn raw_body<'a>(&self, request: &Parts<'a>) -> HashedBody<'a> {
+        let Parts { content_type, content_encoding, body, .. } = *request;
+        let normalized = self.normalize.iter().find_map(|format| {
+            format.normalize(content_type, content_encoding, body, &self.body_exclude)
+        });
+        let (content_type, bytes): (Cow<'a, [u8]>, Cow<'a, [u8]>) = match normalized {
+            Some((content_type, body)) => (content_type.into(), body.into()),
+            None => (content_type.into(), body.into()),
+        };
+
+        if bytes.len() < LARGE_BYTES {
+            return HashedBody { version: VERSION_RAW, content_type, bytes };
+        }
+        let digest = blake3::hash(&bytes).as_bytes().to_vec();
+        HashedBody { version: VERSION_LARGE, content_type, bytes: digest.into() }
+    }
+
+    fn frame(&self, request: &Parts<'_>, body: Option<&HashedBody<'_>>) -> Framed {
+        let host = self.host;
+        let Some(body) = body else {
+            let version = VERSION_IGNORE;
+            return Framed { version, bytes: Vec::new(), host, host_at: None, body_at: 0 };
+        };
+        let headers = self.compared_headers(request);
+
+        let mut bytes = Vec::with_capacity(body.bytes.len() + 256);
+        bytes.push(body.version as u8);
+        push_framed(&mut bytes, request.method);
+        let host_at = Some(bytes.len());
+        push_framed(&mut bytes, request.path);
+        push_framed(&mut bytes, &query::without(request.query, &self.query_exclude));
+        push_framed(&mut bytes, &body.content_type);
+        push_framed(&mut bytes, request.content_encoding);
+
+        push_framed(&mut bytes, &(headers.len() as u64).to_be_bytes());
+        for (name, value) in headers {
+            push_framed(&mut bytes, name.as_bytes());
+            push_framed(&mut bytes, value);
+        }
+
+        let body_at = bytes.len();
+        push_framed(&mut bytes, &body.bytes);
+
+        Framed { version: body.version, bytes, host, host_at, body_at }
+    }
+
+    /// Each value of the request's headers and cookies that are compared, with its name as the
+    /// settings have it.
+    fn compared_headers<'a>(&'a self, request: &Parts<'a>) -> Vec<(&'a String, &'a [u8])> {
+        let mut compared = Vec::new();
+        for wanted in &self.headers {
+            let cookie = wanted.strip_prefix("cookie:");
+            let header = if cookie.is_some() { "cookie" } else { wanted };
+            let lines = request
+                .headers
+                .iter()
+                .filter(|(name, _)| name == header)
+                .map(|(_, value)| value.as_bytes());
+
+            let values = match cookie {
+                Some(name) => cookie_values(lines, name),
+                None => lines.collect(),
+            };
+            compared.extend(values.into_iter().map(|value| (wanted, value)));
+        }
+        compared
+    }
+}
+
+/// Appends the length of `part`, and then `part`.
+fn push_framed(bytes: &mut Vec<u8>, part: &[u8]) {
+    bytes.extend_from_slice(&(part.len() as u64).to_be_bytes());
+    bytes.extend_from_slice(part);
+}
