@@ -10,9 +10,12 @@ use super::part::{FORMS, Part};
 use crate::bounds::{CHOICES_MAX, PARTS_MAX, STATUS_MAX, STATUS_MIN};
 use crate::key::FieldError;
 
-const VALUES: &str = "is invalid. Use a text, a number, `true` or `false`, a list of these, {\"prefix\": \"…\"}, {\"contains\": \"…\"} or {\"present\": true}";
+const INVALID_CHOICE: &str = "is invalid. Use a text, a number, `true` or `false`, a list of \
+                              these, {\"prefix\": \"…\"}, {\"contains\": \"…\"} or {\"present\": \
+                              true}";
 
-const DOTS: &str = "write names and indexes with dots between them, such as `body:errors.0.code`";
+const INVALID_PATH: &str = "write names and indexes with dots between them, such as \
+                            `body:errors.0.code`";
 
 /// What is wrong with a value in a rule.
 #[derive(Debug)]
@@ -61,69 +64,75 @@ pub(crate) enum Fit {
     Yes,
 }
 
+/// The kind of HTTP message that a condition tests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Message {
+    Request,
+    Response,
+}
+
 impl Condition {
     /// Reads a condition on a request.
     pub(crate) fn on_request(written: &Value) -> Result<Self, Mistake> {
-        Self::parse(written, |part| part.is_none().then_some("is a part of a response. Remove it"))
+        Self::parse(written, Message::Request)
     }
 
     /// Reads a condition on a response.
     pub(crate) fn on_response(written: &Value) -> Result<Self, Mistake> {
-        Self::parse(written, |part| match part? {
-            // Reject paths like `errors[0]`. Such a field would always be missing, so `present: false` would match.
-            Part::Field(path) if path.iter().any(|step| step.ends_with(']')) => Some(DOTS),
-            Part::Header(_) | Part::Field(_) => None,
-            Part::Cookie(_) | Part::Query(_) | Part::Path(_) | Part::Body => Some(
-                "is a part of a request. A response has `status`, `header:NAME` and `body:FIELD`",
-            ),
-        })
+        Self::parse(written, Message::Response)
     }
 
-    /// Parses a condition on a request or a response. `objection` returns an error for a message part, such as a
-    /// cookie, that the condition may not test. It is called with `None` for the HTTP status.
-    fn parse(
-        written: &Value,
-        objection: fn(Option<&Part>) -> Option<&'static str>,
-    ) -> Result<Self, Mistake> {
-        let members =
-            written.as_object().filter(|members| (1..=PARTS_MAX).contains(&members.len()));
-        let members = members.ok_or_else(|| format!("must be an object with 1 to {PARTS_MAX} parts, such as {{ \"body:type\": \"order\" }}"))?;
+    fn parse(written: &Value, message: Message) -> Result<Self, Mistake> {
+        let members = match written.as_object() {
+            Some(members) if (1..=PARTS_MAX).contains(&members.len()) => members,
+            Some(_) | None => {
+                let reason = format!(
+                    "must be an object with 1 to {PARTS_MAX} parts, such as \
+                     {{ \"body:type\": \"order\" }}"
+                );
+                return Err(reason.into());
+            }
+        };
+
         let mut condition = Self::default();
         for (name, value) in members {
-            let mistake =
-                |reason| Mistake { member: Some(name.escape_debug().to_string()), reason };
-            let part = match name.as_str() {
-                "status" => None,
-                _ if name.contains(':') => Some(name.parse::<Part>().map_err(mistake)?),
-                _ => return Err(mistake(format!("unknown field. Use a part: {FORMS}"))),
+            let added = match name.as_str() {
+                "status" => condition.set_statuses(value, message),
+                name => condition.add_part(name, value, message),
             };
-            let has_wildcard = part
-                .iter()
-                .filter_map(Part::path)
-                .flatten()
-                .any(|step| matches!(step.as_str(), "" | "*"));
-            if let Some(reason) = objection(part.as_ref()).or(has_wildcard.then_some(DOTS)) {
-                return Err(mistake(reason.to_owned()));
+            if let Err(reason) = added {
+                return Err(Mistake { member: Some(name.escape_debug().to_string()), reason });
             }
-            condition.add(part, value).map_err(mistake)?;
         }
         Ok(condition)
     }
 
-    fn add(&mut self, part: Option<Part>, value: &Value) -> Result<(), String> {
-        let choices = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-        if !(1..=CHOICES_MAX).contains(&choices.len()) {
-            return Err(format!(
-                "has {} choices. Use 1 to {CHOICES_MAX}, or {{\"present\": false}} for an empty array",
-                choices.len()
-            ));
+    fn set_statuses(&mut self, value: &Value, message: Message) -> Result<(), String> {
+        if message == Message::Request {
+            return Err("is a part of a response. Remove it".to_owned());
         }
-        if let Some(part) = part {
-            let choices: Option<_> = choices.iter().map(Choice::parse).collect();
-            self.parts.push((part, choices.ok_or(VALUES)?));
-        } else {
-            self.statuses = choices.iter().map(status).collect::<Result<_, _>>()?;
+
+        self.statuses = written_choices(value)?.iter().map(status).collect::<Result<_, _>>()?;
+        Ok(())
+    }
+
+    fn add_part(&mut self, name: &str, value: &Value, message: Message) -> Result<(), String> {
+        if !name.contains(':') {
+            return Err(format!("unknown field. Use a part: {FORMS}"));
         }
+
+        let part: Part = name.parse()?;
+        if message == Message::Response {
+            check_part_of_response(&part)?;
+        }
+        if let Some(path) = part.path()
+            && path.iter().any(|step| matches!(step.as_str(), "" | "*"))
+        {
+            return Err(INVALID_PATH.to_owned());
+        }
+
+        let choices: Option<_> = written_choices(value)?.iter().map(Choice::parse).collect();
+        self.parts.push((part, choices.ok_or(INVALID_CHOICE)?));
         Ok(())
     }
 
@@ -153,40 +162,69 @@ impl Condition {
         let mut fit = Fit::Yes;
         for (part, choices) in &self.parts {
             let Some(path) = part.path() else { continue };
-            let fits =
-                match paths.iter().position(|read| *read == path).and_then(|at| fields.get(at)) {
-                    Some(Field::Text(text)) => accept(choices, text.as_bytes()),
-                    Some(Field::Flag(flag)) => {
-                        accept(choices, if *flag { b"true" } else { b"false" })
-                    }
-                    Some(Field::Nested(_)) if choices.contains(&Choice::Present(true)) => true,
-                    Some(Field::Nested(Some(texts))) => searched(choices)
-                        .any(|wanted| texts.iter().any(|text| text.contains(wanted))),
-                    Some(Field::Nested(None)) if searched(choices).next().is_none() => false,
-                    Some(Field::Missing | Field::Unread(FieldError::Invalid)) => {
-                        choices.contains(&Choice::Present(false))
-                    }
-                    Some(Field::Nested(None) | Field::Unread(_)) | None => {
-                        fit = Fit::Unreadable;
-                        continue;
-                    }
-                };
-            if !fits {
-                return Fit::No;
+            let index = paths.iter().position(|read| *read == path);
+            let field = index.and_then(|index| fields.get(index));
+
+            // A field that does not match decides, even if another field is unreadable.
+            match fit_of_field(field, choices) {
+                Fit::No => return Fit::No,
+                Fit::Unreadable => fit = Fit::Unreadable,
+                Fit::Yes => {}
             }
         }
         fit
     }
 }
 
+/// Whether a body's `field` has one of the `choices`. `field` is `None` if it was not read.
+fn fit_of_field(field: Option<&Field>, choices: &[Choice]) -> Fit {
+    let fits = match field {
+        Some(Field::Text(text)) => accept(choices, text.as_bytes()),
+        Some(Field::Flag(flag)) => accept(choices, if *flag { b"true" } else { b"false" }),
+        Some(Field::Nested(_)) if choices.contains(&Choice::Present(true)) => true,
+        Some(Field::Nested(Some(texts))) => {
+            searched(choices).any(|wanted| texts.iter().any(|text| text.contains(wanted)))
+        }
+        Some(Field::Nested(None)) if searched(choices).next().is_none() => false,
+        Some(Field::Missing | Field::Unread(FieldError::Invalid)) => {
+            choices.contains(&Choice::Present(false))
+        }
+        Some(Field::Nested(None) | Field::Unread(_)) | None => return Fit::Unreadable,
+    };
+    if fits { Fit::Yes } else { Fit::No }
+}
+
+/// Checks that a condition on a response may test `part`.
+fn check_part_of_response(part: &Part) -> Result<(), &'static str> {
+    match part {
+        // Reject paths like `errors[0]`. Such a field would always be missing, so `present: false` would match.
+        Part::Field(path) if path.iter().any(|step| step.ends_with(']')) => Err(INVALID_PATH),
+        Part::Header(_) | Part::Field(_) => Ok(()),
+        Part::Cookie(_) | Part::Query(_) | Part::Path(_) | Part::Body => {
+            Err("is a part of a request. A response has `status`, `header:NAME` and `body:FIELD`")
+        }
+    }
+}
+
+/// The choices in a member of a condition: the items of a list, or else the value itself.
+fn written_choices(value: &Value) -> Result<&[Value], String> {
+    let choices = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    if !(1..=CHOICES_MAX).contains(&choices.len()) {
+        return Err(format!(
+            "has {} choices. Use 1 to {CHOICES_MAX}, or {{\"present\": false}} for an empty array",
+            choices.len()
+        ));
+    }
+    Ok(choices)
+}
+
 /// Parses an HTTP status in a rule's configuration.
 pub(crate) fn status(written: &Value) -> Result<u16, String> {
     let number = written.as_u64().ok_or("is not a status. Use a whole number, without quotes")?;
-    let status =
-        u16::try_from(number).ok().filter(|status| (STATUS_MIN..=STATUS_MAX).contains(status));
-    status.ok_or_else(|| {
-        format!("{number} is out of range; it must be from {STATUS_MIN} to {STATUS_MAX}")
-    })
+    match u16::try_from(number) {
+        Ok(status @ STATUS_MIN..=STATUS_MAX) => Ok(status),
+        _ => Err(format!("{number} is out of range; it must be from {STATUS_MIN} to {STATUS_MAX}")),
+    }
 }
 
 /// Whether `value` is one of the `choices`.

@@ -34,13 +34,18 @@ impl Hint {
     pub fn for_result(key: KeyStanding, sent_status: u16) -> Option<Self> {
         let status = key.status?;
         let is_pending = status == PENDING_STATUS && sent_status != status;
-        let is_plain = match key.standing {
+
+        let status_is_clear = match key.standing {
             Standing::Succeeded => is_success(status) && !is_pending,
             Standing::Declined => !is_success(status) && !libraries_retry(status),
             Standing::Unknown => only_redirects(status),
             Standing::Running | Standing::WaitsForRetry => false,
         };
-        (!is_plain).then_some(Self { should_retry: false, standing: key.standing, is_pending })
+        if status_is_clear {
+            return None;
+        }
+
+        Some(Self { should_retry: false, standing: key.standing, is_pending })
     }
 
     /// The retry and outcome headers for a `response` that is not final. `None` if it asks the client to do something
@@ -56,6 +61,7 @@ impl Hint {
         let asks_client_to_act = matches!(status, 401 | 403 | 429)
             || response.challenge.is_some()
             || response.correction == Some(AddressCorrection::Transport);
+
         let should_retry = match (kind, on_ambiguous) {
             // Latchkey's server will ask the service for the unknown outcome, and the client must retry to get it.
             (FailKind::Ambiguous, OnAmbiguous::Ask) => true,
@@ -78,11 +84,11 @@ impl Hint {
             && response.outcome.is_some()
             && !matches!(response.word(), Some(Word::Final | Word::Succeeded));
         let needs_hint = (is_refusal && response.challenge.is_none()) || is_false_success;
-        needs_hint.then_some(Self {
-            should_retry: false,
-            standing: Standing::Unknown,
-            is_pending: false,
-        })
+        if !needs_hint {
+            return None;
+        }
+
+        Some(Self { should_retry: false, standing: Standing::Unknown, is_pending: false })
     }
 
     /// The retry and outcome headers to add to the response. They replace the service's headers of the same names.

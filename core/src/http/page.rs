@@ -25,8 +25,10 @@ pub const HEADERS: [(&str, &str); 3] = [
 /// customers.
 #[must_use]
 pub fn page(problem: &Problem) -> String {
-    let (heading, advice) = for_customers(problem);
-    let (code, detail) = (problem.kind.slug(), escaped(&problem.detail));
+    let CustomerText { heading, advice } = for_customers(problem);
+    let code = problem.kind.slug();
+    let detail = escaped(&problem.detail);
+
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>{heading}</title>\n\
@@ -36,21 +38,27 @@ pub fn page(problem: &Problem) -> String {
     )
 }
 
-fn for_customers(problem: &Problem) -> (&'static str, &'static str) {
-    const RELOAD: &str = "Wait a moment, then reload this page and confirm that you want to send the form again. \
-                          It will not be processed twice. Do not fill in a new form.";
-    const CHECK: &str = "Before you fill in a new form, check whether it has gone through, for example in your \
-                         account or your email.";
-    const WAIT: &str = "Do not reload this page. Wait a moment, then check whether the form has gone \
-                        through, for example in your account or your email.";
+/// What the page tells a customer.
+struct CustomerText {
+    heading: &'static str,
+    advice: &'static str,
+}
 
-    if problem.kind == Kind::RequestInProgress {
+fn for_customers(problem: &Problem) -> CustomerText {
+    const RELOAD: &str = "Wait a moment, then reload this page and confirm that you want to send \
+                          the form again. It will not be processed twice. Do not fill in a new \
+                          form.";
+    const CHECK: &str = "Before you fill in a new form, check whether it has gone through, for \
+                         example in your account or your email.";
+    const WAIT: &str = "Do not reload this page. Wait a moment, then check whether the form has \
+                        gone through, for example in your account or your email.";
+    const CHECK_ORDERS: &str = "Look at your orders first, in your account or your email. Pay \
+                                again only if your order is not there.";
+
+    let (heading, advice) = if problem.kind == Kind::RequestInProgress {
         ("Your form is still being processed", if problem.retryable { RELOAD } else { WAIT })
     } else if problem.kind == Kind::MayHavePaid {
-        (
-            "A payment may have gone through",
-            "Look at your orders first, in your account or your email. Pay again only if your order is not there.",
-        )
+        ("A payment may have gone through", CHECK_ORDERS)
     } else if problem.retryable {
         ("We cannot show the result yet", RELOAD)
     } else if matches!(problem.kind, Kind::OutcomeUnknown | Kind::AttemptsExhausted) {
@@ -61,7 +69,8 @@ fn for_customers(problem: &Problem) -> (&'static str, &'static str) {
         ("This form was already sent", CHECK)
     } else {
         ("We could not accept this form", CHECK)
-    }
+    };
+    CustomerText { heading, advice }
 }
 
 /// Escapes HTML, because an error's detail can contain the client's input.

@@ -28,6 +28,9 @@ const CREDENTIALS: [&str; 12] = [
 /// Name endings that mean a credential only in a header. In a body, `token` or `session_id` often names a checkout.
 const CREDENTIAL_HEADERS: [&str; 4] = ["token", "jwt", "session", "sessionid"];
 
+/// Words in the names of tokens against forgery and bots.
+const CHANGING_TOKENS: [&str; 5] = ["csrf", "xsrf", "verification", "captcha", "turnstile"];
+
 /// A part of an HTTP request or response, such as a header, a cookie or a body field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
@@ -75,7 +78,7 @@ pub(crate) fn is_credential_name(name: &str) -> bool {
 #[must_use]
 pub fn is_credential_header(name: &str) -> bool {
     is_credential_name(name)
-        || ends_with_any(name, &CREDENTIAL_HEADERS) && !name.contains("idempoten")
+        || (ends_with_any(name, &CREDENTIAL_HEADERS) && !name.contains("idempoten"))
 }
 
 /// Whether the header `name` is a credential that stays the same between two clicks. Tokens against forgery and
@@ -87,22 +90,24 @@ pub fn names_caller(name: &[u8]) -> bool {
         .iter()
         .chain(&CREDENTIAL_HEADERS)
         .any(|end| end.as_bytes().last_chunk::<2>() == name.last_chunk());
-    may_be_credential
-        && std::str::from_utf8(name).is_ok_and(|name| {
-            is_credential_header(name)
-                && !["csrf", "xsrf", "verification", "captcha", "turnstile"]
-                    .iter()
-                    .any(|word| name.contains(word))
-        })
+    if !may_be_credential {
+        return false;
+    }
+
+    let Ok(name) = std::str::from_utf8(name) else { return false };
+    is_credential_header(name) && !CHANGING_TOKENS.iter().any(|word| name.contains(word))
 }
 
 fn ends_with_any(name: &str, ends: &[&str]) -> bool {
-    ends.iter().any(|end| {
-        let mut letters = name.bytes().rev().filter(u8::is_ascii_alphanumeric);
-        end.bytes().rev().all(|wanted| {
-            letters.next().is_some_and(|letter| letter.to_ascii_lowercase() == wanted)
-        })
-    })
+    ends.iter().any(|end| ends_with_letters(name, end))
+}
+
+/// Whether `name` ends with `end`, if case and punctuation are ignored: `X-Api-Key` with `apikey`.
+fn ends_with_letters(name: &str, end: &str) -> bool {
+    let mut letters = name.bytes().rev().filter(u8::is_ascii_alphanumeric);
+    end.bytes()
+        .rev()
+        .all(|wanted| letters.next().is_some_and(|letter| letter.to_ascii_lowercase() == wanted))
 }
 
 /// Whether `name` has only the characters of a header's name (RFC 9110 §5.1).
@@ -123,15 +128,16 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// Parses `PLACE:NAME`, such as `header:x-id`. A bare `x-id` is an error here, because its meaning depends on
+/// Parses `KIND:NAME`, such as `header:x-id`. A bare `x-id` is an error here, because its meaning depends on
 /// which setting of the rule contains it.
 impl FromStr for Part {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let unknown = || format!("is not a part. Write {FORMS}");
-        let (place, name) = text.split_once(':').ok_or_else(unknown)?;
-        let part = match place {
+        let (kind, name) = text.split_once(':').ok_or_else(unknown)?;
+
+        let part = match kind {
             "header" if is_header_name(name) => Ok(Self::Header(name.to_ascii_lowercase())),
             "header" => Err("is not a header's name (RFC 9110 §5.1)"),
             "cookie" if name.contains(['=', ';', '*']) => {
@@ -150,20 +156,21 @@ impl FromStr for Part {
             "body" => Ok(Self::Field(name.split('.').map(str::to_owned).collect())),
             _ => return Err(unknown()),
         };
+
         check_name(name)?;
         part.map_err(str::to_owned)
     }
 }
 
 impl fmt::Display for Part {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Header(name) => write!(to, "header:{name}"),
-            Self::Cookie(name) => write!(to, "cookie:{name}"),
-            Self::Query(name) => write!(to, "query:{name}"),
-            Self::Path(name) => write!(to, "path:{name}"),
-            Self::Field(path) => write!(to, "body:{}", path.join(".")),
-            Self::Body => to.write_str("body"),
+            Self::Header(name) => write!(f, "header:{name}"),
+            Self::Cookie(name) => write!(f, "cookie:{name}"),
+            Self::Query(name) => write!(f, "query:{name}"),
+            Self::Path(name) => write!(f, "path:{name}"),
+            Self::Field(path) => write!(f, "body:{}", path.join(".")),
+            Self::Body => f.write_str("body"),
         }
     }
 }

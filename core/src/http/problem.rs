@@ -27,8 +27,8 @@ pub fn key_headers(key: KeyStanding) -> impl Iterator<Item = (String, Vec<u8>)> 
 }
 
 /// The [`SHOULD_RETRY`] headers with this value.
-pub fn should_retry(yes: bool) -> impl Iterator<Item = (String, Vec<u8>)> {
-    let value = if yes { "true" } else { "false" };
+pub fn should_retry(is_retryable: bool) -> impl Iterator<Item = (String, Vec<u8>)> {
+    let value = if is_retryable { "true" } else { "false" };
     SHOULD_RETRY.into_iter().map(|name| (name.to_owned(), value.into()))
 }
 
@@ -221,8 +221,10 @@ impl Kind {
             (Self::KeyReused, "idempotency_conflict"),
             (Self::RequestInProgress, "idempotency_in_flight"),
         ];
-        let known = known.into_iter().find(|(kind, _)| *kind == self);
-        known.map_or_else(|| self.slug().replace('-', "_"), |(_, code)| code.to_owned())
+        match known.into_iter().find(|(kind, _)| *kind == self) {
+            Some((_, code)) => code.to_owned(),
+            None => self.slug().replace('-', "_"),
+        }
     }
 
     /// The URI in the `type` member of the error's body (RFC 9457).
@@ -260,7 +262,9 @@ impl Problem {
     /// The error response's JSON body in the given `format`.
     #[must_use]
     pub fn body(&self, format: ErrorFormat) -> Vec<u8> {
-        let (code, message) = (self.kind.slug(), self.detail.as_str());
+        let code = self.kind.slug();
+        let message = self.detail.as_str();
+
         let body = match format {
             ErrorFormat::Problem | ErrorFormat::Events => serde_json::to_vec(&Body {
                 r#type: self.kind.uri(),
@@ -290,6 +294,7 @@ impl Problem {
                 serde_json::to_vec(&json!({ "code": code, "content": message }))
             }
         };
+
         // Strings and numbers always serialise.
         body.unwrap_or_default()
     }
@@ -301,6 +306,7 @@ impl Problem {
             ErrorFormat::Problem | ErrorFormat::Events => MEDIA_TYPE,
             ErrorFormat::Acp | ErrorFormat::Ucp => "application/json",
         };
+
         let mut headers = vec![
             ("content-type".to_owned(), media_type.as_bytes().to_vec()),
             ("cache-control".to_owned(), b"no-store".to_vec()),

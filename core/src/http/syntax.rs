@@ -6,7 +6,7 @@ pub fn is_valid(name: &str, value: &[u8]) -> bool {
     let is_token = |byte: u8| {
         byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"!#$%&'*+-.^_`|~".contains(&byte)
     };
-    let is_text = |byte: u8| byte == b'\t' || byte >= b' ' && byte != 0x7f;
+    let is_text = |byte: u8| byte == b'\t' || (byte >= b' ' && byte != 0x7f);
     !name.is_empty() && name.bytes().all(is_token) && value.iter().copied().all(is_text)
 }
 
@@ -41,8 +41,8 @@ pub fn is_plain_host(authority: &[u8]) -> bool {
 
 /// An authority without its port and its final dot. The colons of an IPv6 address are in brackets.
 fn bare_host(authority: &[u8]) -> &[u8] {
-    let at = authority.iter().rposition(|byte| *byte == b':');
-    let host = match at.and_then(|at| authority.split_at_checked(at)) {
+    let last_colon = authority.iter().rposition(|byte| *byte == b':');
+    let host = match last_colon.and_then(|index| authority.split_at_checked(index)) {
         Some((host, port)) if port.iter().skip(1).all(u8::is_ascii_digit) => host,
         Some(_) | None => authority,
     };

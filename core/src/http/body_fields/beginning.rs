@@ -22,37 +22,47 @@ impl Body<'_> {
     pub(crate) fn beginning(self, is_read_again: bool) -> Option<Beginning> {
         let content_type = HeaderValue::parse(self.content_type);
         let content = decode::decompress_beginning(self.codings, self.bytes, is_read_again);
-        // Skip byte order marks, and the zeros of UTF-16.
-        let first = content
-            .iter()
-            .find(|byte| !byte.is_ascii_whitespace() && !b"\0\xef\xbb\xbf\xfe\xff".contains(byte));
-        let up_to_last = |is_end: fn(&u8) -> bool| {
-            content
-                .iter()
-                .rposition(is_end)
-                .and_then(|end| content.get(..=end))
-                .unwrap_or_default()
-                .to_vec()
-        };
+
         if content_type.is_multipart() && !json::is_likely(&content) {
-            let delimiter = [b"\n--", content_type.parameter("boundary")?].concat();
-            let whole_parts =
-                memmem::rfind(&content, &delimiter).and_then(|end| content.get(..end));
-            Some(Beginning {
-                bytes: whole_parts
-                    .map(|parts| [parts, &delimiter, b"--"].concat())
-                    .unwrap_or_default(),
-                may_repeat_fields: true,
-            })
-        } else if matches!(first, None | Some(b'{' | b'[')) {
-            Some(Beginning {
-                bytes: up_to_last(|byte| b",\"}]".contains(byte)),
-                may_repeat_fields: false,
-            })
-        } else if content_type.kind.is_empty() && form::is_likely(&content) {
-            Some(Beginning { bytes: up_to_last(|byte| *byte == b'&'), may_repeat_fields: true })
-        } else {
-            None
+            let bytes = whole_parts(&content, content_type.parameter("boundary")?);
+            return Some(Beginning { bytes, may_repeat_fields: true });
         }
+
+        if may_be_json(&content) {
+            let bytes = up_to_last(&content, |byte| b",\"}]".contains(byte));
+            return Some(Beginning { bytes, may_repeat_fields: false });
+        }
+
+        if content_type.kind.is_empty() && form::is_likely(&content) {
+            let bytes = up_to_last(&content, |byte| *byte == b'&');
+            return Some(Beginning { bytes, may_repeat_fields: true });
+        }
+
+        None
     }
+}
+
+/// The parts of a multipart body that have arrived whole, with a closing delimiter after them.
+fn whole_parts(content: &[u8], boundary: &[u8]) -> Vec<u8> {
+    let delimiter = [b"\n--", boundary].concat();
+    let parts = memmem::rfind(content, &delimiter).and_then(|end| content.get(..end));
+    match parts {
+        Some(parts) => [parts, &delimiter, b"--"].concat(),
+        None => Vec::new(),
+    }
+}
+
+/// Whether `content` begins like a JSON object or array, or is still blank.
+fn may_be_json(content: &[u8]) -> bool {
+    // Skip byte order marks, and the zeros of UTF-16.
+    let first = content
+        .iter()
+        .find(|byte| !byte.is_ascii_whitespace() && !b"\0\xef\xbb\xbf\xfe\xff".contains(byte));
+    matches!(first, None | Some(b'{' | b'['))
+}
+
+/// `content` up to and including the last byte that ends a value. Empty if there is no such byte.
+fn up_to_last(content: &[u8], ends_value: fn(&u8) -> bool) -> Vec<u8> {
+    let Some(end) = content.iter().rposition(ends_value) else { return Vec::new() };
+    content.get(..=end).unwrap_or_default().to_vec()
 }

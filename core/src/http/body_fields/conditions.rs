@@ -13,18 +13,21 @@ impl Body<'_> {
         if content.len() > decode::INFLATED_BYTES_MAX {
             return None;
         }
+
         let text = decode::text(&content);
-        let mut found = json::read(text.as_bytes(), paths);
-        if !found.is_valid || is_batch(text.as_bytes(), paths) {
+        let mut parsed = json::read(text.as_bytes(), paths);
+        if !parsed.is_valid || is_batch(text.as_bytes(), paths) {
             return None;
         }
-        let dotted_objects = std::mem::take(&mut found.dotted_objects);
-        let (mut fields, _) = found.fields();
-        for (at, nested) in dotted_objects {
-            if let Some(field) =
-                fields.get_mut(at).filter(|field| matches!(**field, Field::Missing | INVALID))
+
+        // Unlike a key, a condition can test an object or an array under a dotted name.
+        let dotted_objects = std::mem::take(&mut parsed.dotted_objects);
+        let mut fields = parsed.merge().values;
+        for (index, object) in dotted_objects {
+            if let Some(field) = fields.get_mut(index)
+                && matches!(*field, Field::Missing | INVALID)
             {
-                *field = nested;
+                *field = object;
             }
         }
         Some(fields)
@@ -50,17 +53,22 @@ impl Fields<'_> {
     /// The values at `paths` in each element of a JSON array that is cut off, including the element with the cut.
     pub(crate) fn of_first_members(&self, paths: &[&[String]]) -> Vec<Vec<Field>> {
         let text = decode::text(&self.content);
-        let (mut rest, mut members) = (text.as_bytes(), Vec::new());
+        let mut rest = text.as_bytes();
+        let mut members = Vec::new();
+
         while let [b'[' | b',', next @ ..] = rest.trim_ascii_start()
             && members.len() < json::ITEMS_MAX
         {
             let mut values = serde_json::Deserializer::from_slice(next).into_iter::<&RawValue>();
-            let end =
-                if let Some(Ok(_)) = values.next() { values.byte_offset() } else { next.len() };
+            let end = match values.next() {
+                Some(Ok(_)) => values.byte_offset(),
+                Some(Err(_)) | None => next.len(),
+            };
             let (member, after) = next.split_at_checked(end).unwrap_or_default();
-            members.push(json::read(member, paths).fields().0);
+            members.push(values_of(member, paths));
             rest = after;
         }
+
         members
     }
 
@@ -68,9 +76,16 @@ impl Fields<'_> {
     pub(crate) fn of_members(&self, paths: &[&[String]]) -> Option<Vec<Vec<Field>>> {
         let text = decode::text(&self.content);
         let members: Vec<&RawValue> = serde_json::from_slice(text.as_bytes()).ok()?;
-        let read = |member: &&RawValue| json::read(member.get().as_bytes(), paths).fields().0;
-        (members.len() <= json::ITEMS_MAX).then(|| members.iter().map(read).collect())
+        if members.len() > json::ITEMS_MAX {
+            return None;
+        }
+
+        Some(members.iter().map(|member| values_of(member.get().as_bytes(), paths)).collect())
     }
+}
+
+fn values_of(member: &[u8], paths: &[&[String]]) -> Vec<Field> {
+    json::read(member, paths).merge().values
 }
 
 fn is_batch(text: &[u8], paths: &[&[String]]) -> bool {

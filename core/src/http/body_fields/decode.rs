@@ -28,22 +28,27 @@ type Inflate<'a> = &'a dyn Fn(&mut dyn Read) -> Result<Vec<u8>, FieldError>;
 fn decompress_with<'a>(
     codings: &[u8],
     body: &'a [u8],
-    content_of: Inflate<'_>,
+    read_decoder: Inflate<'_>,
 ) -> Result<Cow<'a, [u8]>, FieldError> {
     let codings = codings.to_ascii_lowercase();
-    let codings = codings.rsplit(|byte| *byte == b',').map(<[u8]>::trim_ascii);
+    let outermost_first = codings
+        .rsplit(|byte| *byte == b',')
+        .map(<[u8]>::trim_ascii)
+        .filter(|coding| !is_identity(coding));
+
     let mut content = Cow::Borrowed(body);
-    for (count, coding) in codings.filter(|it| !is_identity(it)).enumerate() {
+    for (count, coding) in outermost_first.enumerate() {
         let inflated = match coding {
             _ if count >= CODINGS_MAX => Err(FieldError::Compressed),
-            b"gzip" | b"x-gzip" => content_of(&mut MultiGzDecoder::new(&*content)),
+            b"gzip" | b"x-gzip" => read_decoder(&mut MultiGzDecoder::new(&*content)),
             // Some senders leave out the zlib header (RFC 9110 §8.4.1.2).
-            b"deflate" => match content_of(&mut ZlibDecoder::new(&*content)) {
-                Err(FieldError::Compressed) => content_of(&mut DeflateDecoder::new(&*content)),
+            b"deflate" => match read_decoder(&mut ZlibDecoder::new(&*content)) {
+                Err(FieldError::Compressed) => read_decoder(&mut DeflateDecoder::new(&*content)),
                 result => result,
             },
             _ => Err(FieldError::Compressed),
         };
+
         match inflated {
             Ok(inflated) => content = Cow::Owned(inflated),
             // Use a plain text body as it is: some senders write `Content-Encoding: UTF-8`, and compress nothing.
@@ -51,6 +56,7 @@ fn decompress_with<'a>(
             Err(error) => return Err(error),
         }
     }
+
     Ok(content)
 }
 
@@ -64,12 +70,8 @@ pub(super) fn decompress_beginning<'a>(
 ) -> Cow<'a, [u8]> {
     let bytes_max =
         if is_read_again { INFLATED_BEGINNING_BYTES } else { INFLATED_BYTES_MAX as u64 };
-    let inflate_beginning = |decoder: &mut dyn Read| {
-        let mut content = Vec::new();
-        // The decoder fails where the beginning ends.
-        let _ = decoder.take(bytes_max).read_to_end(&mut content);
-        if content.is_empty() { Err(FieldError::Compressed) } else { Ok(content) }
-    };
+    let inflate_beginning = |decoder: &mut dyn Read| inflate_up_to(decoder, bytes_max);
+
     match decompress_with(codings, beginning, &inflate_beginning) {
         // The first bytes of a compressed body can look like plain text.
         Ok(Cow::Borrowed(_)) if is_read_again && !is_identity(codings) => Cow::default(),
@@ -89,6 +91,13 @@ fn inflate_whole(decoder: &mut dyn Read) -> Result<Vec<u8>, FieldError> {
     })
 }
 
+fn inflate_up_to(decoder: &mut dyn Read, bytes_max: u64) -> Result<Vec<u8>, FieldError> {
+    let mut content = Vec::new();
+    // The decoder fails where the beginning ends.
+    let _ = decoder.take(bytes_max).read_to_end(&mut content);
+    if content.is_empty() { Err(FieldError::Compressed) } else { Ok(content) }
+}
+
 fn is_plain_text(body: &[u8]) -> bool {
     let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
     !body.iter().any(is_binary) && std::str::from_utf8(body).is_ok()
@@ -100,21 +109,22 @@ fn is_plain_text(body: &[u8]) -> bool {
 /// the first character show UTF-16 and UTF-32 (RFC 4627 §3).
 pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
     let wide = match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => return narrow(rest),
+        [0xef, 0xbb, 0xbf, rest @ ..] => return utf8_or_latin1(rest),
         [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, _, ..] => utf32(bytes, u32::from_be_bytes),
         [0xff, 0xfe, 0, 0, ..] | [_, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
         [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes),
         [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes),
         _ => None,
     };
+
     match wide {
         Some(text) => Cow::Owned(text.trim_start_matches('\u{feff}').to_owned()),
-        None => narrow(bytes),
+        None => utf8_or_latin1(bytes),
     }
 }
 
 /// Decodes UTF-8, or else Latin-1. The fallback preserves ASCII, and maps different bytes to different text.
-pub(super) fn narrow(bytes: &[u8]) -> Cow<'_, str> {
+pub(super) fn utf8_or_latin1(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => bytes.iter().copied().map(char::from).collect(),
@@ -126,7 +136,7 @@ pub(super) fn narrow(bytes: &[u8]) -> Cow<'_, str> {
 pub(super) fn escape_second_bytes(charset: &[u8], json: &[u8]) -> Option<String> {
     let mut charset = charset.to_ascii_lowercase();
     charset.retain(u8::is_ascii_alphanumeric);
-    let is_first: fn(u8) -> bool = match charset.as_slice() {
+    let is_lead_byte: fn(u8) -> bool = match charset.as_slice() {
         b"shiftjis" | b"sjis" | b"xsjis" | b"windows31j" | b"cp932" | b"ms932" => {
             |byte| matches!(byte, 0x81..=0x9f | 0xe0..=0xfc)
         }
@@ -135,17 +145,19 @@ pub(super) fn escape_second_bytes(charset: &[u8], json: &[u8]) -> Option<String>
         }
         _ => return None,
     };
+
     if std::str::from_utf8(json).is_ok() {
         return None;
     }
+
     let mut text = String::with_capacity(json.len());
-    let mut is_second = false;
+    let mut is_second_byte = false;
     for &byte in json {
-        if is_second && byte == b'\\' {
+        if is_second_byte && byte == b'\\' {
             text.push('\\');
         }
         text.push(char::from(byte));
-        is_second = !is_second && is_first(byte);
+        is_second_byte = !is_second_byte && is_lead_byte(byte);
     }
     Some(text)
 }

@@ -13,7 +13,9 @@ use crate::key::FieldError;
 pub(crate) fn pairs(form: &[u8]) -> impl Iterator<Item = (Vec<u8>, &[u8])> {
     form.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).map(|pair| {
         let mut halves = pair.splitn(2, |byte| *byte == b'=');
-        (decoded(halves.next().unwrap_or_default()), halves.next().unwrap_or_default())
+        let name = halves.next().unwrap_or_default();
+        let value = halves.next().unwrap_or_default();
+        (decoded(name), value)
     })
 }
 
@@ -26,7 +28,7 @@ pub(super) fn url_encoded(form: &[u8], paths: &[&[String]]) -> Result<Vec<Field>
     let mut search = Search::new(paths);
     for (name, value) in pairs(form) {
         if search.wants(&name) {
-            search.add(&name, &decode::narrow(&decoded(value)))?;
+            search.add(&name, &decode::utf8_or_latin1(&decoded(value)))?;
         }
     }
     Ok(search.fields)
@@ -41,6 +43,7 @@ pub(super) fn multipart(
     let parts = multipart::parts(content_type, body).ok_or(FieldError::Malformed)?;
     let mut search = Search::new(paths);
     let mut has_fields = content_type.kind == b"multipart/form-data";
+
     for part in &parts {
         let Some(name) = part.name() else { continue };
         has_fields = true;
@@ -48,6 +51,7 @@ pub(super) fn multipart(
             search.add(&name, &decode::text(content(part)?))?;
         }
     }
+
     if let Some(root) = root(content_type, &parts) {
         let text = decode::text(content(root)?);
         if json::is_likely(text.as_bytes()) {
@@ -57,6 +61,7 @@ pub(super) fn multipart(
             }
         }
     }
+
     Ok(has_fields.then_some(search.fields))
 }
 
@@ -64,19 +69,25 @@ pub(super) fn multipart(
 pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -> Vec<Vec<u8>> {
     let names = [in_brackets(&path.join(".")), Some(path.join("."))];
     let is_wanted = |name: &[u8]| names.iter().flatten().any(|wanted| wanted.as_bytes() == name);
+
     if let Some(parts) = multipart::parts(content_type, body) {
-        let named = parts.iter().filter(|part| part.name().is_some_and(|name| is_wanted(&name)));
-        return named
-            .flat_map(|part| [Some(part.content.to_vec()), without_encoding(part)])
-            .flatten()
-            .collect();
+        let mut values = Vec::new();
+        for part in &parts {
+            if part.name().is_some_and(|name| is_wanted(&name)) {
+                values.push(part.content.to_vec());
+                values.extend(without_encoding(part));
+            }
+        }
+        return values;
     }
+
     let is_form = content_type.kind == FORM.as_bytes()
-        || content_type.kind.is_empty() && !json::is_likely(body);
-    pairs(body)
-        .filter(|(name, _)| is_form && is_wanted(name))
-        .map(|(_, value)| decoded(value))
-        .collect()
+        || (content_type.kind.is_empty() && !json::is_likely(body));
+    if !is_form {
+        return Vec::new();
+    }
+
+    pairs(body).filter(|(name, _)| is_wanted(name)).map(|(_, value)| decoded(value)).collect()
 }
 
 /// In `multipart/related`, one part is the document, and the others are attached to it (RFC 2387 §3.2).
@@ -99,7 +110,7 @@ fn content<'b>(part: &BodyPart<'b>) -> Result<&'b [u8], FieldError> {
     }
 }
 
-/// The content as those servers read it that undo a transfer encoding.
+/// A part's content with its transfer encoding undone, as some servers read it.
 fn without_encoding(part: &BodyPart<'_>) -> Option<Vec<u8>> {
     let text = || String::from_utf8_lossy(part.content);
     match part.header("content-transfer-encoding").to_ascii_lowercase().as_slice() {
@@ -113,24 +124,24 @@ fn without_encoding(part: &BodyPart<'_>) -> Option<Vec<u8>> {
 }
 
 fn json_field(text: &str, path: &[String]) -> Result<Field, FieldError> {
-    let found = json::read(text.as_bytes(), &[path]);
-    let fields = if found.is_valid {
-        Some(found.fields().0)
+    let parsed = json::read(text.as_bytes(), &[path]);
+    let fields = if parsed.is_valid {
+        parsed.merge().values
     } else {
-        json::read_leniently(text.as_bytes(), &[path])
+        json::read_leniently(text.as_bytes(), &[path]).ok_or(FieldError::Malformed)?
     };
-    fields.into_iter().flatten().next().ok_or(FieldError::Malformed)
+    fields.into_iter().next().ok_or(FieldError::Malformed)
 }
 
 /// Collects the values at the requested field paths, such as `data.id`, from a form body.
 struct Search<'a> {
-    places: Vec<Place<'a>>,
+    candidates: Vec<Candidate<'a>>,
     fields: Vec<Field>,
 }
 
 /// A form field that may hold the value of a field path. For `data.id`, the candidates are `data.id`,
 /// `data[id]`, and `data` with JSON in it.
-struct Place<'a> {
+struct Candidate<'a> {
     /// The index of the path among the requested field paths.
     index: usize,
     name: String,
@@ -140,30 +151,33 @@ struct Place<'a> {
 
 impl<'a> Search<'a> {
     fn new(paths: &[&'a [String]]) -> Self {
-        let mut places = Vec::new();
+        let mut candidates = Vec::new();
         for (index, path) in paths.iter().enumerate() {
             let name = path.join(".");
-            if let (Some(nested), Some((first, in_json))) = (in_brackets(&name), path.split_first())
+            if let Some(nested) = in_brackets(&name)
+                && let Some((first, in_json)) = path.split_first()
             {
-                places.push(Place { index, name: nested, in_json: &[] });
-                places.push(Place { index, name: first.clone(), in_json });
+                candidates.push(Candidate { index, name: nested, in_json: &[] });
+                candidates.push(Candidate { index, name: first.clone(), in_json });
             }
-            places.push(Place { index, name, in_json: &[] });
+            candidates.push(Candidate { index, name, in_json: &[] });
         }
-        Self { places, fields: vec![Field::Missing; paths.len()] }
+        Self { candidates, fields: vec![Field::Missing; paths.len()] }
     }
 
     fn wants(&self, name: &[u8]) -> bool {
-        self.places.iter().any(|place| place.name.as_bytes() == name)
+        self.candidates.iter().any(|candidate| candidate.name.as_bytes() == name)
     }
 
     fn add(&mut self, name: &[u8], value: &str) -> Result<(), FieldError> {
-        for place in self.places.iter().filter(|place| place.name.as_bytes() == name) {
-            let Some(field) = self.fields.get_mut(place.index) else { continue };
-            if place.in_json.is_empty() {
+        for candidate in
+            self.candidates.iter().filter(|candidate| candidate.name.as_bytes() == name)
+        {
+            let Some(field) = self.fields.get_mut(candidate.index) else { continue };
+            if candidate.in_json.is_empty() {
                 field.add(Field::Text(value.to_owned()));
             } else if json::is_likely(value.as_bytes()) {
-                field.add(json_field(value, place.in_json)?);
+                field.add(json_field(value, candidate.in_json)?);
             }
         }
         Ok(())

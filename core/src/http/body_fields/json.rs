@@ -15,7 +15,7 @@ use crate::fingerprint::steps_in;
 pub(super) const ITEMS_MAX: usize = 10_000;
 
 /// The values that a document has at the requested paths. For invalid JSON, the values before the syntax error.
-pub(super) struct Found {
+pub(super) struct Parsed {
     /// Values found through nested JSON members, one for each path segment: `a.b` in `{"a": {"b": 1}}`.
     pub(super) nested: Vec<Field>,
     /// Values found through a member whose dotted name spans several segments: `_meta.com.example/key`.
@@ -26,39 +26,52 @@ pub(super) struct Found {
     pub(super) is_valid: bool,
 }
 
-impl Found {
-    /// The value at each path, and whether all are from [`Self::nested`]. For `a.b`, a nested member wins over a
-    /// member named `a.b`, so that retries still find the idempotency keys that are already stored.
-    pub(super) fn fields(self) -> (Vec<Field>, bool) {
-        let (mut fields, mut is_nested) = (self.nested, true);
-        for (field, dotted) in fields.iter_mut().zip(self.dotted) {
+/// One value for each requested path.
+pub(super) struct Merged {
+    pub(super) values: Vec<Field>,
+    /// Whether all values are from [`Parsed::nested`].
+    pub(super) are_all_nested: bool,
+}
+
+impl Parsed {
+    /// Picks the value at each path. For `a.b`, a nested member wins over a member named `a.b`, so
+    /// that retries still find the idempotency keys that are already stored.
+    pub(super) fn merge(self) -> Merged {
+        let mut merged = Merged { values: self.nested, are_all_nested: true };
+        for (field, dotted) in merged.values.iter_mut().zip(self.dotted) {
             if dotted != Field::Missing
                 && matches!(*field, Field::Missing | Field::Nested(_) | INVALID)
             {
-                (*field, is_nested) = (dotted, false);
+                *field = dotted;
+                merged.are_all_nested = false;
             }
         }
-        (fields, is_nested)
+        merged
     }
 }
 
-pub(super) fn read(json: &[u8], paths: &[&[String]]) -> Found {
+pub(super) fn read(json: &[u8], paths: &[&[String]]) -> Parsed {
     let missing = vec![Field::Missing; paths.len()];
-    let mut found = Found {
+    let mut parsed = Parsed {
         nested: missing.clone(),
         dotted: missing,
         dotted_objects: Vec::new(),
         is_valid: false,
     };
-    let wanted = paths.iter().enumerate().map(|(at, rest)| Wanted { at, rest, is_dotted: false });
-    found.is_valid = Value { wanted: wanted.collect(), found: &mut found }.read(json);
-    found
+
+    let wanted = paths
+        .iter()
+        .enumerate()
+        .map(|(index, path)| WantedPath { index, rest: path, is_dotted: false })
+        .collect();
+    parsed.is_valid = PathVisitor { wanted, parsed: &mut parsed }.read(json);
+    parsed
 }
 
 /// The fields at `paths`, if a lenient parser accepts `json`.
 pub(super) fn read_leniently(json: &[u8], paths: &[&[String]]) -> Option<Vec<Field>> {
-    let found = read(&lenient::to_strict(json)?, paths);
-    found.is_valid.then(|| found.fields().0)
+    let parsed = read(&lenient::to_strict(json)?, paths);
+    parsed.is_valid.then(|| parsed.merge().values)
 }
 
 /// Whether each line of `text` is a JSON document.
@@ -86,20 +99,23 @@ struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// A requested field path whose first segments have led to the current JSON value.
 #[derive(Clone, Copy)]
-struct Wanted<'a> {
+struct WantedPath<'a> {
     /// The index of the path among the requested field paths.
-    at: usize,
+    index: usize,
+    /// The segments that are still to be matched.
     rest: &'a [String],
+    /// Whether a member with a dotted name has matched several segments at once.
     is_dotted: bool,
 }
 
 /// Looks for paths in one JSON value, and reads past everything else without keeping it.
-struct Value<'a> {
-    wanted: Vec<Wanted<'a>>,
-    found: &'a mut Found,
+struct PathVisitor<'a> {
+    wanted: Vec<WantedPath<'a>>,
+    parsed: &'a mut Parsed,
 }
 
-impl Value<'_> {
+impl PathVisitor<'_> {
+    /// Returns whether `json` is valid.
     fn read(self, json: &[u8]) -> bool {
         let mut reader = serde_json::Deserializer::from_slice(json);
         self.deserialize(&mut reader).and_then(|()| reader.end()).is_ok()
@@ -107,30 +123,35 @@ impl Value<'_> {
 
     /// Descends into a JSON object member or array item. `steps` returns how many leading segments of a
     /// requested field path that child matches.
-    fn inner(&mut self, steps: impl Fn(&[String]) -> Option<usize>) -> Value<'_> {
-        let wanted = self.wanted.iter().filter_map(|it| {
-            let taken = steps(it.rest)?;
-            Some(Wanted {
-                rest: it.rest.get(taken..)?,
-                is_dotted: it.is_dotted || taken > 1,
-                ..*it
+    fn child(&mut self, steps: impl Fn(&[String]) -> Option<usize>) -> PathVisitor<'_> {
+        let wanted = self.wanted.iter().filter_map(|path| {
+            let matched = steps(path.rest)?;
+            Some(WantedPath {
+                index: path.index,
+                rest: path.rest.get(matched..)?,
+                is_dotted: path.is_dotted || matched > 1,
             })
         });
-        Value { wanted: wanted.collect(), found: self.found }
+        PathVisitor { wanted: wanted.collect(), parsed: self.parsed }
     }
 
-    fn item(&mut self, is_it: impl Fn(&str) -> bool) -> Value<'_> {
-        self.inner(|path| is_it(path.first()?).then_some(1))
+    /// Descends with the paths whose next segment is the array index `index`. `None` selects the
+    /// paths whose next segment is not a number.
+    fn item(&mut self, index: Option<usize>) -> PathVisitor<'_> {
+        self.child(|rest| (array_index(rest.first()?) == index).then_some(1))
     }
 
+    /// Records `value` for all wanted paths.
     fn set(&mut self, value: &Field) {
-        for Wanted { at, is_dotted, .. } in &self.wanted {
-            if !is_dotted && let Some(field) = self.found.nested.get_mut(*at) {
+        for path in &self.wanted {
+            if !path.is_dotted
+                && let Some(field) = self.parsed.nested.get_mut(path.index)
+            {
                 field.clone_from(value);
             } else if let Field::Nested(_) = value {
-                self.found.dotted_objects.push((*at, value.clone()));
+                self.parsed.dotted_objects.push((path.index, value.clone()));
             } else if *value != INVALID
-                && let Some(field) = self.found.dotted.get_mut(*at)
+                && let Some(field) = self.parsed.dotted.get_mut(path.index)
             {
                 field.add(value.clone());
             }
@@ -138,26 +159,33 @@ impl Value<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Value<'_> {
+impl<'de> DeserializeSeed<'de> for PathVisitor<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(mut self, reader: D) -> Result<(), D::Error> {
         if self.wanted.is_empty() {
             return IgnoredAny::deserialize(reader).map(drop);
         }
-        if self.wanted.iter().all(|it| !it.rest.is_empty()) {
+        if self.wanted.iter().all(|path| !path.rest.is_empty()) {
             return reader.deserialize_any(self);
         }
+
         // Take the value's raw text, because parsing would round long numbers.
         let json = <&RawValue>::deserialize(reader)?.get();
-        let deeper: Vec<_> = self.wanted.extract_if(.., |it| !it.rest.is_empty()).collect();
-        let is_list = has_items(json.as_bytes());
-        self.set(&if is_list { Field::Nested(texts_of(json)) } else { field_of(json) });
+        let deeper: Vec<_> = self.wanted.extract_if(.., |path| !path.rest.is_empty()).collect();
+        let field =
+            if has_items(json.as_bytes()) { Field::Nested(texts_of(json)) } else { field_of(json) };
+        self.set(&field);
+
         if !deeper.is_empty() {
-            Value { wanted: deeper, ..self }.read(json.as_bytes());
+            PathVisitor { wanted: deeper, ..self }.read(json.as_bytes());
         }
         Ok(())
     }
+}
+
+fn array_index(segment: &str) -> Option<usize> {
+    segment.parse().ok()
 }
 
 fn field_of(json: &str) -> Field {
@@ -176,8 +204,12 @@ fn field_of(json: &str) -> Field {
 /// The texts in an array. `None` if it has a nested member, or too many.
 fn texts_of(array: &str) -> Option<Vec<String>> {
     let items: Vec<&RawValue> = serde_json::from_slice(array.as_bytes()).ok()?;
+    if items.len() > ITEMS_MAX {
+        return None;
+    }
+
     let mut texts = Vec::new();
-    for item in (items.len() <= ITEMS_MAX).then_some(items)? {
+    for item in items {
         match field_of(item.get()) {
             Field::Text(text) => texts.push(text),
             Field::Flag(flag) => texts.push(flag.to_string()),
@@ -198,19 +230,21 @@ macro_rules! dead_ends {
     )*};
 }
 
-impl<'de> Visitor<'de> for Value<'_> {
+impl<'de> Visitor<'de> for PathVisitor<'_> {
     type Value = ();
 
-    fn expecting(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        to.write_str("JSON")
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JSON")
     }
 
-    dead_ends! { visit_unit() visit_bool(bool) visit_i64(i64) visit_u64(u64) visit_f64(f64) visit_str(&str) }
+    dead_ends! {
+        visit_unit() visit_bool(bool) visit_i64(i64) visit_u64(u64) visit_f64(f64) visit_str(&str)
+    }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut members: A) -> Result<(), A::Error> {
         let mut seen = Vec::new();
         while let Some(Name(name)) = members.next_key()? {
-            let mut member = self.inner(|path| steps_in(name.as_bytes(), path));
+            let mut member = self.child(|path| steps_in(name.as_bytes(), path));
             if seen.contains(&name) {
                 member.set(&TWICE);
                 member.wanted.clear();
@@ -223,14 +257,19 @@ impl<'de> Visitor<'de> for Value<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<(), A::Error> {
-        let index = |name: &str| name.parse::<usize>().ok();
-        self.item(|it| index(it).is_none()).set(&INVALID);
-        let last = self.wanted.iter().filter_map(|it| index(it.rest.first()?)).max();
-        for at in last.into_iter().flat_map(|last| 0..=last) {
-            if items.next_element_seed(self.item(|it| index(it) == Some(at)))?.is_none() {
-                return Ok(());
+        // A path cannot descend into an array by a name.
+        self.item(None).set(&INVALID);
+
+        let last_wanted =
+            self.wanted.iter().filter_map(|path| array_index(path.rest.first()?)).max();
+        if let Some(last_wanted) = last_wanted {
+            for index in 0..=last_wanted {
+                if items.next_element_seed(self.item(Some(index)))?.is_none() {
+                    return Ok(());
+                }
             }
         }
+
         while items.next_element::<IgnoredAny>()?.is_some() {}
         Ok(())
     }

@@ -13,26 +13,30 @@ const GROWTH_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub(super) fn to_strict(text: &[u8]) -> Option<Vec<u8>> {
     let length_max = text.len().saturating_add(GROWTH_BYTES_MAX);
     let mut strict = Vec::with_capacity(text.len());
+
     let mut rest = skip_blanks(text)?;
     while let Some((&byte, after)) = rest.split_first() {
         if matches!(byte, b'"' | b'\'') {
-            rest = skip_blanks(copy_string(byte, after, &mut strict, length_max)?)?;
+            let after_string = copy_string(byte, after, &mut strict, length_max)?;
+            rest = skip_blanks(after_string)?;
         } else if is_in_word(byte) {
-            let length = rest.iter().take_while(|it| is_in_word(**it)).count();
+            let length = rest.iter().take_while(|byte| is_in_word(**byte)).count();
             let (word, after_word) = rest.split_at_checked(length)?;
             rest = skip_blanks(after_word)?;
             copy_word(word, rest.starts_with(b":"), &mut strict);
         } else {
             rest = skip_blanks(after)?;
-            let is_last_comma = byte == b',' && matches!(rest.first(), Some(b'}' | b']'));
-            if !is_last_comma {
+            let is_trailing_comma = byte == b',' && matches!(rest.first(), Some(b'}' | b']'));
+            if !is_trailing_comma {
                 strict.push(byte);
             }
         }
+
         if strict.len() > length_max {
             return None;
         }
     }
+
     Some(strict)
 }
 

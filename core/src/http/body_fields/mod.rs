@@ -67,10 +67,12 @@ impl<'a> Body<'a> {
         if paths.is_empty() || self.bytes.is_empty() {
             return Fields { is_plain: true, ..self.without_fields(paths, Reading::Complete) };
         }
+
         let content = match decode::decompress(self.codings, self.bytes) {
             Ok(content) => content,
             Err(error) => return self.without_fields(paths, Reading::Unreadable(error)),
         };
+
         let Fields { values, reading, is_plain, .. } =
             Body { bytes: &content, ..self }.read_uncompressed(paths);
         let is_plain = is_plain && matches!(content, Cow::Borrowed(_));
@@ -80,54 +82,60 @@ impl<'a> Body<'a> {
     /// Reads the fields as 0.3.0 did: only JSON and flat forms in UTF-8. Needed to find the keys that 0.3.0 stored.
     pub(crate) fn read_plain(self, paths: &[&[String]]) -> Fields<'a> {
         let mut fields = self.without_fields(paths, Reading::Complete);
+
         if is_media_type(self.content_type, FORM) {
-            let names: Vec<_> = paths.iter().map(|path| path.join(".")).collect();
+            let wanted_names: Vec<_> = paths.iter().map(|path| path.join(".")).collect();
             for (name, value) in form_urlencoded::parse(self.bytes) {
-                for (_, field) in
-                    names.iter().zip(&mut fields.values).filter(|(it, _)| **it == name)
-                {
-                    field.add(Field::Text(value.clone().into_owned()));
+                for (wanted_name, field) in wanted_names.iter().zip(&mut fields.values) {
+                    if *wanted_name == name {
+                        field.add(Field::Text(value.clone().into_owned()));
+                    }
                 }
             }
             if is_form(self.bytes, &fields.values) {
                 return fields;
             }
         }
-        let json::Found { nested: values, is_valid, .. } = json::read(self.bytes, paths);
+
+        let json::Parsed { nested: values, is_valid, .. } = json::read(self.bytes, paths);
         let reading = if is_valid { Reading::Complete } else { Reading::OtherFormat };
         Fields { values, reading, ..fields }
     }
 
     fn read_uncompressed(self, paths: &[&[String]]) -> Fields<'a> {
         let content_type = HeaderValue::parse(self.content_type);
-        let none = |reading| self.without_fields(paths, reading);
+
         // Many servers read JSON whatever the content type says.
         if content_type.is_multipart() && !json::is_likely(self.bytes) {
             return match form::multipart(&content_type, self.bytes, paths) {
-                Ok(Some(values)) => Fields { values, ..none(Reading::Complete) },
-                Ok(None) => none(Reading::OtherFormat),
-                Err(error) => none(Reading::Unreadable(error)),
+                Ok(Some(values)) => self.with_fields(values, Reading::Complete),
+                Ok(None) => self.without_fields(paths, Reading::OtherFormat),
+                Err(error) => self.without_fields(paths, Reading::Unreadable(error)),
             };
         }
+
         let text = decode::text(self.bytes);
         let text = text.as_bytes();
+
         let is_declared_form = content_type.kind == FORM.as_bytes();
         if is_declared_form {
             match form::url_encoded(text, paths) {
                 Ok(values) if is_form(text, &values) => {
-                    return Fields { values, ..none(Reading::Complete) };
+                    return self.with_fields(values, Reading::Complete);
                 }
                 Ok(_) => {}
-                Err(error) => return none(Reading::Unreadable(error)),
+                Err(error) => return self.without_fields(paths, Reading::Unreadable(error)),
             }
         }
-        let found = json::read(text, paths);
-        let is_valid = found.is_valid;
-        let (values, is_nested) = found.fields();
+
+        let parsed = json::read(text, paths);
+        let is_valid = parsed.is_valid;
+        let json::Merged { values, are_all_nested } = parsed.merge();
         if is_valid || text.trim_ascii().is_empty() {
-            let is_plain = is_nested && !is_declared_form && text == self.bytes;
-            return Fields { values, is_plain, ..none(Reading::Complete) };
+            let is_plain = are_all_nested && !is_declared_form && text == self.bytes;
+            return Fields { is_plain, ..self.with_fields(values, Reading::Complete) };
         }
+
         self.read_other(&content_type, text, paths, values)
     }
 
@@ -140,43 +148,47 @@ impl<'a> Body<'a> {
         paths: &[&[String]],
         values: Vec<Field>,
     ) -> Fields<'a> {
-        let fields = |values, reading| Fields { values, ..self.without_fields(paths, reading) };
         let kind = &content_type.kind;
+
         // Without a content type such as NDJSON, treat the body as newline-delimited JSON only if its first line
         // has no requested field: a service may read only that line, and find an idempotency key there.
         let is_series = JSON_SERIES.iter().any(|end| kind.ends_with(end.as_bytes()))
             || (!has_any(&values) && json::is_lines(text));
         if is_series {
-            return fields(values, Reading::OtherFormat);
+            return self.with_fields(values, Reading::OtherFormat);
         }
+
         if kind == b"application/json" || kind.ends_with(b"+json") || json::is_likely(text) {
             let escaped = content_type
                 .parameter("charset")
                 .and_then(|charset| decode::escape_second_bytes(charset, self.bytes));
-            return match json::read_leniently(
-                escaped.as_ref().map_or(text, String::as_bytes),
-                paths,
-            ) {
-                Some(found) => fields(found, Reading::Complete),
+            let document = escaped.as_ref().map_or(text, String::as_bytes);
+            return match json::read_leniently(document, paths) {
+                Some(found) => self.with_fields(found, Reading::Complete),
                 None if may_hold_fields(text) => {
-                    fields(values, Reading::Unreadable(FieldError::Malformed))
+                    self.with_fields(values, Reading::Unreadable(FieldError::Malformed))
                 }
-                None => fields(values, Reading::OtherFormat),
+                None => self.with_fields(values, Reading::OtherFormat),
             };
         }
+
         // Some servers take a body without a content type for a form.
         if kind.is_empty() && form::is_likely(text) {
             match form::url_encoded(text, paths) {
-                Ok(found) if has_any(&found) => return fields(found, Reading::Complete),
+                Ok(found) if has_any(&found) => return self.with_fields(found, Reading::Complete),
                 Ok(_) => {}
-                Err(error) => return fields(values, Reading::Unreadable(error)),
+                Err(error) => return self.with_fields(values, Reading::Unreadable(error)),
             }
         }
-        fields(values, Reading::OtherFormat)
+
+        self.with_fields(values, Reading::OtherFormat)
     }
 
     fn without_fields(self, paths: &[&[String]], reading: Reading) -> Fields<'a> {
-        let values = vec![Field::Missing; paths.len()];
+        self.with_fields(vec![Field::Missing; paths.len()], reading)
+    }
+
+    fn with_fields(self, values: Vec<Field>, reading: Reading) -> Fields<'a> {
         Fields { values, reading, content: Cow::Borrowed(self.bytes), is_plain: false }
     }
 }
@@ -193,7 +205,7 @@ fn may_hold_fields(text: &[u8]) -> bool {
 }
 
 fn has_any(fields: &[Field]) -> bool {
-    fields.iter().any(|it| *it != Field::Missing)
+    fields.iter().any(|field| *field != Field::Missing)
 }
 
 impl Fields<'_> {

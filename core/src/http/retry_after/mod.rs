@@ -37,13 +37,13 @@ impl RetryAfter {
         Self { least_s, most_s: least_s.saturating_add(spread_s) }
     }
 
-    /// Picks a value from the range. A uniformly random `lot` gives a uniformly random result.
+    /// Picks a value from the range. A uniformly distributed `random` gives a uniform result.
     #[must_use]
-    pub fn draw(&self, lot: u64) -> u32 {
+    pub fn draw(&self, random: u64) -> u32 {
         let seconds = u64::from(self.most_s.saturating_sub(self.least_s)) + 1;
-        // Scale the random `lot` down to `0..seconds`, by taking the high half of their product.
-        let drawn = (u128::from(lot) * u128::from(seconds)) >> u64::BITS;
-        self.least_s.saturating_add(u32::try_from(drawn).unwrap_or(0))
+        // Scale `random` down to `0..seconds`, by taking the high half of their product.
+        let jitter_s = (u128::from(random) * u128::from(seconds)) >> u64::BITS;
+        self.least_s.saturating_add(u32::try_from(jitter_s).unwrap_or(0))
     }
 }
 
@@ -72,7 +72,9 @@ impl Backoff {
 #[must_use]
 pub fn upstream_us(retry_after: &[u8], date: Option<&[u8]>, now: Option<StoreTime>) -> Option<u64> {
     let text = std::str::from_utf8(retry_after).ok()?.trim_ascii();
-    let then = if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+    let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+
+    let retry_at = if is_number {
         // Read numbers of 10 or 13 digits as Unix times, because no service asks for a wait of 31
         // years. A number that overflows means a long wait.
         match text.parse().unwrap_or(u64::MAX) {
@@ -83,11 +85,14 @@ pub fn upstream_us(retry_after: &[u8], date: Option<&[u8]>, now: Option<StoreTim
     } else {
         http_date(retry_after)?
     };
-    Some(then.since(date.and_then(http_date).or(now)?))
+
+    let responded_at = date.and_then(http_date).or(now)?;
+    Some(retry_at.since(responded_at))
 }
 
 fn http_date(text: &[u8]) -> Option<StoreTime> {
-    let time = httpdate::parse_http_date(std::str::from_utf8(text).ok()?.trim_ascii()).ok()?;
+    let text = std::str::from_utf8(text).ok()?.trim_ascii();
+    let time = httpdate::parse_http_date(text).ok()?;
     let seconds = time.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs();
     Some(StoreTime(seconds.saturating_mul(1_000_000)))
 }

@@ -77,22 +77,25 @@ impl Ending {
 
     fn inside_success(headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
         // Check `grpc-status` whatever the content type is: Envoy removes that type from a response without a body.
-        let in_headers = first(headers, GRPC_STATUS).map(Code::numbered);
+        let in_headers = header_value(headers, GRPC_STATUS).map(Code::numbered);
         let failure_in_headers = in_headers.filter(|code| *code != Code::OK);
         let Some(protocol) = framing(headers) else { return failure_in_headers.map(Self::Failed) };
-        let encoding = first(headers, "content-encoding").unwrap_or_default();
+
+        let encoding = header_value(headers, "content-encoding").unwrap_or_default();
         let Some(body) = body else { return failure_in_headers.map(Self::FailedAfterMessage) };
         let body = match frames::inflated(body, encoding) {
             Ok(body) => body,
             Err(error) => {
+                if let Some(code) = failure_in_headers {
+                    return Some(Self::Failed(code));
+                }
                 let has_frames = !matches!(protocol, Protocol::ConnectUnary);
                 let is_missing =
                     has_frames && in_headers.is_none() && error == InflateError::Invalid;
-                return failure_in_headers
-                    .map(Self::Failed)
-                    .or(is_missing.then_some(Self::Missing));
+                return is_missing.then_some(Self::Missing);
             }
         };
+
         let (has_message, in_last_frame) = match protocol {
             Protocol::GrpcWeb(_) => {
                 (frames::has_message(&body, TRAILERS), in_trailers(&body, headers))
@@ -106,6 +109,7 @@ impl Ending {
             }
             Protocol::ConnectUnary => return failure_in_headers.map(Self::Failed),
         };
+
         match failure_in_headers.or(in_last_frame).or(in_headers) {
             Some(Code::OK) => None,
             Some(code) if has_message => Some(Self::FailedAfterMessage(code)),
@@ -122,12 +126,13 @@ pub fn depends_on_body(status: u16, headers: &Headers) -> bool {
 }
 
 fn framing(headers: &Headers) -> Option<Protocol> {
-    Protocol::of_media_type(first(headers, "content-type")?)
+    Protocol::of_media_type(header_value(headers, "content-type")?)
 }
 
 fn in_trailers(body: &[u8], headers: &Headers) -> Option<Code> {
-    let encoding = first(headers, "grpc-encoding").unwrap_or_default();
+    let encoding = header_value(headers, "grpc-encoding").unwrap_or_default();
     let trailers = frames::last(body, TRAILERS, encoding)?;
+
     for line in trailers.split(|byte| *byte == b'\n') {
         let mut halves = line.splitn(2, |byte| *byte == b':');
         if let (Some(name), Some(value)) = (halves.next(), halves.next())
@@ -140,7 +145,7 @@ fn in_trailers(body: &[u8], headers: &Headers) -> Option<Code> {
 }
 
 fn in_end_of_stream(body: &[u8], headers: &Headers) -> Option<Code> {
-    let encoding = first(headers, "connect-content-encoding").unwrap_or_default();
+    let encoding = header_value(headers, "connect-content-encoding").unwrap_or_default();
     let json = frames::last(body, END_OF_STREAM, encoding)?;
     let end: EndOfStream = serde_json::from_slice(&json).ok()?;
     Some(end.error.map_or(Code::OK, |error| Code::of_error(&error.code)))
@@ -148,22 +153,22 @@ fn in_end_of_stream(body: &[u8], headers: &Headers) -> Option<Code> {
 
 fn is_exhausted(headers: &Headers, body: Option<&[u8]>) -> bool {
     let exhausted = Code::RESOURCE_EXHAUSTED;
-    if let Some(value) = first(headers, GRPC_STATUS) {
+    if let Some(value) = header_value(headers, GRPC_STATUS) {
         return Code::numbered(value) == exhausted;
     }
-    let encoding = first(headers, "content-encoding").unwrap_or_default();
-    let Some(json) = body.and_then(|body| frames::inflated(body, encoding).ok()) else {
-        return false;
-    };
+
+    let encoding = header_value(headers, "content-encoding").unwrap_or_default();
+    let Some(body) = body else { return false };
+    let Ok(json) = frames::inflated(body, encoding) else { return false };
     // Serde would also read an array as a struct.
     if !json.trim_ascii_start().starts_with(b"{") {
         return false;
     }
-    serde_json::from_slice(&json).is_ok_and(|ErrorBody { code, .. }| {
-        code.get().trim_matches('"') == exhausted.name || code.get().parse() == Ok(exhausted.number)
-    })
+
+    let Ok(ErrorBody { code, .. }) = serde_json::from_slice(&json) else { return false };
+    code.get().trim_matches('"') == exhausted.name || code.get().parse() == Ok(exhausted.number)
 }
 
-fn first<'a>(headers: &'a Headers, wanted: &str) -> Option<&'a [u8]> {
+fn header_value<'a>(headers: &'a Headers, wanted: &str) -> Option<&'a [u8]> {
     headers.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_slice())
 }

@@ -22,14 +22,15 @@ pub const LAST_FRAME_MAX_BYTES: usize = 24 * 1024;
 /// The size limit for a decompressed frame or body.
 const INFLATED_MAX_BYTES: usize = 1024 * 1024;
 
-/// The content of the first frame with the flag `last`. `None` if the body ends before it.
-pub(super) fn last<'a>(body: &'a [u8], last: u8, encoding: &[u8]) -> Option<Cow<'a, [u8]>> {
+/// The content of the first frame with the flag `last_flag`. `None` if the body ends before it.
+pub(super) fn last<'a>(body: &'a [u8], last_flag: u8, encoding: &[u8]) -> Option<Cow<'a, [u8]>> {
     let mut rest = body;
     loop {
         let (&[flags, length @ ..], after_prefix) = rest.split_first_chunk::<5>()?;
         let length = usize::try_from(u32::from_be_bytes(length)).ok()?;
         let (content, after_frame) = after_prefix.split_at_checked(length)?;
-        if flags & last != 0 {
+
+        if flags & last_flag != 0 {
             let is_compressed = flags & COMPRESSED != 0;
             return if is_compressed {
                 inflated(content, encoding).ok()
@@ -41,10 +42,10 @@ pub(super) fn last<'a>(body: &'a [u8], last: u8, encoding: &[u8]) -> Option<Cow<
     }
 }
 
-/// Whether an RPC `body` has a message frame before the frame with the flag `last`. An empty message counts
+/// Whether an RPC `body` has a message frame before the frame with the flag `last_flag`. An empty message counts
 /// too.
-pub(super) fn has_message(body: &[u8], last: u8) -> bool {
-    body.first().is_some_and(|flags| flags & last == 0)
+pub(super) fn has_message(body: &[u8], last_flag: u8) -> bool {
+    body.first().is_some_and(|flags| flags & last_flag == 0)
 }
 
 /// A frame with these `flags`.

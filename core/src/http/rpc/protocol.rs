@@ -52,17 +52,20 @@ impl Protocol {
     pub(super) fn of_media_type(value: &[u8]) -> Option<Self> {
         let essence = value.split(|byte| *byte == b';').next()?.trim_ascii();
         let mut parts = essence.splitn(2, |byte| *byte == b'+');
-        let (base, codec) = (parts.next()?, parts.next());
-        let is = |name: &str| base.eq_ignore_ascii_case(name.as_bytes());
+        let base = parts.next()?;
+        let codec = parts.next();
+
+        let base_is = |name: &str| base.eq_ignore_ascii_case(name.as_bytes());
         let is_json = codec.is_some_and(|codec| codec.eq_ignore_ascii_case(b"json"));
         let by_codec = |json, proto| if is_json { json } else { proto };
-        if is("application/grpc-web") {
+
+        if base_is("application/grpc-web") {
             Some(Self::GrpcWeb(by_codec("application/grpc-web+json", "application/grpc-web+proto")))
-        } else if is("application/grpc-web-text") {
+        } else if base_is("application/grpc-web-text") {
             let media_type =
                 by_codec("application/grpc-web-text+json", "application/grpc-web-text+proto");
             Some(Self::GrpcWebText(media_type))
-        } else if is("application/connect") && codec.is_some() {
+        } else if base_is("application/connect") && codec.is_some() {
             let media_type = by_codec("application/connect+json", "application/connect+proto");
             Some(Self::ConnectStream(media_type))
         } else {
@@ -77,45 +80,52 @@ impl Protocol {
         // Put the error's kind into the message, because every client library exposes the message.
         let message = format!("{}: {}", problem.kind.slug(), problem.detail);
         let error = json!({ "code": code.name, "message": message });
-        let line = |name: &str, value: &str| (name.to_owned(), value.as_bytes().to_vec());
+
         match self {
             // Put the error in the headers, and send no frame: retry policies ignore a later error (gRFC A6).
             Self::GrpcWeb(media_type) | Self::GrpcWebText(media_type) => {
                 let mut headers = vec![
-                    line("content-type", media_type),
-                    line(GRPC_STATUS, &code.number.to_string()),
-                    line("grpc-message", &utf8_percent_encode(&message, ESCAPED).to_string()),
-                    line(
+                    header("content-type", media_type),
+                    header(GRPC_STATUS, &code.number.to_string()),
+                    header("grpc-message", &utf8_percent_encode(&message, ESCAPED).to_string()),
+                    header(
                         "access-control-expose-headers",
                         "grpc-status, grpc-message, grpc-retry-pushback-ms",
                     ),
                 ];
-                // A negative `grpc-retry-pushback-ms` stops every retry policy (gRFC A6).
-                let pushback_ms = if problem.retryable {
-                    retry_after_s.map(|seconds| i64::from(seconds).saturating_mul(1000))
-                } else {
-                    Some(-1)
-                };
-                headers
-                    .extend(pushback_ms.map(|ms| line("grpc-retry-pushback-ms", &ms.to_string())));
+                if let Some(ms) = pushback_ms(problem, retry_after_s) {
+                    headers.push(header("grpc-retry-pushback-ms", &ms.to_string()));
+                }
                 ErrorResponse { status: 200, headers, body: Vec::new() }
             }
             Self::ConnectUnary => ErrorResponse {
                 status: code.status,
-                headers: vec![line("content-type", "application/json")],
+                headers: vec![header("content-type", "application/json")],
                 body: error.to_string().into_bytes(),
             },
             Self::ConnectStream(media_type) => ErrorResponse {
                 status: 200,
-                headers: vec![line("content-type", media_type)],
+                headers: vec![header("content-type", media_type)],
                 body: frame(END_OF_STREAM, json!({ "error": error }).to_string().as_bytes()),
             },
         }
     }
 }
 
+fn header(name: &str, value: &str) -> (String, Vec<u8>) {
+    (name.to_owned(), value.as_bytes().to_vec())
+}
+
+/// The value of `grpc-retry-pushback-ms`. A negative value stops every retry policy (gRFC A6).
+fn pushback_ms(problem: &Problem, retry_after_s: Option<u32>) -> Option<i64> {
+    if !problem.retryable {
+        return Some(-1);
+    }
+    retry_after_s.map(|seconds| i64::from(seconds).saturating_mul(1000))
+}
+
 fn code_of(problem: &Problem) -> Code {
-    let is_clients_mistake = matches!(
+    let is_client_error = matches!(
         problem.kind,
         Kind::KeyMissing
             | Kind::KeyInvalid
@@ -125,9 +135,10 @@ fn code_of(problem: &Problem) -> Code {
             | Kind::HeaderInvalid
             | Kind::NotGuardable
     );
+
     if problem.retryable {
         Code::UNAVAILABLE
-    } else if is_clients_mistake {
+    } else if is_client_error {
         Code::INVALID_ARGUMENT
     } else {
         Code::FAILED_PRECONDITION
