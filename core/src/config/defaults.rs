@@ -14,36 +14,64 @@ const ORDER_TTL_S: u64 = 30 * 24 * 60 * 60;
 /// learns of a response up to a second after it was stored.
 const SESSION_WAIT_MARGIN_MS: u32 = 2_000;
 
+/// Whether [`add_defaults`] has anything to add to `rule`.
+pub(super) fn applies_to(rule: &raw::Rule) -> bool {
+    rule.profile.is_some()
+        || rule.source.is_some()
+        || rule.once_per.is_some()
+        || rule.one_at_a_time.is_some()
+        || !rule.previous.is_empty()
+}
+
 /// Adds the defaults of `rules` to `config`. Fields that it already has stay.
 pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
-    let written = config.get_mut("rules").and_then(Value::as_array_mut);
-    for (rule, written) in rules.iter().zip(written.into_iter().flatten()) {
-        for (at, previous) in rule.previous.iter().enumerate() {
-            complete_previous(rule, written, at, previous);
+    let Some(written_rules) = config.get_mut("rules").and_then(Value::as_array_mut) else { return };
+
+    for (rule, written) in rules.iter().zip(written_rules) {
+        for (index, previous) in rule.previous.iter().enumerate() {
+            complete_previous(rule, written, index, previous);
         }
-        // `one_at_a_time` excludes these three. Their defaults would cause errors about fields that nobody wrote.
-        let has_keys = rule.one_at_a_time.is_none();
-        if rule.once_per.is_some() && has_keys {
-            merge(written, json!({ "ttl_s": ORDER_TTL_S }));
-        }
-        let profile = rule.profile.filter(|_| has_keys).map(|it| it.defaults(rule.source));
-        let source = rule.source.filter(|_| has_keys).map(Source::defaults);
-        let session = rule.one_at_a_time.as_ref().map(|part| session_defaults(rule, part));
-        for mut defaults in [profile, source, session].into_iter().flatten() {
-            keep_own_statuses(written, &mut defaults);
-            keep_own_key(written.get("key"), &mut defaults, rule.source);
-            require_own_key(rule, &mut defaults);
-            // A rule's own `on_conflict.reject` replaces the default `on_conflict`, because
-            // `reject` and `wait` exclude each other.
-            if let (Some(own), Some(default)) =
-                (written.pointer("/on_conflict/reject"), defaults.as_object_mut())
-                && !own.is_null()
-            {
-                default.remove("on_conflict");
-            }
-            merge(written, defaults);
-        }
+        complete_rule(rule, written);
     }
+}
+
+/// Adds the defaults of `rule` to its JSON, `written`. If several defaults have a field, the first
+/// one wins.
+fn complete_rule(rule: &raw::Rule, written: &mut Value) {
+    // `one_at_a_time` excludes `once_per`, `profile` and `source`. Their defaults would cause
+    // errors about fields that nobody wrote.
+    if let Some(part) = &rule.one_at_a_time {
+        apply_defaults(rule, written, session_defaults(rule, part));
+        return;
+    }
+
+    if rule.once_per.is_some() {
+        merge(written, json!({ "ttl_s": ORDER_TTL_S }));
+    }
+    if let Some(profile) = rule.profile {
+        apply_defaults(rule, written, profile.defaults(rule.source));
+    }
+    if let Some(source) = rule.source {
+        apply_defaults(rule, written, source.defaults());
+    }
+}
+
+/// Merges `defaults` into `written`, apart from those that conflict with the rule's own settings.
+fn apply_defaults(rule: &raw::Rule, written: &mut Value, mut defaults: Value) {
+    keep_own_statuses(written, &mut defaults);
+    if let Some(own_key) = written.get("key") {
+        keep_own_key(own_key, &mut defaults, rule.source);
+    }
+    require_own_key(rule, &mut defaults);
+
+    // A rule's own `on_conflict.reject` replaces the default `on_conflict`, because
+    // `reject` and `wait` exclude each other.
+    let has_reject = written.pointer("/on_conflict/reject").is_some_and(|reject| !reject.is_null());
+    if has_reject && let Some(defaults) = defaults.as_object_mut() {
+        defaults.remove("on_conflict");
+    }
+
+    merge(written, defaults);
 }
 
 fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
@@ -51,8 +79,10 @@ fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
     let is_secret = part.parse().is_ok_and(|part: Part| part.is_credential());
     let credentials: &[&str] =
         if is_secret { &["authorization"] } else { &["authorization", "cookie"] };
+
     let timeout_ms = rule.execute.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
     let wait_ms = timeout_ms.saturating_add(SESSION_WAIT_MARGIN_MS).min(WAIT_MAX_MS);
+
     let mut defaults = json!({
         "key": { "required": false },
         "on_conflict": { "wait": { "timeout_ms": wait_ms } },
@@ -71,36 +101,46 @@ fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
 fn complete_previous(
     rule: &raw::Rule,
     written: &mut Value,
-    at: usize,
+    index: usize,
     previous: &raw::Previous,
-) -> Option<()> {
-    let unchanged = ["key", "client", "fingerprint"].map(|name| (name, written.get(name).cloned()));
-    let of_orders = ["once_per", "orders"].map(|name| (name, written.get(name).cloned()));
-    let entry = written.get_mut("previous")?.get_mut(at)?.as_object_mut()?;
-    for (name, unchanged) in of_orders {
-        entry.entry(name).or_insert(unchanged.unwrap_or_default());
+) {
+    let current_fields =
+        ["key", "client", "fingerprint"].map(|name| (name, written.get(name).cloned()));
+    let current_order_fields =
+        ["once_per", "orders"].map(|name| (name, written.get(name).cloned()));
+
+    let entry = written.get_mut("previous").and_then(|entries| entries.get_mut(index));
+    let Some(Value::Object(entry)) = entry else { return };
+
+    for (name, current) in current_order_fields {
+        entry.entry(name).or_insert(current.unwrap_or_default());
     }
+
     let profile = if entry.contains_key("profile") { previous.profile } else { rule.profile };
     let source = if entry.contains_key("source") { previous.source } else { rule.source };
-    let mut defaults = [profile.map(|it| it.defaults(source)), source.map(Source::defaults)];
+    let mut all_defaults =
+        [profile.map(|profile| profile.defaults(source)), source.map(Source::defaults)];
     entry.insert("source".to_owned(), json!(source));
-    for (name, unchanged) in unchanged {
-        let field = entry.remove(name).or(unchanged).filter(|it| !it.is_null());
+
+    for (name, current) in current_fields {
+        let field = entry.remove(name).or(current).filter(|field| !field.is_null());
         if name == "client" && field.is_none() {
             // Leave `client` unset in this entry of the rule's `previous` settings: it defaults to the name of the
             // entry's webhook `source`.
             continue;
         }
+
         let mut field = field.unwrap_or_else(|| json!({}));
-        for defaults in defaults.iter_mut().flatten() {
-            keep_own_key(Some(&field).filter(|_| name == "key"), defaults, source);
+        for defaults in all_defaults.iter_mut().flatten() {
+            if name == "key" {
+                keep_own_key(&field, defaults, source);
+            }
             if let Some(default) = defaults.get(name) {
                 merge(&mut field, default.clone());
             }
         }
         entry.insert(name.to_owned(), field);
     }
-    Some(())
 }
 
 /// Drops the default `key.required` if the rule itself says where the key is: the defaults of a `profile` or
@@ -108,8 +148,9 @@ fn complete_previous(
 /// cannot require a key.
 fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
     let raw::Key { header, also, body, query, parts, fallback, .. } = &rule.key;
-    let has_no_list = also.is_empty() && parts.is_empty() && fallback.is_empty();
-    let names_key = header.is_some() || body.is_some() || query.is_some() || !has_no_list;
+    let has_list = !also.is_empty() || !parts.is_empty() || !fallback.is_empty();
+    let names_key = header.is_some() || body.is_some() || query.is_some() || has_list;
+
     if names_key
         && rule.on_state_failure != OnStateFailure::Pass
         && let Some(key) = defaults.get_mut("key").and_then(Value::as_object_mut)
@@ -120,16 +161,34 @@ fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
 
 /// Removes a webhook sender's `key.parts` and `key.fallback` from `defaults` if the rule's `own` settings say
 /// where the key is.
-fn keep_own_key(own: Option<&Value>, defaults: &mut Value, source: Option<Source>) -> Option<()> {
-    let (own, key) = (own?, defaults.get_mut("key")?.as_object_mut()?);
-    let has = |name| own.get(name).is_some_and(|it| !it.is_null() && *it != json!([]));
-    if ["header", "also", "body", "query", "parts"].into_iter().any(has) {
-        key.remove("parts")?;
-        key.remove("fallback");
+fn keep_own_key(own: &Value, defaults: &mut Value, source: Option<Source>) {
+    let Some(Value::Object(default_key)) = defaults.get_mut("key") else { return };
+
+    let names_key =
+        ["header", "also", "body", "query", "parts"].into_iter().any(|name| is_set(own, name));
+    if !names_key {
+        return;
     }
+
+    // Only the defaults of a webhook sender have `parts`.
+    if default_key.remove("parts").is_none() {
+        return;
+    }
+    default_key.remove("fallback");
+
     // Keep the webhook sender's id header: `key.also` adds further headers, and does not replace it.
-    let header = source?.sender().first_id.filter(|it| has("also") && !it.contains(':'))?;
-    key.insert("header".to_owned(), header.into()).map(drop)
+    if let Some(source) = source
+        && let Some(header) = source.sender().first_id
+        && is_set(own, "also")
+        && !header.contains(':')
+    {
+        default_key.insert("header".to_owned(), header.into());
+    }
+}
+
+/// Whether `object` has the field `name`, and its value is neither `null` nor `[]`.
+fn is_set(object: &Value, name: &str) -> bool {
+    object.get(name).is_some_and(|value| !value.is_null() && *value != json!([]))
 }
 
 /// Merges the HTTP status lists of the default `outcomes` into the rule's. A status that the rule lists itself
@@ -139,12 +198,14 @@ fn keep_own_statuses(rule: &mut Value, defaults: &mut Value) {
     let own = rule.get("outcomes").and_then(Value::as_object).cloned().unwrap_or_default();
     let is_own =
         |status: &Value| own.values().filter_map(Value::as_array).any(|list| list.contains(status));
+
     let mut outcomes = own.clone();
     for (name, list) in lists {
         let added = list.as_array().into_iter().flatten().filter(|status| !is_own(status)).cloned();
         let own = own.get(&name).and_then(Value::as_array).into_iter().flatten().cloned();
         outcomes.insert(name, own.chain(added).collect());
     }
+
     if let Some(rule) = rule.as_object_mut() {
         rule.insert("outcomes".to_owned(), Value::Object(outcomes));
     }

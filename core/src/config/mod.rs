@@ -5,6 +5,7 @@
 
 mod defaults;
 mod errors;
+mod foreign_orders;
 mod matching;
 mod profile;
 mod raw;
@@ -35,9 +36,10 @@ pub use crate::http::part::Part;
 pub use crate::http::syntax::plain_host;
 
 /// What commands and the status advise about a service that sheds load.
-pub const ADVICE_ON_503: &str = "If your service itself answers 503 only before any work, give the rule \
-    `\"outcomes\": { \"not_done\": [503] }`, so that retries run. That is not safe behind a sidecar or another \
-    proxy, which also answers 503 for a lost response.";
+pub const ADVICE_ON_503: &str = "If your service itself answers 503 only before any work, give the \
+                                 rule `\"outcomes\": { \"not_done\": [503] }`, so that retries \
+                                 run. That is not safe behind a sidecar or another proxy, which \
+                                 also answers 503 for a lost response.";
 
 /// Identifies a configuration's text in a gauge. It is never 0, and small enough for Prometheus to keep it exactly.
 #[must_use]
@@ -46,7 +48,7 @@ pub fn checksum(text: &[u8]) -> u64 {
     u32::from_be_bytes(digest.first_chunk().copied().unwrap_or_default()).max(1).into()
 }
 
-/// The rule name with which an Envoy route's metadata turn guarding off: `{"latchkey": {"rule": "off"}}`.
+/// The rule name with which an Envoy route's metadata turns guarding off: `{"latchkey": {"rule": "off"}}`.
 pub const NO_RULE: &str = "off";
 
 /// The namespace of a configuration that names none.
@@ -139,26 +141,23 @@ impl Config {
     /// Everything that is wrong.
     pub fn from_json(json: &[u8]) -> Result<Self, ConfigErrors> {
         let shape::Shape { mut config, mut value, mut errors } = shape::read(json)?;
+
         let rules = config.rules.as_deref().unwrap_or_default();
-        let inherits = |it: &raw::Rule| {
-            it.profile.is_some()
-                || it.source.is_some()
-                || it.once_per.is_some()
-                || it.one_at_a_time.is_some()
-                || !it.previous.is_empty()
-        };
-        if rules.iter().any(inherits) {
+        if rules.iter().any(defaults::applies_to) {
             defaults::add_defaults(rules, &mut value);
             // Parse from text again: a second deserializer, for `Value`, would make the filter larger.
             let completed = shape::read(value.to_string().as_bytes())?;
             config = completed.config;
             errors.extend(completed.errors);
         }
+
         match validate::config(config) {
             Ok(config) if errors.is_empty() => return Ok(config),
             Ok(_) => {}
             Err(mut invalid) => {
-                invalid.retain(|later| !errors.iter().any(|it| shape::follows_from(later, it)));
+                invalid.retain(|later| {
+                    !errors.iter().any(|earlier| shape::follows_from(later, earlier))
+                });
                 errors.extend(invalid);
             }
         }
@@ -182,6 +181,7 @@ impl Config {
         if !target.has_parent_segment() {
             return matching.next();
         }
+
         // `/comments/../payments` matches two rules. A lenient rule for comments must not let the
         // payment pass, so the first of the strictest rules wins.
         matching.min_by_key(|(_, rule)| leniency(rule))
@@ -202,57 +202,6 @@ impl Config {
         rules
     }
 
-    /// Whether a stored order belongs to a rule whose `orders` setting, which names its set of orders, differs
-    /// from `rule`'s. `rule` has found the order under a previous storage name. The order's `request` and
-    /// `rule_name` are as in its [`Subject`](crate::record::Subject).
-    ///
-    /// Say that a configuration had one rule for payments, and now also has one for refunds. Both also look up
-    /// the orders that were stored without an `orders` name. Such an order is foreign only if no rule with the
-    /// same `orders` could have stored it. If that is unclear, the order belongs to both rules: that may block
-    /// a refund, but pays nothing twice.
-    #[must_use]
-    pub fn is_foreign_order(&self, rule: &Rule, request: &str, rule_name: &str) -> bool {
-        fn orders_of(rule: &Rule) -> Option<&Option<String>> {
-            rule.once_per.as_ref().map(|once_per| &once_per.orders)
-        }
-        // A stored path near the length limit may have been truncated at a character boundary.
-        let is_whole = request.len() + char::MAX.len_utf8() <= REQUEST_BYTES_MAX;
-        let target = request.split_once(' ').filter(|_| is_whole);
-        let target =
-            target.map(|(method, path)| Target::new(vec![method.as_bytes()], b"", path.as_bytes()));
-        let has_path =
-            |rule: &&Rule| target.as_ref().is_some_and(|target| rule.matches.has_endpoint(target));
-
-        // An order's record has the request's path but not its host. So any rule that matches the path may have
-        // stored the order, up to the first rule that takes all these requests.
-        let mut reached = Vec::new();
-        for owner in self.rules.iter().filter(has_path) {
-            reached.push(owner);
-            if owner.matches.hosts.is_empty() && !owner.may_pass_on() {
-                break;
-            }
-        }
-        // Of rules that differ only in `match.when`, the one that the order names has stored it.
-        if let Some(named) = reached
-            .iter()
-            .copied()
-            .find(|owner| owner.name == rule_name && owner.once_per.is_some())
-        {
-            reached.retain(|owner| {
-                owner.name == rule_name || owner.matches.hosts != named.matches.hosts
-            });
-        }
-        let mut owners: Vec<_> = reached.into_iter().filter_map(orders_of).collect();
-        // The rule named in the order's record may also have stored the order: an Envoy route can select a rule by
-        // name, and that rule then needs no path, and need not be the first match.
-        if let Some((_, named)) = self.rule_named(rule_name.as_bytes())
-            && (owners.is_empty() || named.matches.paths.is_empty() || has_path(&named))
-        {
-            owners.extend(orders_of(named));
-        }
-        !owners.is_empty() && owners.into_iter().all(|orders| Some(orders) != orders_of(rule))
-    }
-
     /// The rule of this name, and its index.
     #[must_use]
     pub fn rule_named(&self, name: &[u8]) -> Option<(usize, &Rule)> {
@@ -260,8 +209,19 @@ impl Config {
     }
 }
 
-fn leniency(rule: &Rule) -> (bool, bool) {
-    (rule.mode != RuleMode::Enforce, !rule.key.required && !rule.key.is_session)
+/// How readily a rule lets a request pass unguarded. The strictest rule sorts first, and the first
+/// field counts most.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Leniency {
+    only_observes: bool,
+    is_key_optional: bool,
+}
+
+fn leniency(rule: &Rule) -> Leniency {
+    Leniency {
+        only_observes: rule.mode != RuleMode::Enforce,
+        is_key_optional: !rule.key.required && !rule.key.is_session,
+    }
 }
 
 #[cfg(test)]

@@ -49,6 +49,7 @@ impl Profile {
         // quotes, so it would miss keys that were stored with their quotes stripped. Keys are optional, because
         // stripe-php sends none unless retries are on (CurlClient.php).
         let stripe_key = json!({ "syntax": "any", "required": false });
+
         match self {
             Self::Stripe => json!({
                 // A rule with a webhook `source` takes its key settings from that source instead.
@@ -93,11 +94,16 @@ impl Source {
 
 /// The rule defaults that all webhook senders share. `days` is how long events are kept.
 fn events(days: u64) -> Value {
+    let retryable: Vec<u16> = (300..=499).filter(|status| !may_hide_success(*status)).collect();
+
     json!({
         // Forward the event id unchanged, because it may be signed. Scope it by URL, because one event can go to
         // several addresses.
         "key": {
-            "syntax": "opaque", "upstream": "client", "scope": "url", "length_max": KEY_LENGTH_MAX_BYTES,
+            "syntax": "opaque",
+            "upstream": "client",
+            "scope": "url",
+            "length_max": KEY_LENGTH_MAX_BYTES,
         },
         // Ignore the body, because redeliveries of one webhook can differ, for example in a counter.
         "fingerprint": { "body": "ignore" },
@@ -105,7 +111,7 @@ fn events(days: u64) -> Value {
         "on_conflict": { "wait": { "timeout_ms": EXECUTE_TIMEOUT_DEFAULT_MS } },
         // Store only a success as final. Otherwise the rejection of a forged webhook would be replayed to the real one.
         "outcomes": {
-            "retryable": (300..=499).filter(|it| !may_hide_success(*it)).collect::<Vec<u16>>(),
+            "retryable": retryable,
             "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>(),
         },
         "responses": { "errors": "events" },
@@ -117,12 +123,14 @@ fn events(days: u64) -> Value {
 
 /// Adds the fields of `defaults` that are missing in `value`.
 pub(super) fn merge(value: &mut Value, defaults: Value) {
-    if let (Value::Object(value), Value::Object(defaults)) = (value, defaults) {
-        for (name, default) in defaults {
-            match value.get_mut(&name) {
-                Some(value) => merge(value, default),
-                None => drop(value.insert(name, default)),
-            }
+    let Value::Object(fields) = value else { return };
+    let Value::Object(defaults) = defaults else { return };
+
+    for (name, default) in defaults {
+        if let Some(field) = fields.get_mut(&name) {
+            merge(field, default);
+        } else {
+            fields.insert(name, default);
         }
     }
 }

@@ -17,7 +17,7 @@ use super::raw;
 /// A serde error in the configuration, with the field at which parsing stopped.
 #[derive(Debug, Default, thiserror::Error)]
 #[error("{message}")]
-pub(super) struct Stop {
+pub(super) struct ParseError {
     /// The field's path for users, such as `rules[0].lease_ms`.
     pub(super) path: String,
     /// The field's path as a JSON pointer.
@@ -26,7 +26,7 @@ pub(super) struct Stop {
 }
 
 /// A box keeps the many results of serde's code small.
-type Error = Box<Stop>;
+type Error = Box<ParseError>;
 type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// One JSON value.
@@ -36,24 +36,33 @@ struct Reader<'de>(&'de RawValue);
 /// The members of an object, in their order and with their duplicates, or the items of a list, which have no names.
 #[derive(Default)]
 struct Children<'de> {
-    all: Vec<(Option<String>, Reader<'de>)>,
+    all: Vec<Child<'de>>,
     /// How many children serde has read.
     position: usize,
 }
 
+struct Child<'de> {
+    name: Option<String>,
+    value: Reader<'de>,
+}
+
 /// Reads a configuration. The caller has parsed `json` as a [`Value`], which limits its depth.
-pub(super) fn parse(json: &[u8]) -> Result<raw::Config, Stop> {
-    let whole = serde_json::from_slice(json).map_err(Error::custom);
-    whole.and_then(|whole| raw::Config::deserialize(Reader(whole))).map_err(|stop| {
-        let path = stop.path.strip_prefix('.').unwrap_or(WHOLE).to_owned();
-        Stop { path, ..*stop }
+pub(super) fn parse(json: &[u8]) -> Result<raw::Config, ParseError> {
+    deserialize(json).map_err(|error| {
+        let path = error.path.strip_prefix('.').unwrap_or(WHOLE).to_owned();
+        ParseError { path, ..*error }
     })
+}
+
+fn deserialize(json: &[u8]) -> Result<raw::Config> {
+    let document = serde_json::from_slice(json).map_err(Error::custom)?;
+    raw::Config::deserialize(Reader(document))
 }
 
 impl de::Error for Error {
     #[inline(never)]
     fn custom<T: Display>(message: T) -> Self {
-        Self::new(Stop { message: message.to_string(), ..Stop::default() })
+        Self::new(ParseError { message: message.to_string(), ..ParseError::default() })
     }
 }
 
@@ -62,6 +71,10 @@ impl de::Error for Error {
 impl<'de> Reader<'de> {
     fn starts_with(self, first: char) -> bool {
         self.0.get().starts_with(first)
+    }
+
+    fn is_null(self) -> bool {
+        self.starts_with('n')
     }
 
     #[inline(never)]
@@ -85,7 +98,7 @@ impl<'de> Reader<'de> {
             return Ok(name);
         }
         match self.children()?.all.as_slice() {
-            [(Some(name), content)] if content.starts_with('n') => Ok(name.clone()),
+            [Child { name: Some(name), value }] if value.is_null() => Ok(name.clone()),
             _ => Err(Error::custom("invalid type, expected a string")),
         }
     }
@@ -141,7 +154,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if self.starts_with('n') { visitor.visit_none() } else { visitor.visit_some(self) }
+        if self.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
     serde::forward_to_deserialize_any! {
@@ -155,7 +168,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
 impl Children<'_> {
     /// Adds the name or the index of the current child to the front of the error's path.
     #[inline(never)]
-    fn locate(&self, mut stop: Error) -> Error {
+    fn locate(&self, mut error: Error) -> Error {
         let (in_path, in_pointer) = match self.name() {
             None => (format!("[{}]", self.position), self.position.to_string()),
             Some("") => (".\"\"".to_owned(), String::new()),
@@ -163,13 +176,14 @@ impl Children<'_> {
                 (format!(".{}", name.escape_debug()), name.replace('~', "~0").replace('/', "~1"))
             }
         };
-        stop.path = in_path + &stop.path;
-        stop.pointer = format!("/{in_pointer}{}", stop.pointer);
-        stop
+
+        error.path = in_path + &error.path;
+        error.pointer = format!("/{in_pointer}{}", error.pointer);
+        error
     }
 
     fn name(&self) -> Option<&str> {
-        self.all.get(self.position)?.0.as_deref()
+        self.all.get(self.position)?.name.as_deref()
     }
 }
 
@@ -182,14 +196,14 @@ impl<'de> Visitor<'de> for Children<'de> {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
         while let Some((name, value)) = map.next_entry()? {
-            self.all.push((Some(name), Reader(value)));
+            self.all.push(Child { name: Some(name), value: Reader(value) });
         }
         Ok(self)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Self, A::Error> {
         while let Some(item) = list.next_element()? {
-            self.all.push((None, Reader(item)));
+            self.all.push(Child { name: None, value: Reader(item) });
         }
         Ok(self)
     }
@@ -200,13 +214,13 @@ impl<'de> MapAccess<'de> for Children<'de> {
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
         let Some(name) = self.name() else { return Ok(None) };
-        seed.deserialize(StrDeserializer::new(name)).map(Some).map_err(|stop| self.locate(stop))
+        seed.deserialize(StrDeserializer::new(name)).map(Some).map_err(|error| self.locate(error))
     }
 
     #[inline(never)]
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
-        let (_, child) = self.all.get(self.position).ok_or_else(|| Error::custom("no value"))?;
-        let value = seed.deserialize(*child).map_err(|stop| self.locate(stop));
+        let child = self.all.get(self.position).ok_or_else(|| Error::custom("no value"))?;
+        let value = seed.deserialize(child.value).map_err(|error| self.locate(error));
         self.position += 1;
         value
     }

@@ -394,7 +394,10 @@ impl Rule {
     /// The request part, such as a cookie, that identifies a customer's session under `one_at_a_time`.
     #[must_use]
     pub fn one_at_a_time(&self) -> Option<&Part> {
-        self.key.forms.first()?.first().filter(|_| self.key.is_session)
+        if !self.key.is_session {
+            return None;
+        }
+        self.key.forms.first()?.first()
     }
 
     /// Classifies a `response` from `origin` as a final result or a failure, under the key's stored settings `terms`.
@@ -406,15 +409,16 @@ impl Rule {
         response: &UpstreamResponse<'_>,
     ) -> Meaning {
         let for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
+
         if self.key.is_session {
-            let is_answered = matches!(origin, Origin::Upstream(_) | Origin::Filter(_));
-            return session::meaning(for_key, response.status.filter(|_| is_answered));
+            let has_response = matches!(origin, Origin::Upstream(_) | Origin::Filter(_));
+            let status = if has_response { response.status } else { None };
+            return session::meaning(for_key, status);
         }
-        terms.meaning(
-            for_key,
-            response.status,
-            terms.allows_forged_events() && self.statuses.calls_final(response),
-        )
+
+        let is_event_declared_final =
+            terms.allows_forged_events() && self.statuses.calls_final(response);
+        terms.meaning(for_key, response.status, is_event_declared_final)
     }
 
     /// How much of a response is buffered for conditions and storage if Envoy's router sends the request, in bytes.
@@ -430,31 +434,34 @@ impl Rule {
         let mut names = Vec::new();
         for path in &self.matches.paths {
             let PathMatch::Regex(pattern) = path else { continue };
-            let is_session = |name: &str| matches!(self.one_at_a_time(), Some(Part::Path(session)) if session == name);
-            names.extend(
-                pattern.groups().filter(|name| is_session(name) || is_credential_name(name)),
-            );
+            names.extend(pattern.groups().filter(|name| self.hides_path_part(name)));
         }
         names
     }
 
+    fn hides_path_part(&self, name: &str) -> bool {
+        let is_session =
+            matches!(self.one_at_a_time(), Some(Part::Path(session)) if session == name);
+        is_session || is_credential_name(name)
+    }
+
     /// The rule's key settings: the current ones, then those of `previous`.
     pub fn keys(&self) -> impl Iterator<Item = &KeyRule> {
-        [&self.key].into_iter().chain(self.previous.iter().map(|it| &it.key))
+        [&self.key].into_iter().chain(self.previous.iter().map(|previous| &previous.key))
     }
 
     /// The rule's client settings: the current ones, then those of `previous`.
     pub fn clients(&self) -> impl Iterator<Item = &ClientRule> {
-        [&self.client].into_iter().chain(self.previous.iter().map(|it| &it.client))
+        [&self.client].into_iter().chain(self.previous.iter().map(|previous| &previous.client))
     }
 
     /// The rule's current fingerprint settings and those of `previous`, without duplicates.
     #[must_use]
     pub fn recipes(&self) -> Vec<&Recipe> {
+        let previous_recipes = self.previous.iter().flat_map(|previous| &previous.fingerprints);
+
         let mut recipes = Vec::new();
-        for recipe in
-            self.fingerprints.iter().chain(self.previous.iter().flat_map(|it| &it.fingerprints))
-        {
+        for recipe in self.fingerprints.iter().chain(previous_recipes) {
             if !recipes.contains(&recipe) {
                 recipes.push(recipe);
             }
@@ -477,12 +484,17 @@ impl Rule {
     /// Whether a webhook that gets this error will not reach the service until an operator acts.
     #[must_use]
     pub fn refuses_for_good(&self, kind: Kind) -> bool {
+        if kind == Kind::TooManyHeld {
+            return true;
+        }
+
         let has_reached_service = matches!(
             kind,
             Kind::RequestInProgress | Kind::OutcomeUnknown | Kind::ReplayUnavailable
         );
-        let is_retried = self.source.is_none_or(|it| it.sender().retries);
-        kind == Kind::TooManyHeld || !(has_reached_service || kind.retryable() && is_retried)
+        let sender_retries = self.source.is_none_or(|source| source.sender().retries);
+        let will_be_retried = kind.retryable() && sender_retries;
+        !has_reached_service && !will_be_retried
     }
 
     /// Whether requests pass unguarded if the server is unavailable.

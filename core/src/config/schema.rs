@@ -119,7 +119,7 @@ pub(super) fn one_way() -> Value {
 
 /// A schema that requires `field`, and forbids the other `fields`.
 fn only(field: &str, fields: &[&str]) -> Value {
-    let others: Vec<_> = fields.iter().copied().filter(|it| *it != field).collect();
+    let others: Vec<_> = fields.iter().copied().filter(|other| *other != field).collect();
     let mut properties = absent(&others);
     properties.insert(field.to_owned(), json!({ "not": nothing() }));
     json!({ "required": [field], "properties": properties })

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::errors::{ConfigError, ConfigErrors, ERRORS_MAX};
 use super::raw;
-use super::reader::{Stop, parse};
+use super::reader::{ParseError, parse};
 
 /// The most characters of an invalid value that an error repeats.
 const SHOWN_MAX: usize = 40;
@@ -31,29 +31,35 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
     // Editors on Windows begin a file with a byte order mark.
     let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
     let mut value: Value = serde_json::from_slice(json)?;
-    let first_stop = match parse(json) {
+
+    let first_error = match parse(json) {
         Ok(config) => return Ok(Shape { config, value, errors: Vec::new() }),
-        Err(stop) => stop,
+        Err(error) => error,
     };
+
     let mut errors = Vec::new();
     let mut config = None;
     while config.is_none() && errors.len() <= ERRORS_MAX {
         match parse(value.to_string().as_bytes()) {
             Ok(rest) => config = Some(rest),
-            Err(stop) => {
-                let reason = take_out(&mut value, &stop);
-                errors.push(ConfigError { path: stop.path, reason });
-                if stop.pointer.is_empty() {
+            Err(error) => {
+                let reason = take_out(&mut value, &error);
+                errors.push(ConfigError { path: error.path, reason });
+
+                let is_whole_document = error.pointer.is_empty();
+                if is_whole_document {
                     break;
                 }
             }
         }
     }
+
     // Report a duplicate field from the first parse of the JSON text, because the parsed `value` keeps only the
     // field's last occurrence.
-    if errors.is_empty() || first_stop.message.starts_with("duplicate field") {
-        errors.insert(0, ConfigError { path: first_stop.path, reason: first_stop.message });
+    if errors.is_empty() || first_error.message.starts_with("duplicate field") {
+        errors.insert(0, ConfigError { path: first_error.path, reason: first_error.message });
     }
+
     match config {
         Some(config) => Ok(Shape { config, value, errors }),
         None => Err(ConfigErrors::new(errors)),
@@ -61,18 +67,20 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
 }
 
 /// Removes the field at which serde has stopped. Returns what is wrong with the field.
-fn take_out(config: &mut Value, stop: &Stop) -> String {
-    if stop.message.starts_with("unknown field") {
-        remove(config, &stop.pointer, Value::Null);
-        return format!("unknown field. Use {}", choices(&stop.message));
+fn take_out(config: &mut Value, error: &ParseError) -> String {
+    if error.message.starts_with("unknown field") {
+        remove(config, &error.pointer, Value::Null);
+        return format!("unknown field. Use {}", choices(&error.message));
     }
+
     // Find out what the field expects by parsing a value that no field accepts. Serde's error then lists the fields of
     // an object or the variants of an enum.
     let probe = json!({ "?": null });
-    let found = config.pointer_mut(&stop.pointer).map(|value| std::mem::replace(value, probe));
-    let answer = parse(config.to_string().as_bytes()).err().map(|stop| stop.message);
-    let Expected { description, placeholder } = expected(&answer.unwrap_or_default());
-    remove(config, &stop.pointer, placeholder);
+    let found = config.pointer_mut(&error.pointer).map(|value| std::mem::replace(value, probe));
+    let probe_message = parse(config.to_string().as_bytes()).err().map(|error| error.message);
+    let Expected { description, placeholder } = expected(&probe_message.unwrap_or_default());
+
+    remove(config, &error.pointer, placeholder);
     format!("{} is invalid. Use {description}", shown(&found.unwrap_or_default()))
 }
 
@@ -124,10 +132,10 @@ fn shown(value: &Value) -> String {
 /// Removing a mistyped `client.header` leaves a `client` without a name, and removing a mistyped `rules[0]`
 /// leaves a rule without a `client`.
 pub(super) fn follows_from(later: &ConfigError, earlier: &ConfigError) -> bool {
-    let contains = |outer: &str, inner: &str| {
-        inner
-            .strip_prefix(outer)
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
-    };
     contains(&earlier.path, &later.path) || contains(&later.path, &earlier.path)
+}
+
+/// Whether the field at the path `inner` is the field at `outer`, or is inside it.
+fn contains(outer: &str, inner: &str) -> bool {
+    inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }

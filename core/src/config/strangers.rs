@@ -16,15 +16,19 @@ impl Rule {
         if self.key.is_session {
             return None;
         }
+
         let are_events = self.is_for_events();
         let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
         // A webhook's client header is no authentication: senders name their account in it, and anyone can set it.
         let is_named_by_sender = are_events && matches!(self.client.name, ClientName::Header(_));
-        let own_name = match &self.client.realm {
+
+        let name_without_realm = match &self.client.realm {
             Some(realm) => client.strip_prefix(realm).and_then(|rest| rest.strip_prefix(':')),
             None => Some(client),
         };
-        let is_anonymous = self.client.missing == MissingClient::Anonymous && own_name == Some("");
+        let is_anonymous =
+            self.client.missing == MissingClient::Anonymous && name_without_realm == Some("");
+
         let is_certain = match self.open_to_strangers {
             Some(true) => true,
             None if is_fixed || is_anonymous => are_events,

@@ -78,33 +78,19 @@ impl Match {
     #[must_use]
     pub fn path_value(&self, target: &Target<'_>, name: &str) -> Option<Vec<u8>> {
         self.with_groups(target, |groups| {
-            Some(percent_encoding::percent_decode_str(groups.name(name)?.as_str()).collect())
+            let value = groups.name(name)?.as_str();
+            Some(percent_encoding::percent_decode_str(value).collect())
         })
     }
 
     /// The path with `{name}` in place of each parameter in `hidden`. `None` if no pattern fits.
     #[must_use]
     pub fn path_without(&self, target: &Target<'_>, hidden: &[&str]) -> Option<String> {
-        self.with_groups(target, |groups| {
-            let (path, mut shown, mut end) = (groups.get(0)?.as_str(), String::new(), 0);
-            let mut spans: Vec<_> = hidden
-                .iter()
-                .filter_map(|name| {
-                    groups.name(name).map(|group| (group.start(), group.end(), name))
-                })
-                .collect();
-            sort(&mut spans);
-            for (start, next_end, name) in spans {
-                // Groups can be nested.
-                if let Some(before) = path.get(end..start) {
-                    shown.extend([before, "{", name, "}"]);
-                }
-                end = end.max(next_end);
-            }
-            Some(shown + path.get(end..)?)
-        })
+        self.with_groups(target, |groups| hide_groups(&groups, hidden))
     }
 
+    /// Calls `then` with the groups of the first pattern that fits the path. The path's most
+    /// normalized form is tried first.
     fn with_groups<T>(
         &self,
         target: &Target<'_>,
@@ -113,6 +99,7 @@ impl Match {
         if target.is_too_long_for_patterns() {
             return None;
         }
+
         for path in target.paths_by_normality() {
             let path = String::from_utf8_lossy(&path);
             for listed in &self.paths {
@@ -129,23 +116,33 @@ impl Match {
     /// Whether one of the rule's patterns may fit the path, which is too long to try it.
     #[must_use]
     pub fn is_path_too_long(&self, target: &Target<'_>) -> bool {
-        let may_fit = |listed: &PathMatch| matches!(listed, PathMatch::Regex(pattern) if target.paths().any(|path| pattern.has_start_of(path)));
-        target.is_too_long_for_patterns() && self.paths.iter().any(may_fit)
+        if !target.is_too_long_for_patterns() {
+            return false;
+        }
+
+        self.paths.iter().any(|listed| match listed {
+            PathMatch::Regex(pattern) => target.paths().any(|path| pattern.has_start_of(path)),
+            PathMatch::Prefix(_) | PathMatch::Exact(_) => false,
+        })
     }
 
     /// Whether the request has one of the rule's HTTP methods.
     #[must_use]
     pub fn has_method(&self, target: &Target<'_>) -> bool {
-        let is = |method: &&[u8]| {
-            self.methods.iter().any(|it| it.as_bytes().eq_ignore_ascii_case(method))
-        };
-        target.methods.iter().any(is)
+        target.methods.iter().any(|method| self.lists_method(method))
+    }
+
+    fn lists_method(&self, method: &[u8]) -> bool {
+        self.methods.iter().any(|listed| listed.as_bytes().eq_ignore_ascii_case(method))
+    }
+
+    fn lists_path(&self, path: &[u8]) -> bool {
+        self.paths.iter().any(|listed| listed.matches(path, self.ignore_case))
     }
 
     /// Whether the request matches one of the rule's HTTP methods and one of its paths.
     pub(super) fn has_endpoint(&self, target: &Target<'_>) -> bool {
-        let is_listed = |path| self.paths.iter().any(|it| it.matches(path, self.ignore_case));
-        self.has_method(target) && target.paths().any(is_listed)
+        self.has_method(target) && target.paths().any(|path| self.lists_path(path))
     }
 
     /// Whether the rule guards a request to this target.
@@ -175,6 +172,28 @@ impl Match {
     }
 }
 
+/// The matched path, with `{name}` in place of each of the `hidden` groups.
+fn hide_groups(groups: &Captures<'_>, hidden: &[&str]) -> Option<String> {
+    let path = groups.get(0)?.as_str();
+    let mut spans: Vec<_> = hidden
+        .iter()
+        .filter_map(|name| groups.name(name).map(|group| (group.start(), group.end(), name)))
+        .collect();
+    sort(&mut spans);
+
+    let mut shown = String::new();
+    let mut consumed = 0;
+    for (start, end, name) in spans {
+        // Groups can be nested.
+        if let Some(before) = path.get(consumed..start) {
+            shown.extend([before, "{", name, "}"]);
+        }
+        consumed = consumed.max(end);
+    }
+
+    Some(shown + path.get(consumed..)?)
+}
+
 // === impl Host ===
 
 impl Host {
@@ -190,7 +209,7 @@ impl Host {
 
     fn matches(&self, host: &[u8]) -> bool {
         match self {
-            Self::Exact(it) => host == it.as_bytes(),
+            Self::Exact(exact) => host == exact.as_bytes(),
             Self::Below(end) => host.len() > end.len() && host.ends_with(end.as_bytes()),
         }
     }
@@ -200,21 +219,24 @@ impl Host {
 
 impl PathMatch {
     fn matches(&self, path: &[u8], ignore_case: bool) -> bool {
-        let equal = |one: &[u8], other: &str| {
-            if ignore_case {
-                one.eq_ignore_ascii_case(other.as_bytes())
-            } else {
-                one == other.as_bytes()
-            }
-        };
         match self {
-            Self::Prefix(prefix) => path.get(..prefix.len()).is_some_and(|it| equal(it, prefix)),
-            Self::Exact(exact) => equal(path, exact),
+            Self::Prefix(prefix) => {
+                path.get(..prefix.len()).is_some_and(|start| is_equal(start, prefix, ignore_case))
+            }
+            Self::Exact(exact) => is_equal(path, exact, ignore_case),
             // A pattern's work grows with the path, and the worker's payments would wait for it.
-            Self::Regex(it) if path.len() > PATH_BYTES_MAX => it.has_start_of(path),
+            Self::Regex(pattern) if path.len() > PATH_BYTES_MAX => pattern.has_start_of(path),
             // Envoy only accepts ASCII paths.
-            Self::Regex(it) => it.regex.is_match(&String::from_utf8_lossy(path)),
+            Self::Regex(pattern) => pattern.regex.is_match(&String::from_utf8_lossy(path)),
         }
+    }
+}
+
+fn is_equal(path: &[u8], listed: &str, ignore_case: bool) -> bool {
+    if ignore_case {
+        path.eq_ignore_ascii_case(listed.as_bytes())
+    } else {
+        path == listed.as_bytes()
     }
 }
 
@@ -229,6 +251,7 @@ impl PathRegex {
         // Compile it alone first: `a)|(b` would close the group that anchors it.
         let compile = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
         compile(pattern)?;
+
         let flag = if ignore_case { "i" } else { "" };
         let regex = compile(&format!("^(?{flag}:{pattern})$"))?;
         Ok(Self { pattern: pattern.to_owned(), template: None, regex, ends: fixed_ends(pattern) })
@@ -239,7 +262,9 @@ impl PathRegex {
     /// # Errors
     /// If a `{name}` is malformed or repeated.
     pub fn from_template(template: &str, ignore_case: bool) -> Result<Self, String> {
-        const INVALID: &str = "has an invalid `{name}`. Use letters, digits and `_`, and each name once, as in `/carts/{cart}/complete`";
+        const INVALID: &str = "has an invalid `{name}`. Use letters, digits and `_`, and each name \
+                               once, as in `/carts/{cart}/complete`";
+
         let mut pieces = template.strip_suffix('/').unwrap_or(template).split('{');
         let mut pattern = regex_lite::escape(pieces.next().unwrap_or_default());
         for piece in pieces {
@@ -252,11 +277,13 @@ impl PathRegex {
         if pattern.contains('}') || template.contains("}{") {
             return Err(INVALID.to_owned());
         }
+
         // Rails and Django REST framework take `/7/pay.js` for `/7/pay`. But an id may have a dot of its own.
         pattern = match pattern.strip_suffix("]+)") {
             Some(start) => format!(r"{start}]+?)(?:\.json|\.xml)?/?"),
             None => pattern + r"(?:\.[^/.]+)?/?",
         };
+
         let compiled = Self::new(&pattern, ignore_case).map_err(|_| INVALID)?;
         Ok(Self { template: Some(template.to_owned()), ends: fixed_ends(template), ..compiled })
     }

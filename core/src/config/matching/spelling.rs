@@ -33,10 +33,12 @@ pub(super) fn readings(path: &[u8]) -> Vec<Vec<u8>> {
     if !has_special_byte && !path.windows(2).any(|pair| matches!(pair, b"/." | b"//")) {
         return Vec::new();
     }
+
     let mut decodings = vec![path.to_vec()];
     for slashes in SLASHES {
         add_new(&mut decodings, decode(path, slashes));
     }
+
     let mut readings = decodings.clone();
     for decoding in &decodings {
         for removes in
@@ -45,6 +47,7 @@ pub(super) fn readings(path: &[u8]) -> Vec<Vec<u8>> {
             add_new(&mut readings, resolve(decoding, removes));
         }
     }
+
     readings.retain(|reading| reading != path);
     readings
 }
@@ -61,6 +64,7 @@ pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
     if !path.windows(2).any(is_special) {
         return None;
     }
+
     let decoded = decode_if(path, is_unreserved, true);
     let normal = resolve(&resolve(&decoded, Removes::Nothing), Removes::EmptySegments);
     (normal != path).then_some(normal)
@@ -68,9 +72,12 @@ pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
 
 /// The fully normalized forms of `path`. The first form leaves `%2F` and `%3B` encoded, as part of a segment.
 pub(super) fn normal_readings(path: &[u8]) -> [Vec<u8>; 3] {
-    let with = |encoded| decode(path, Slashes { encoded, backslash: true });
-    [decode_if(path, is_unreserved, true), with(false), with(true)]
-        .map(|decoded| resolved(&decoded))
+    [
+        decode_if(path, is_unreserved, true),
+        decode(path, Slashes { encoded: false, backslash: true }),
+        decode(path, Slashes { encoded: true, backslash: true }),
+    ]
+    .map(|decoded| resolved(&decoded))
 }
 
 /// Whether `byte` is an unreserved URI character (RFC 3986 §2.3).
@@ -120,25 +127,30 @@ fn leading_escape(text: &[u8]) -> Option<(u8, &[u8])> {
 
 fn resolve(path: &[u8], removes: Removes) -> Vec<u8> {
     let mut segments: Vec<&[u8]> = Vec::new();
-    let mut is_folder = true;
+    let mut ends_with_slash = true;
+
     for mut segment in path.strip_prefix(b"/").unwrap_or(path).split(|byte| *byte == b'/') {
         if removes == Removes::EmptySegmentsAndParameters {
             segment = without_parameters(segment);
         }
-        is_folder = true;
+
+        ends_with_slash = true;
         match segment {
-            b".." => drop(segments.pop()),
+            b".." => {
+                segments.pop();
+            }
             b"." => {}
             b"" if removes != Removes::Nothing => {}
             _ => {
                 segments.push(segment);
-                is_folder = false;
+                ends_with_slash = false;
             }
         }
     }
+
     let mut resolved = vec![b'/'];
     resolved.extend(segments.join(&b'/'));
-    if is_folder && !segments.is_empty() {
+    if ends_with_slash && !segments.is_empty() {
         resolved.push(b'/');
     }
     resolved

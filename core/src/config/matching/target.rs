@@ -18,7 +18,7 @@ const METHOD_OVERRIDES: [&str; 3] =
 #[must_use]
 pub fn overrides_method(name: &[u8]) -> bool {
     let dashed = || name.iter().map(|byte| if *byte == b'_' { b'-' } else { *byte });
-    METHOD_OVERRIDES.iter().any(|it| it.len() == name.len() && it.bytes().eq(dashed()))
+    METHOD_OVERRIDES.iter().any(|header| header.len() == name.len() && header.bytes().eq(dashed()))
 }
 
 /// The method, host and path that rules are matched against.
@@ -52,16 +52,18 @@ impl<'a> Target<'a> {
     #[must_use]
     pub fn is_unsafe(&self) -> bool {
         const SAFE: [&[u8]; 5] = [b"GET", b"HEAD", b"OPTIONS", b"TRACE", b"CONNECT"];
-        let is_safe = |method: &&[u8]| SAFE.iter().any(|it| it.eq_ignore_ascii_case(method));
+        let is_safe = |method: &&[u8]| SAFE.iter().any(|safe| safe.eq_ignore_ascii_case(method));
         !self.methods.iter().all(is_safe)
     }
 
     /// The request's method, method overrides and path, normalized so that equivalent spellings give the same text.
     #[must_use]
     pub fn endpoint(&self) -> String {
-        let mut methods: Vec<_> = self.methods.iter().map(|it| it.to_ascii_lowercase()).collect();
+        let mut methods: Vec<_> =
+            self.methods.iter().map(|method| method.to_ascii_lowercase()).collect();
         sort(&mut methods);
         methods.dedup();
+
         let path = decoded(self.resolved.strip_suffix(b"/").unwrap_or(&self.resolved));
         let endpoint = [methods.join(&b' '), path].join(&b' ');
         String::from_utf8_lossy(&endpoint).to_ascii_lowercase()
@@ -76,9 +78,9 @@ impl<'a> Target<'a> {
     /// Every form to which an upstream server may normalize the path. Many frameworks ignore a final slash.
     pub(super) fn paths(&self) -> impl Iterator<Item = &[u8]> {
         let others = self.readings.iter().map(Vec::as_slice);
-        let read = [self.resolved.as_slice()].into_iter().chain(others);
-        let without_slash = read.clone().filter_map(|path| path.strip_suffix(b"/"));
-        [self.path].into_iter().chain(read).chain(without_slash)
+        let normalized = [self.resolved.as_slice()].into_iter().chain(others);
+        let without_slash = normalized.clone().filter_map(|path| path.strip_suffix(b"/"));
+        [self.path].into_iter().chain(normalized).chain(without_slash)
     }
 
     /// All ways to read the path, with the fully normalized forms first. So `/orders/7;a/pay` names

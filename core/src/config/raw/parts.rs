@@ -10,7 +10,7 @@ pub(in crate::config) enum Parts {
     List(Vec<String>),
 }
 
-/// Unlike serde's own code for such a choice, this keeps the place of an invalid item.
+/// Unlike serde's own code for such a choice, this reports the index of an invalid item.
 struct PartsVisitor;
 
 impl<'de> Visitor<'de> for PartsVisitor {

@@ -1,4 +1,4 @@
-//! A field's place in the configuration, and the checks that many fields share.
+//! A field's path in the configuration, and the checks that many fields share.
 //!
 //! A check notes its error and goes on, so that users get all errors at once. It returns whether the
 //! value is valid, because a comparison with an invalid value would only add a confusing error.
@@ -62,7 +62,7 @@ impl<'a> Field<'a> {
     }
 
     /// The items of a list that must not be empty, each with its path for errors. Empty if there are more than `max`.
-    pub(super) fn some_items<T>(&self, list: Vec<T>, max: usize) -> Vec<(Self, T)> {
+    pub(super) fn non_empty_items<T>(&self, list: Vec<T>, max: usize) -> Vec<(Self, T)> {
         let reason = || format!("has {} entries. Use 1 to {max}", list.len());
         self.require((1..=max).contains(&list.len()), reason);
         self.items(list, max)
@@ -88,11 +88,20 @@ impl<'a> Field<'a> {
 
     /// Returns the value of `result`, or records its error for this field.
     pub(super) fn valid<T>(&self, result: Result<T, impl Into<Mistake>>) -> Option<T> {
-        let note = |Mistake { member, reason }| match member {
-            Some(member) => self.at(&member).error(reason),
-            None => self.error(reason),
-        };
-        result.map_err(|mistake| note(mistake.into())).ok()
+        match result {
+            Ok(value) => Some(value),
+            Err(mistake) => {
+                self.note(mistake.into());
+                None
+            }
+        }
+    }
+
+    fn note(&self, mistake: Mistake) {
+        match mistake.member {
+            Some(member) => self.at(&member).error(mistake.reason),
+            None => self.error(mistake.reason),
+        }
     }
 
     /// Validates a header name from the configuration, and returns it in lower case.

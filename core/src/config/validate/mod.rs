@@ -27,35 +27,46 @@ fn unchecked_config(root: &Field<'_>, raw: raw::Config) -> Config {
     if let Some(old) = &raw.previous_namespace {
         root.at("previous_namespace").name(old);
     }
+
     let secrets = secrets(&root.at("secrets"), raw.secrets);
     let state = state(&root.at("state"), raw.state);
     let limits = limits(&root.at("limits"), &raw.limits);
+
     if raw.rules.is_none() {
         let example = r#"[{ "paths": ["/payments"], "client": { "jwt_claim": "sub" } }]"#;
         root.at("rules").error(format!("is missing. Add a list of rules, such as {example}"));
     }
-    let (mut rules, mut names) = (Vec::new(), BTreeSet::new());
-    for (field, written) in root.at("rules").some_items(raw.rules.unwrap_or_default(), RULES_MAX) {
+    let written_rules = root.at("rules").non_empty_items(raw.rules.unwrap_or_default(), RULES_MAX);
+
+    let mut rules = Vec::new();
+    let mut names = BTreeSet::new();
+    for (field, written) in written_rules {
         let has_name = written.name.is_some();
         let mut rule = rule::rule(&field, written, raw.mode, &raw.namespace);
+
         if !has_name && names.contains(&rule.name) {
             field.at("name").error(format!(
-                "is missing, and an earlier rule is already named `{}`. Give this rule its own name",
+                "is missing, and an earlier rule is already named `{}`. Give this rule its own \
+                 name",
                 rule.name
             ));
         }
         field.at("name").unique(&rule.name, &mut names);
+
         if let Some(old) = &raw.previous_namespace {
             add_namespace(&mut rule, old);
         }
         field.at("previous").at_most(rule.previous.len(), PREVIOUS_MAX);
-        rule::orders::keeps_promise(&field, &rule);
-        outlasts(&field, &rule, &state);
-        recognises(&field, &rule, secrets.len());
+
+        rule::orders::check_other_settings(&field, &rule);
+        check_lease(&field, &rule, &state);
+        check_fingerprint_count(&field, &rule, secrets.len());
         rules.push(rule);
     }
-    rule::orders::say_who_shares(&root.at("rules"), &rules);
+
+    rule::orders::check_sharing(&root.at("rules"), &rules);
     keep_realms_apart(&mut rules);
+
     Config {
         namespace: raw.namespace,
         secrets,
@@ -67,13 +78,16 @@ fn unchecked_config(root: &Field<'_>, raw: raw::Config) -> Config {
     }
 }
 
+/// Fills in `other_realms` for each client without a realm, so that none of its names can pass for
+/// a name in a realm.
 fn keep_realms_apart(rules: &mut [Rule]) {
     // `collect` would add a copy of the standard sort to the filter.
     let mut realms = BTreeSet::new();
-    realms.extend(rules.iter().flat_map(Rule::clients).filter_map(|it| it.realm.clone()));
+    realms.extend(rules.iter().flat_map(Rule::clients).filter_map(|client| client.realm.clone()));
+
     for Rule { client, previous, .. } in rules {
-        let clients = previous.iter_mut().map(|it| &mut it.client).chain([client]);
-        for client in clients.filter(|it| it.realm.is_none()) {
+        let clients = previous.iter_mut().map(|entry| &mut entry.client).chain([client]);
+        for client in clients.filter(|client| client.realm.is_none()) {
             client.other_realms.extend(realms.iter().cloned());
         }
     }
@@ -83,19 +97,22 @@ fn keep_realms_apart(rules: &mut [Rule]) {
 fn add_namespace(rule: &mut Rule, old: &str) {
     let Rule { key, once_per, client, fingerprints, previous, .. } = rule.clone();
     rule.previous.push(Previous { namespace: old.to_owned(), key, once_per, client, fingerprints });
-    let others = previous.into_iter().filter(|it| it.namespace != old);
-    rule.previous.extend(others.map(|it| Previous { namespace: old.to_owned(), ..it }));
+
+    let others = previous.into_iter().filter(|entry| entry.namespace != old);
+    rule.previous.extend(others.map(|entry| Previous { namespace: old.to_owned(), ..entry }));
 }
 
 fn secrets(list: &Field<'_>, raw: Vec<raw::Secret>) -> Vec<SecretRef> {
-    let (mut secrets, mut ids) = (Vec::new(), BTreeSet::new());
-    for (field, raw::Secret { id, env }) in list.some_items(raw, CANDIDATES_MAX) {
+    let mut secrets = Vec::new();
+    let mut ids = BTreeSet::new();
+    for (field, raw::Secret { id, env }) in list.non_empty_items(raw, CANDIDATES_MAX) {
         if id.is_none() {
             field.at("id").error("is missing. Give the secret a public name, such as \"1\"");
         }
         if env.is_none() {
             field.at("env").error("is missing. Name the environment variable that has the secret");
         }
+
         let secret = SecretRef { id: id.unwrap_or_default(), env: env.unwrap_or_default() };
         field.at("id").name(&secret.id);
         field.at("id").unique(&secret.id, &mut ids);
@@ -107,49 +124,54 @@ fn secrets(list: &Field<'_>, raw: Vec<raw::Secret>) -> Vec<SecretRef> {
 
 fn state(field: &Field<'_>, raw: raw::State) -> StateEndpoint {
     let raw::State { cluster, mut token_env, mut token_optional, timeout_ms, stream } = raw;
+
     // For backward compatibility, if the configuration sets `cluster`, the filter sends a bearer token to the
     // Latchkey server only if `token_env` is set too.
     if cluster.is_none() && token_env.is_none() {
         raw::State { token_env, token_optional, .. } = raw::State::default();
     }
     let cluster = cluster.unwrap_or_else(|| raw::State::CLUSTER.to_owned());
+
     field.at("cluster").name(&cluster);
     if let Some(env) = &token_env {
         field.at("token_env").name(env);
     }
     field.at("timeout_ms").range(timeout_ms, STATE_TIMEOUT_MIN_MS, STATE_TIMEOUT_MAX_MS);
+
     StateEndpoint { cluster, token_env, token_optional, timeout_ms, stream }
 }
 
 fn limits(field: &Field<'_>, raw: &raw::Limits) -> Limits {
     let raw::Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max } =
         *raw;
+
     field.at("executions_max").range(executions_max, 1, EXECUTIONS_MAX);
     field.at("bytes_max").range(bytes_max, 1, BYTES_MAX);
     field.at("waiters_max").range(waiters_max, 0, WAITERS_MAX);
     field.at("client_percent").range(client_percent, 1, 100);
     field.at("listening_max").range(listening_max, 0, EXECUTIONS_MAX);
+
     Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max }
 }
 
-fn outlasts(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
+fn check_lease(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
     let lease_ms = rule.terms.lease_us / 1_000;
     let least_ms = u64::from(state.timeout_ms) * LEASE_MIN_STATE_TIMEOUTS;
     if lease_ms < least_ms && state.timeout_ms <= STATE_TIMEOUT_MAX_MS {
         field.at("lease_ms").error(format!(
-            "{lease_ms} ms is too short, because one timeout of the server would end the lease. Use at \
-             least {least_ms} ms, six times state.timeout_ms"
+            "{lease_ms} ms is too short, because one timeout of the server would end the lease. \
+             Use at least {least_ms} ms, six times state.timeout_ms"
         ));
     }
 }
 
 /// Limits the number of fingerprints in a claim, which has one for each pair of fingerprint settings and secret.
-fn recognises(field: &Field<'_>, rule: &Rule, secrets: usize) {
+fn check_fingerprint_count(field: &Field<'_>, rule: &Rule, secrets: usize) {
     let recipes = rule.recipes().len().max(rule.fingerprints.len());
     if recipes * secrets > CANDIDATES_MAX {
         field.at("fingerprint.previous").error(format!(
-            "{} fingerprints, {recipes} for each secret. At most {CANDIDATES_MAX} are allowed. Remove \
-             those that no unexpired key uses",
+            "{} fingerprints, {recipes} for each secret. At most {CANDIDATES_MAX} are allowed. \
+             Remove those that no unexpired key uses",
             recipes * secrets
         ));
     }

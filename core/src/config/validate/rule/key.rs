@@ -10,7 +10,10 @@ use crate::key::KEY_LENGTH_MAX_BYTES;
 pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> KeyRule {
     let field = rule.at("key");
     field.at("length_max").range(raw.length_max, 1, KEY_LENGTH_MAX_BYTES);
-    let (mut headers, mut forms) = (headers(&field, raw), forms(&field, raw));
+    let mut headers = headers(&field, raw);
+    let mut forms = forms(&field, raw);
+
+    // The key is either in headers, in `body`, in `parts` or in `query`.
     let names_header = raw.header.is_some() || !raw.also.is_empty();
     if let Some(body) = &raw.body {
         field.at("body").name(body);
@@ -25,7 +28,8 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
     if let Some(query) = &raw.query {
         if names_header || raw.body.is_some() || !forms.is_empty() {
             let reason = "does not work with `header`, `also`, `body` and `parts`. For several \
-                          places, use `parts` and `fallback`, with a part such as `query:requestid`";
+                          places, use `parts` and `fallback`, with a part such as \
+                          `query:requestid`";
             field.at("query").error(reason);
         }
         forms = vec![vec![part(&field.at("query"), &format!("query:{query}"))]];
@@ -33,17 +37,23 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
     if !forms.is_empty() || raw.body.is_some() {
         headers.clear();
     }
-    let first_id = source.and_then(|it| it.sender().first_id).filter(|_| !forms.is_empty());
+
+    let first_id = match source {
+        Some(source) if !forms.is_empty() => source.sender().first_id,
+        Some(_) | None => None,
+    };
+
     // Key headers often have names such as `client-token`, so only unambiguous credential names count here.
     let is_credential = headers.iter().chain(&raw.body).any(|name| is_credential_name(name))
         || forms.iter().filter_map(|form| form.last()).any(Part::is_credential);
+
     KeyRule {
         is_session: false,
         is_credential,
         headers,
         body: raw.body.as_deref().map(steps),
         forms,
-        first_id: first_id.map(|it| part(&rule.at("source"), it)),
+        first_id: first_id.map(|id| part(&rule.at("source"), id)),
         scope: raw.scope,
         required: raw.required,
         syntax: raw.syntax,
@@ -57,12 +67,19 @@ pub(super) fn label(field: &Field<'_>, text: &str) -> Vec<Part> {
     if ["authorization", "proxy-authorization", "cookie"].contains(&lower.as_str()) {
         field.error("is a secret, and all operators see labels. Use an order number");
     }
+
     // Only these prefixes select a request part. Other text with a colon names a body field, such as `dc:identifier`.
     if let Some(("header" | "cookie" | "query" | "path" | "body", _)) = text.split_once(':') {
         return vec![part(field, text)];
     }
-    let header = is_header_name(text).then_some(Part::Header(lower));
-    header.into_iter().chain([part(field, &format!("body:{text}"))]).collect()
+
+    // A bare name can be a header or a body field.
+    let mut parts = Vec::new();
+    if is_header_name(text) {
+        parts.push(Part::Header(lower));
+    }
+    parts.push(part(field, &format!("body:{text}")));
+    parts
 }
 
 fn headers(field: &Field<'_>, raw: &raw::Key) -> Vec<String> {
@@ -82,13 +99,11 @@ fn forms(field: &Field<'_>, raw: &raw::Key) -> Vec<Vec<Part>> {
     if raw.parts.is_empty() && raw.fallback.is_empty() {
         return Vec::new();
     }
+
     let mut forms = vec![form(&field.at("parts"), raw.parts.clone())];
     for (item, parts) in field.at("fallback").items(raw.fallback.clone(), PARTS_MAX) {
         let form = form(&item, parts);
-        let is_contained = |earlier: &Vec<Part>| {
-            !earlier.is_empty() && earlier.iter().all(|part| form.contains(part))
-        };
-        if forms.iter().any(is_contained) {
+        if forms.iter().any(|earlier| shadows(earlier, &form)) {
             item.error("has no effect, because it has all parts of an earlier list. Put it first");
         }
         forms.push(form);
@@ -96,8 +111,13 @@ fn forms(field: &Field<'_>, raw: &raw::Key) -> Vec<Vec<Part>> {
     forms
 }
 
+/// Whether each request that has all parts of `later` also has those of `earlier`.
+fn shadows(earlier: &[Part], later: &[Part]) -> bool {
+    !earlier.is_empty() && earlier.iter().all(|part| later.contains(part))
+}
+
 pub(super) fn form(field: &Field<'_>, parts: Vec<String>) -> Vec<Part> {
-    let parts = field.some_items(parts, PARTS_MAX);
+    let parts = field.non_empty_items(parts, PARTS_MAX);
     let form: Vec<_> = parts.iter().map(|(item, text)| part(item, text)).collect();
     if form.last() == Some(&Part::Body) {
         field.error("ends with `body`. End it with the header or field that has the id");
@@ -112,6 +132,7 @@ pub(super) fn part(field: &Field<'_>, text: &str) -> Part {
     if text.contains(':') {
         return field.valid(text.parse()).unwrap_or_else(|| Part::Header(text.to_owned()));
     }
+
     // A header's name can contain a dot, but the user most likely meant a field of the body.
     if text.contains('.') {
         let in_body = text.strip_prefix("body.").unwrap_or(text);

@@ -8,7 +8,8 @@ use crate::http::condition::Condition;
 /// Validates a rule's `match` together with its `paths`, which are passed as `prefixes`.
 pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<String>>) -> Match {
     let field = rule.at("match");
-    methods(&field.at("methods"), &raw.methods);
+    check_methods(&field.at("methods"), &raw.methods);
+
     match (raw.path_count(), &prefixes) {
         (0, None) if !raw.hosts.is_empty() => {
             field.error("hosts need a path. Use `\"paths\": [\"/\"]` for all paths");
@@ -19,79 +20,102 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
             rule.at("paths").error("does not work with a path in `match`. Remove one of them");
         }
     }
+
     let hosts = field.at("hosts").items(raw.hosts, HOSTS_MAX);
     let hosts = hosts.iter().map(|(item, written)| host(item, written)).collect();
 
     let folded = |text: String| if raw.ignore_case { text.to_ascii_lowercase() } else { text };
     let mut paths = Vec::new();
     if let Some(prefixes) = prefixes {
-        for (item, prefix) in rule.at("paths").some_items(prefixes, PATHS_MAX) {
-            path(&item, &prefix);
-            plain_prefix(&item, &prefix);
+        for (item, prefix) in rule.at("paths").non_empty_items(prefixes, PATHS_MAX) {
+            check_path(&item, &prefix);
+            check_plain_prefix(&item, &prefix);
             if prefix.contains('{') {
-                paths.extend(
-                    item.valid(PathRegex::from_template(&prefix, raw.ignore_case))
-                        .map(PathMatch::Regex),
-                );
+                let pattern = item.valid(PathRegex::from_template(&prefix, raw.ignore_case));
+                paths.extend(pattern.map(PathMatch::Regex));
             } else {
                 paths.push(PathMatch::Prefix(folded(prefix)));
             }
         }
     }
     if let Some(prefix) = raw.path_prefix {
-        path(&field.at("path_prefix"), &prefix);
+        check_path(&field.at("path_prefix"), &prefix);
         paths.push(PathMatch::Prefix(folded(prefix)));
     }
     if let Some(exact) = raw.path_exact {
-        path(&field.at("path_exact"), &exact);
+        check_path(&field.at("path_exact"), &exact);
         paths.push(PathMatch::Exact(folded(exact)));
     }
     if let Some(pattern) = raw.path_regex {
         paths.extend(regex(&field.at("path_regex"), &pattern, raw.ignore_case));
     }
+
     let when = raw.when.and_then(|when| field.at("when").valid(Condition::on_request(&when)));
     Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case, when }
 }
 
 /// Checks that each of the rule's paths captures every path parameter (`path:NAME`) that the rule reads.
-pub(super) fn has_path_parts(field: &Field<'_>, rule: &Rule) {
-    let key = if rule.key.is_session { "one_at_a_time" } else { "key.parts" };
-    let of_previous = rule
-        .previous
-        .iter()
-        .flat_map(|old| old.key.forms.iter().chain(old.once_per.iter().map(|order| &order.parts)));
-    let uses: [(&str, Vec<&Part>); 5] = [
-        (key, rule.key.forms.iter().flatten().collect()),
-        ("once_per", rule.once_per.iter().flat_map(|order| &order.parts).collect()),
-        ("label", rule.label.iter().collect()),
-        (
-            "match.when",
-            rule.matches.when.iter().flat_map(|when| &when.parts).map(|(part, _)| part).collect(),
-        ),
-        ("previous", of_previous.flatten().collect()),
-    ];
-    for (place, parts) in uses {
-        for part in parts {
-            let Part::Path(name) = part else { continue };
-            let has_it = |path: &&PathMatch| matches!(path, PathMatch::Regex(pattern) if pattern.has_group(name));
-            let count = rule.matches.paths.iter().filter(has_it).count();
-            // The path parameter need only be in one of the rule's paths if it is read for `label`, for `previous`, or
-            // for a key that has `key.fallback`.
-            let is_optional =
-                matches!(place, "label" | "previous") || place == key && rule.key.forms.len() > 1;
-            if count == 0 || count < rule.matches.paths.len() && !is_optional {
-                field.at(place).error(format!(
-                    "reads `{part}`, but a path of the rule lacks that name. Write `{{{name}}}` in each entry of \
-                     `paths`, or `(?P<{name}>[^/]+)` in `match.path_regex`"
-                ));
-            }
+pub(super) fn check_path_parts(field: &Field<'_>, rule: &Rule) {
+    let key_setting = if rule.key.is_session { "one_at_a_time" } else { "key.parts" };
+    let has_fallback = rule.key.forms.len() > 1;
+    let for_key = if has_fallback { Needed::InOnePath } else { Needed::InEachPath };
+    for part in rule.key.forms.iter().flatten() {
+        check_path_part(field, rule, key_setting, part, for_key);
+    }
+
+    for part in rule.once_per.iter().flat_map(|once_per| &once_per.parts) {
+        check_path_part(field, rule, "once_per", part, Needed::InEachPath);
+    }
+
+    for part in &rule.label {
+        check_path_part(field, rule, "label", part, Needed::InOnePath);
+    }
+
+    for (part, _) in rule.matches.when.iter().flat_map(|when| &when.parts) {
+        check_path_part(field, rule, "match.when", part, Needed::InEachPath);
+    }
+
+    for previous in &rule.previous {
+        let key_parts = previous.key.forms.iter().flatten();
+        let order_parts = previous.once_per.iter().flat_map(|once_per| &once_per.parts);
+        for part in key_parts.chain(order_parts) {
+            check_path_part(field, rule, "previous", part, Needed::InOnePath);
         }
     }
 }
 
-fn methods(field: &Field<'_>, methods: &[String]) {
+/// Which of a rule's paths must capture a path parameter.
+#[derive(Clone, Copy)]
+enum Needed {
+    InEachPath,
+    InOnePath,
+}
+
+/// Reports an error at `setting` if `part` is a path parameter that the rule's paths lack.
+fn check_path_part(field: &Field<'_>, rule: &Rule, setting: &str, part: &Part, needed: Needed) {
+    let Part::Path(name) = part else { return };
+
+    let paths = &rule.matches.paths;
+    let capturing = paths
+        .iter()
+        .filter(|path| matches!(path, PathMatch::Regex(pattern) if pattern.has_group(name)))
+        .count();
+    let is_captured = match needed {
+        Needed::InEachPath => capturing > 0 && capturing == paths.len(),
+        Needed::InOnePath => capturing > 0,
+    };
+
+    if !is_captured {
+        field.at(setting).error(format!(
+            "reads `{part}`, but a path of the rule lacks that name. Write `{{{name}}}` in each \
+             entry of `paths`, or `(?P<{name}>[^/]+)` in `match.path_regex`"
+        ));
+    }
+}
+
+fn check_methods(field: &Field<'_>, methods: &[String]) {
     let is_upper = |byte: u8| byte.is_ascii_uppercase() || byte == b'-';
-    for (_, method) in field.some_items(methods.to_vec(), METHODS_MAX) {
+    for (_, method) in field.non_empty_items(methods.to_vec(), METHODS_MAX) {
         if method.is_empty() || !method.bytes().all(is_upper) {
             field.error("write methods in capitals, as in [\"POST\"]");
         }
@@ -105,37 +129,42 @@ fn methods(field: &Field<'_>, methods: &[String]) {
 
 fn host(field: &Field<'_>, written: &str) -> Host {
     field.name(written);
-    let label = |it: &str| !it.is_empty() && !it.contains(['*', '/', '@', ':']);
-    let literal = written.starts_with('[') && written.ends_with(']');
-    let below = written.strip_prefix("*.").is_some_and(label);
-    if !(below || literal || label(written)) {
+
+    let is_name = |text: &str| !text.is_empty() && !text.contains(['*', '/', '@', ':']);
+    let is_ip_literal = written.starts_with('[') && written.ends_with(']');
+    let is_wildcard = written.strip_prefix("*.").is_some_and(is_name);
+    if !(is_wildcard || is_ip_literal || is_name(written)) {
         field.error(
             "write hosts as `api.example`, or `*.example` for all subdomains, without a port",
         );
     }
+
     Host::new(written)
 }
 
-fn path(field: &Field<'_>, written: &str) {
+fn check_path(field: &Field<'_>, written: &str) {
     if written.len() > PATH_BYTES_MAX {
         field.error(format!("is longer than {PATH_BYTES_MAX} bytes"));
     } else if !written.starts_with('/') {
         field.error("a path begins with `/`");
     } else if written.contains(['?', '#']) {
-        field.error("paths cannot have a query. Move it into `match.when`, as in { \"query:action\": \"pay\" }");
+        field.error(
+            "paths cannot have a query. Move it into `match.when`, as in { \"query:action\": \
+             \"pay\" }",
+        );
     }
 }
 
 /// Rejects patterns in `paths`. As a prefix, `/orders/*/pay` would match no request, and each retry would pay again.
-fn plain_prefix(field: &Field<'_>, prefix: &str) {
+fn check_plain_prefix(field: &Field<'_>, prefix: &str) {
     let is_pattern = prefix.contains(['*', '<', '[', '\\', '|'])
         || prefix.contains("/:")
         || prefix.contains(".+")
         || prefix.ends_with('$');
     if is_pattern {
         field.error(
-            "looks like a pattern, but `paths` are plain prefixes. To match a whole path, name its variable parts, \
-             as in `/orders/{id}/pay`, or use `match.path_regex`",
+            "looks like a pattern, but `paths` are plain prefixes. To match a whole path, name its \
+             variable parts, as in `/orders/{id}/pay`, or use `match.path_regex`",
         );
     } else if prefix.contains(",/") || prefix.contains(char::is_whitespace) {
         field.error("has a space or several paths. Write each path as its own string");
@@ -149,8 +178,12 @@ fn regex(field: &Field<'_>, pattern: &str, ignore_case: bool) -> Option<PathMatc
         field.error(format!("has {} bytes; 1 to {PATTERN_BYTES_MAX} are allowed", pattern.len()));
         return None;
     }
-    PathRegex::new(pattern, ignore_case)
-        .map(PathMatch::Regex)
-        .map_err(|why| field.error(format!("is not a regular expression: {why}")))
-        .ok()
+
+    match PathRegex::new(pattern, ignore_case) {
+        Ok(regex) => Some(PathMatch::Regex(regex)),
+        Err(why) => {
+            field.error(format!("is not a regular expression: {why}"));
+            None
+        }
+    }
 }

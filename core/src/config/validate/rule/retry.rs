@@ -13,8 +13,11 @@ pub(super) fn retry(field: &Field<'_>, raw: &raw::Retry) -> RetryRule {
         retry_after_max_s,
         backoff: backoff(&field.at("backoff"), &raw.backoff),
         budget: Budget {
-            rule: raw.budget.as_ref().map(|it| limits(&field.at("budget"), it)),
-            client: raw.client_budget.as_ref().map(|it| limits(&field.at("client_budget"), it)),
+            rule: raw.budget.as_ref().map(|budget| limits(&field.at("budget"), budget)),
+            client: raw
+                .client_budget
+                .as_ref()
+                .map(|budget| limits(&field.at("client_budget"), budget)),
         },
     }
 }
@@ -34,6 +37,7 @@ fn limits(field: &Field<'_>, raw: &raw::RetryBudget) -> Limits {
     field.at("ratio").range(ratio, 0.0, RATIO_MAX);
     field.at("min_per_s").range(min_per_s, 0, MIN_PER_S_MAX);
     field.at("window_s").range(window_s, 1, WINDOW_MAX_S);
+
     let permille = (ratio * 1000.0).round();
     // The tolerance is small enough to detect a fourth decimal, and larger than a floating-point rounding error.
     if (ratio * 1000.0 - permille).abs() > 1e-6 {
@@ -41,6 +45,7 @@ fn limits(field: &Field<'_>, raw: &raw::RetryBudget) -> Limits {
     } else if permille == 0.0 && min_per_s == 0 {
         field.error("would never allow a retry. Set ratio or min_per_s");
     }
+
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,

@@ -17,8 +17,9 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
             rule.at("cooldown_s").error("only works with `one_at_a_time`");
         }
     }
+
     let text = raw.one_at_a_time.as_ref()?;
-    let unwanted = [
+    let incompatible = [
         ("key", raw.key != raw::Key { required: false, ..raw::Key::default() }),
         ("once_per", raw.once_per.is_some()),
         ("profile", raw.profile.is_some()),
@@ -34,13 +35,22 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
         // between, be treated as a duplicate, and get the previous purchase's response.
         ("store.answer", raw.store.answer == AnswerWhen::AtOnce),
     ];
-    for (name, _) in unwanted.into_iter().filter(|(_, is_set)| *is_set) {
-        rule.at(name).error("does not work with `one_at_a_time`, which remembers no key or order. Remove one of them");
+    for (name, is_set) in incompatible {
+        if is_set {
+            rule.at(name).error(
+                "does not work with `one_at_a_time`, which remembers no key or order. Remove one \
+                 of them",
+            );
+        }
     }
+
     let field = rule.at("one_at_a_time");
     let part = field.valid(text.parse())?;
     if matches!(&part, Part::Header(name) if name == "cookie") {
-        field.error("has all cookies, and any of them can change between two tabs. Name one, such as `cookie:sessionid`");
+        field.error(
+            "has all cookies, and any of them can change between two tabs. Name one, such as \
+             `cookie:sessionid`",
+        );
     }
     Some(part)
 }

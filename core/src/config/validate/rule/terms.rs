@@ -1,0 +1,65 @@
+//! Checks the settings that are stored with each key: its lease, its retention and its attempts.
+
+use super::Field;
+use crate::bounds::{ATTEMPTS_MAX, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
+use crate::config::{Execute, Rule, UpstreamKey, raw};
+use crate::questions::PATIENCE_US;
+use crate::record::{OnAmbiguous, Terms};
+
+pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
+    let raw::Rule { lease_ms, ttl_s, held_ttl_s, .. } = *raw;
+    rule.at("lease_ms").range(lease_ms, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS);
+    let is_ttl_valid = rule.at("ttl_s").range(ttl_s, 1, TTL_MAX_S);
+    rule.at("held_ttl_s").range(held_ttl_s, 1, TTL_MAX_S);
+    rule.at("retry.attempts_max").range(raw.retry.attempts_max, 1, ATTEMPTS_MAX);
+
+    if is_ttl_valid && lease_ms > ttl_s * 1_000 {
+        rule.at("lease_ms").error(format!(
+            "{lease_ms} ms is longer than ttl_s ({ttl_s} s). Decrease lease_ms or increase ttl_s"
+        ));
+    }
+    if is_ttl_valid && held_ttl_s < ttl_s {
+        rule.at("held_ttl_s").error(format!(
+            "{held_ttl_s} s is less than ttl_s ({ttl_s} s). Held keys must not expire before others"
+        ));
+    }
+
+    let lease_us = lease_ms.clamp(LEASE_MIN_MS, LEASE_MAX_MS) * 1_000;
+    Terms {
+        on_ambiguous: raw.on_ambiguous,
+        attempts_max: raw.retry.attempts_max,
+        lease_us,
+        // The lease may have been raised to its minimum, and the key must not expire before the lease.
+        ttl_us: lease_us.max(ttl_s.saturating_mul(1_000_000)),
+        held_ttl_us: lease_us.max(held_ttl_s.saturating_mul(1_000_000)),
+        strangers: None,
+        derives_key: Some(raw.key.upstream != UpstreamKey::Client),
+        second_person: raw.second_person,
+        label_repeats: raw.label_repeats,
+        outcomes: 0,
+    }
+}
+
+/// Checks that `held_ttl_s` outlasts the time in which the server asks the service about an unknown outcome. Clients
+/// keep retrying meanwhile. If the key expired, their next retry would run again.
+pub(super) fn check_time_to_ask(field: &Field<'_>, rule: &Rule) {
+    if rule.terms.on_ambiguous != OnAmbiguous::Ask {
+        return;
+    }
+
+    let listen_us = match rule.execute {
+        Execute::Detached { listen_ms, .. } => u64::from(listen_ms) * 1_000,
+        Execute::Attached => 0,
+    };
+
+    // Keep the key while the server asks the upstream about its unknown outcome, and as long again to tell
+    // clients to stop retrying.
+    let needed_s = (listen_us + 2 * PATIENCE_US).div_ceil(1_000_000);
+    let held_ttl_s = rule.terms.held_ttl_us / 1_000_000;
+    if held_ttl_s < needed_s {
+        field.at("held_ttl_s").error(format!(
+            "{held_ttl_s} s is too short for on_ambiguous `ask`. A key could expire while its \
+             client is told to retry, and the request would run again. Use at least {needed_s} s"
+        ));
+    }
+}
