@@ -13,7 +13,11 @@ pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
     let is_usual = *attempts == Attempts::default()
         && record.history.iter().len() == 0
         && latest_attempt(record).is_none();
-    (!is_usual).then(|| wire::Attempts {
+    if is_usual {
+        return None;
+    }
+
+    Some(wire::Attempts {
         list: attempts.iter().map(|attempt| encode_attempt(attempt, record.is_order())).collect(),
         was_held: attempts.was_held,
         other_keys_accepted_at_us: attempts.other_keys_accepted_at.0,
@@ -31,12 +35,14 @@ fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
         Fate::Unknown => wire::Fate::Unknown,
         Fate::Succeeded => wire::Fate::Succeeded,
     };
+
     let (call, listens_until_us) = match attempt.call {
         Call::Unreported => (wire::Call::Unreported, 0),
         Call::Open { until } => (wire::Call::Open, until.0),
         Call::HungUp => (wire::Call::HungUp, 0),
         Call::Ended => (wire::Call::Ended, 0),
     };
+
     wire::Attempt {
         fence: attempt.fence.0,
         number: attempt.number,
@@ -64,30 +70,38 @@ pub(super) fn decode_attempts(stored: &wire::Attempts) -> Decoded<Attempts> {
 }
 
 fn decode_attempt(attempt: &wire::Attempt) -> Decoded<Attempt> {
+    let fate = match attempt.fate() {
+        _ if attempt.is_partial => Fate::Partial,
+        wire::Fate::MayRun => Fate::MayRun,
+        wire::Fate::NoEffect => Fate::NoEffect,
+        wire::Fate::Declined => Fate::Declined,
+        wire::Fate::Unknown => Fate::Unknown,
+        wire::Fate::Succeeded => Fate::Succeeded,
+    };
+
+    let call = match attempt.call() {
+        wire::Call::Unreported => Call::Unreported,
+        wire::Call::Open => Call::Open { until: StoreTime(attempt.listens_until_us) },
+        wire::Call::HungUp => Call::HungUp,
+        wire::Call::Ended => Call::Ended,
+    };
+
+    let cleared_by = if attempt.is_closed {
+        Some(ClearedBy::Service)
+    } else if attempt.is_cleared_by_operator {
+        Some(ClearedBy::Operator)
+    } else {
+        None
+    };
+
     Ok(Attempt {
         fence: Fence(attempt.fence),
         number: attempt.number,
-        fate: match attempt.fate() {
-            _ if attempt.is_partial => Fate::Partial,
-            wire::Fate::MayRun => Fate::MayRun,
-            wire::Fate::NoEffect => Fate::NoEffect,
-            wire::Fate::Declined => Fate::Declined,
-            wire::Fate::Unknown => Fate::Unknown,
-            wire::Fate::Succeeded => Fate::Succeeded,
-        },
+        fate,
         status: optional_status(attempt.status)?,
-        call: match attempt.call() {
-            wire::Call::Unreported => Call::Unreported,
-            wire::Call::Open => Call::Open { until: StoreTime(attempt.listens_until_us) },
-            wire::Call::HungUp => Call::HungUp,
-            wire::Call::Ended => Call::Ended,
-        },
+        call,
         at: StoreTime(attempt.at_us),
-        cleared_by: if attempt.is_closed {
-            Some(ClearedBy::Service)
-        } else {
-            attempt.is_cleared_by_operator.then_some(ClearedBy::Operator)
-        },
+        cleared_by,
         said_done: optional_status(attempt.said_done)?,
         contradicts_result: attempt.contradicts_result,
     })

@@ -9,33 +9,44 @@ use crate::budget::{
 use crate::operation::Verdict;
 
 pub(super) fn encode_budget(budget: Budget) -> Option<wire::Budget> {
-    let limits = |limits: Limits| {
-        let Limits { ratio_permille, min_per_s, window_s } = limits;
-        wire::Limits { ratio_permille, min_per_s, window_s }
-    };
-    let Budget { rule, client } = budget;
-    (budget != Budget::default())
-        .then(|| wire::Budget { rule: rule.map(limits), client: client.map(limits) })
+    if budget == Budget::default() {
+        return None;
+    }
+
+    Some(wire::Budget {
+        rule: budget.rule.map(encode_limits),
+        client: budget.client.map(encode_limits),
+    })
 }
 
 pub(super) fn decode_budget(budget: Option<wire::Budget>) -> Decoded<Budget> {
-    let limits = |it: wire::Limits| {
-        let ranges = [
-            ("ratio_permille", it.ratio_permille, 0, RATIO_PERMILLE_MAX),
-            ("min_per_s", it.min_per_s, 0, MIN_PER_S_MAX),
-            ("window_s", it.window_s, 1, WINDOW_MAX_S),
-        ];
-        match ranges.into_iter().find(|(_, it, min, max)| !(min..=max).contains(&it)) {
-            Some((field, ..)) => Err(WireError::OutOfRange(field)),
-            None => Ok(Limits {
-                ratio_permille: it.ratio_permille,
-                min_per_s: it.min_per_s,
-                window_s: it.window_s,
-            }),
-        }
-    };
-    let Some(wire::Budget { rule, client }) = budget else { return Ok(Budget::default()) };
-    Ok(Budget { rule: rule.map(limits).transpose()?, client: client.map(limits).transpose()? })
+    let Some(budget) = budget else { return Ok(Budget::default()) };
+
+    Ok(Budget {
+        rule: budget.rule.map(decode_limits).transpose()?,
+        client: budget.client.map(decode_limits).transpose()?,
+    })
+}
+
+fn encode_limits(limits: Limits) -> wire::Limits {
+    let Limits { ratio_permille, min_per_s, window_s } = limits;
+    wire::Limits { ratio_permille, min_per_s, window_s }
+}
+
+fn decode_limits(limits: wire::Limits) -> Decoded<Limits> {
+    let wire::Limits { ratio_permille, min_per_s, window_s } = limits;
+
+    if ratio_permille > RATIO_PERMILLE_MAX {
+        return Err(WireError::OutOfRange("ratio_permille"));
+    }
+    if min_per_s > MIN_PER_S_MAX {
+        return Err(WireError::OutOfRange("min_per_s"));
+    }
+    if !(1..=WINDOW_MAX_S).contains(&window_s) {
+        return Err(WireError::OutOfRange("window_s"));
+    }
+
+    Ok(Limits { ratio_permille, min_per_s, window_s })
 }
 
 pub(super) fn encode_over_budget(scope: Scope, denied: Denied, window_s: u32) -> wire::OverBudget {
@@ -47,15 +58,15 @@ pub(super) fn encode_over_budget(scope: Scope, denied: Denied, window_s: u32) ->
     wire::OverBudget { scope: scope.into(), quota, after_us, window_s }
 }
 
-pub(super) fn decode_over_budget(it: wire::OverBudget) -> Decoded<Verdict> {
-    let scope = match it.scope() {
+pub(super) fn decode_over_budget(message: wire::OverBudget) -> Decoded<Verdict> {
+    let scope = match message.scope() {
         wire::BudgetScope::Unspecified => return Err(WireError::OutOfRange("scope")),
         wire::BudgetScope::Rule => Scope::Rule,
         wire::BudgetScope::Client => Scope::Client,
     };
-    let after_us = micros(it.after_us, "after_us")?;
-    let denied = Denied { quota: it.quota, after_us };
-    Ok(Verdict::OverBudget { scope, denied, window_s: it.window_s })
+    let after_us = micros(message.after_us, "after_us")?;
+    let denied = Denied { quota: message.quota, after_us };
+    Ok(Verdict::OverBudget { scope, denied, window_s: message.window_s })
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! Checks single fields of a message.
+//! Parses a protobuf message, and checks its single fields.
+
+use prost::Message;
 
 use super::{TEXT_BYTES_MAX, WireError};
 use crate::bounds::OUTCOMES_BYTES_MAX;
@@ -6,12 +8,27 @@ use crate::record::{ExecutionId, Fence};
 
 pub(super) type Decoded<T> = Result<T, WireError>;
 
+pub(super) fn decode_message<M: Message + Default>(bytes: &[u8]) -> Decoded<M> {
+    M::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))
+}
+
 pub(super) fn execution(bytes: &[u8]) -> Decoded<ExecutionId> {
     Ok(ExecutionId(fixed(bytes, "execution")?))
 }
 
 pub(super) fn fixed<const N: usize>(bytes: &[u8], field: &'static str) -> Decoded<[u8; N]> {
     bytes.try_into().map_err(|_| WireError::OutOfRange(field))
+}
+
+/// As [`fixed`], for a field that is empty if it is not set.
+pub(super) fn optional_fixed<const N: usize>(
+    bytes: &[u8],
+    field: &'static str,
+) -> Decoded<Option<[u8; N]>> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    fixed(bytes, field).map(Some)
 }
 
 pub(super) fn text(text: String, field: &'static str) -> Decoded<String> {
@@ -34,7 +51,10 @@ pub(super) fn micros(us: u64, field: &'static str) -> Decoded<u64> {
 }
 
 pub(super) fn fence(fence: u64) -> Decoded<Option<Fence>> {
-    Ok(Some(micros(fence, "fence")?).filter(|fence| *fence > 0).map(Fence))
+    match micros(fence, "fence")? {
+        0 => Ok(None),
+        fence => Ok(Some(Fence(fence))),
+    }
 }
 
 /// Checks that a stored outcome's HTTP status, which clients will get, is from 200 to 599.

@@ -2,8 +2,8 @@
 
 use prost::Message;
 
-use super::convert::{decode_outcome, encode_sealed};
-use super::record_message::check_record;
+use super::outcome::{decode_outcome, encode_sealed};
+use super::record_message::from_message;
 use super::seal::Lock;
 use super::{record_v1, state_v1};
 use crate::fingerprint::Secret;
@@ -21,7 +21,7 @@ pub struct FirstRecord {
 
 /// Only the protobuf fields with the unencrypted outcome, in a record written by Latchkey's first version.
 #[derive(PartialEq, Message)]
-struct Clear {
+struct PlaintextFields {
     #[prost(message, optional, tag = "13")]
     completed: Option<Completed>,
 }
@@ -36,7 +36,7 @@ impl FirstRecord {
     /// Decodes a record in the form that SQLite stores. `None` if it is corrupt.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let outcome = Clear::decode(bytes).ok()?.completed.unwrap_or_default().outcome;
+        let outcome = PlaintextFields::decode(bytes).ok()?.completed.unwrap_or_default().outcome;
         Self::new(record_v1::Record::decode(bytes).ok()?, &outcome)
     }
 
@@ -45,16 +45,19 @@ impl FirstRecord {
     #[must_use]
     pub fn new(mut record: record_v1::Record, outcome: &[u8]) -> Option<Self> {
         let Some(record_v1::record::State::Completed(completed)) = &mut record.state else {
-            return Some(Self { record: check_record(record).ok()?, outcome: None });
+            return Some(Self { record: from_message(record).ok()?, outcome: None });
         };
+
         let mut outcome = state_v1::Outcome::decode(outcome).ok()?;
         if let Some(state_v1::outcome::Kind::Response(response)) = &mut outcome.kind {
-            response.headers.retain(|it| is_valid(&it.name, &it.value));
+            response.headers.retain(|header| is_valid(&header.name, &header.value));
         }
         let outcome = decode_outcome(outcome).ok()?;
+
+        // The record gets only the status for now. `seal` adds the encrypted outcome.
         completed.outcome =
             Some(encode_sealed(Sealed { status: outcome.status(), ..Sealed::default() }));
-        Some(Self { record: check_record(record).ok()?, outcome: Some(outcome) })
+        Some(Self { record: from_message(record).ok()?, outcome: Some(outcome) })
     }
 
     /// The key's name in the store, which is the same as in Latchkey's first version.
@@ -74,23 +77,24 @@ impl FirstRecord {
     /// # Errors
     /// The id of the gateway's secret, if its value is not among `secrets`.
     pub fn seal(self, secrets: &[String]) -> Result<Record, String> {
-        let (identity, Self { mut record, outcome }) = (&self.identity(), self);
-        if let (State::Completed { outcome: sealed, .. }, Some(outcome)) =
-            (&mut record.state, outcome)
-        {
-            let (key, fingerprint) =
-                (&std::mem::take(&mut record.subject.key), &record.candidate.fingerprint);
-            let mut secrets =
-                secrets.iter().map(|it| Secret::new(fingerprint.secret.clone(), it.as_bytes()));
-            let secret =
-                secrets.find(|it| it.derived_key(identity) == record.candidate.derived_key);
-            let encrypted = Lock { identity, key, fingerprint }.seal(
-                secret.as_slice(),
-                record.execution.0,
-                outcome,
-            );
-            *sealed = encrypted.ok_or_else(|| fingerprint.secret.clone())?;
-        }
+        let identity = &self.identity();
+        let Self { mut record, outcome } = self;
+        let State::Completed { outcome: sealed, .. } = &mut record.state else { return Ok(record) };
+        let Some(outcome) = outcome else { return Ok(record) };
+
+        // The gateway's secret is the one that gives the record's upstream key.
+        let fingerprint = &record.candidate.fingerprint;
+        let secret = secrets
+            .iter()
+            .map(|value| Secret::new(fingerprint.secret.clone(), value.as_bytes()))
+            .find(|secret| secret.derived_key(identity) == record.candidate.derived_key);
+
+        // A completed record must not keep the client's key, which opens its outcome.
+        let key = std::mem::take(&mut record.subject.key);
+        let lock = Lock { identity, key: &key, fingerprint };
+        let encrypted = lock.seal(secret.as_slice(), record.execution.0, outcome);
+        *sealed = encrypted.ok_or_else(|| fingerprint.secret.clone())?;
+
         Ok(record)
     }
 }

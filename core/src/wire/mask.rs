@@ -3,8 +3,8 @@
 
 use prost::Message as _;
 
-use super::checks::{Decoded, text};
-use super::{WireError, state_v1 as wire};
+use super::checks::{Decoded, decode_message, text};
+use super::state_v1 as wire;
 use crate::key::identity::Identity;
 use crate::record::mask::{ALIASES_MAX, Alias, Mask};
 
@@ -18,16 +18,20 @@ pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
     if bytes.is_empty() {
         return Ok(None);
     }
-    let mask =
-        wire::Mask::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;
-    let (pairs, _) = mask.identities.as_chunks::<32>().0.as_chunks::<2>();
+    let mask: wire::Mask = decode_message(bytes)?;
+
     // Each pair is a storage name computed with credentials masked, and the real storage name. There are at most
     // two pairs: one for the record, and in an order one for the client's key.
+    let (digests, _) = mask.identities.as_chunks::<32>();
+    let (pairs, _) = digests.as_chunks::<2>();
     let identities = pairs.iter().take(2).map(|pair| pair.map(Identity)).collect();
+
+    let (alias_pairs, _) = mask.aliases.as_chunks();
     let mut aliases = Vec::new();
-    for [client, label] in mask.aliases.as_chunks().0.iter().take(ALIASES_MAX).cloned() {
+    for [client, label] in alias_pairs.iter().take(ALIASES_MAX).cloned() {
         aliases.push(Alias { client: text(client, "aliases")?, label: text(label, "aliases")? });
     }
+
     Ok(Some(Box::new(Mask {
         aliases,
         client: text(mask.client, "client")?,

@@ -6,14 +6,17 @@
 mod attempts;
 mod budgets;
 mod checks;
-mod convert;
 mod deprecated;
 mod final_kind;
 mod first_format;
 mod key_standing;
 mod mask;
 mod observed;
+mod operations;
+mod outcome;
 mod record_message;
+mod record_parts;
+mod replies;
 pub mod seal;
 mod session;
 mod stored;
@@ -34,13 +37,14 @@ pub mod record_v1;
 #[rustfmt::skip]
 pub mod state_v1;
 
-pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
 pub use deprecated::names::*;
 pub use deprecated::texts::is_refusal_of_form;
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use observed::{decode_run, encode_run};
+pub use operations::{decode_operation, encode_operation};
 pub use prost::Message;
+pub use replies::{decode_result, encode_reply};
 pub use stored::{decode_record, decode_stored, encode_placeholder, encode_record, is_placeholder};
 
 pub use crate::bounds::{CANDIDATES_MAX, CLAIM_CANDIDATES_MAX, PREVIOUS_MAX};
@@ -100,7 +104,7 @@ pub fn read_reply(body: &[u8]) -> Result<RawReply, WireError> {
     if body.len() > REPLY_BYTES_MAX {
         return Err(WireError::OutOfRange("reply"));
     }
-    RawReply::decode(body).map_err(|error| WireError::Undecodable(error.to_string()))
+    checks::decode_message(body)
 }
 
 /// Decodes one operation's result, and the key's standing (such as running or succeeded) if the server has sent it.
@@ -108,8 +112,7 @@ pub fn read_reply(body: &[u8]) -> Result<RawReply, WireError> {
 /// # Errors
 /// If it is invalid. The operation's result is unknown then.
 pub fn read_result(result: &[u8]) -> Result<(OperationResult, Option<KeyStanding>), WireError> {
-    let result = state_v1::Result::decode(result)
-        .map_err(|error| WireError::Undecodable(error.to_string()))?;
+    let result: state_v1::Result = checks::decode_message(result)?;
     let key = key_standing::decode_key_standing(&result);
     Ok((decode_result(result)?, key))
 }
@@ -128,7 +131,8 @@ pub enum WireError {
     OldFilter,
     /// The operation needs this version of the protocol, which is above [`PROTOCOL`].
     #[error(
-        "the server is too old for this rule, which needs version {0} of the protocol. Upgrade all servers"
+        "the server is too old for this rule, which needs version {0} of the protocol. Upgrade all \
+         servers"
     )]
     OldServer(u32),
     /// A required field is missing.

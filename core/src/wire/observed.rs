@@ -1,9 +1,8 @@
 //! Encodes and decodes requests that passed in observe mode (not enforced), for gateways' reports and stored records.
 
 use super::checks::{Decoded, micros};
-use super::convert::{
-    decode_claim, decode_fail, decode_sealed, encode_claim, encode_fail, encode_sealed,
-};
+use super::operations::{decode_claim, decode_fail, encode_claim, encode_fail};
+use super::outcome::{decode_sealed, encode_sealed};
 use super::{TEXT_BYTES_MAX, WireError, state_v1 as wire};
 use crate::record::journal::{CannotTell, ObservedRun};
 use crate::time::StoreTime;
@@ -42,6 +41,7 @@ pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
         Ok(outcome) => (Some(encode_sealed(outcome)), None),
         Err(fail) => (None, Some(encode_fail(fail))),
     };
+
     wire::ObservedRun {
         claim: Some(encode_claim(run.claim)),
         began_at_us: run.began_at.0,
@@ -78,15 +78,19 @@ pub fn decode_run(run: wire::ObservedRun) -> Decoded<ObservedRun> {
         wait_ms: run.wait_ms,
         is_rejected: run.is_rejected,
     };
-    Ok(ObservedRun {
-        is_resent: run.is_resent.unwrap_or_else(|| seems_resent(&decoded)),
-        ..decoded
-    })
+
+    let is_resent = run.is_resent.unwrap_or_else(|| seems_resent(&decoded));
+    Ok(ObservedRun { is_resent, ..decoded })
 }
 
-/// Usually a request was resent if Envoy has retried it, and the service has answered. A message says only if that is
-/// wrong, as after a retry that has timed out. Version 0.6.0 never says so.
+/// The default of `is_resent`: Envoy has retried the request, and the service has responded.
+///
+/// A message only has `is_resent` if this default is wrong, as after a retry that has timed out.
+/// Messages of version 0.6.0 never have that field.
 fn seems_resent(run: &ObservedRun) -> bool {
-    let has_status = run.result.as_ref().err().is_none_or(|fail| fail.status.is_some());
+    let has_status = match &run.result {
+        Ok(_) => true,
+        Err(fail) => fail.status.is_some(),
+    };
     run.cannot_tell == Some(CannotTell::EnvoyRetried) && has_status
 }

@@ -6,14 +6,14 @@
 use prost::Message;
 
 use super::attempts::{decode_attempts, encode_attempts};
-use super::checks::{Decoded, execution, fixed, optional_status};
-use super::convert::{
-    decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
-    encode_subject, encode_terms,
-};
+use super::checks::{Decoded, decode_message, execution, optional_fixed, optional_status};
 use super::deprecated::attempts::{OlderFields, correct_older_fates};
 use super::deprecated::results::give_older_result_its_kind;
 use super::observed::{decode_run, encode_run};
+use super::outcome::{decode_sealed, encode_sealed};
+use super::record_parts::{
+    decode_candidate, decode_subject, decode_terms, encode_candidate, encode_subject, encode_terms,
+};
 use super::session::{decode_ended, encode_ended};
 use super::{WireError, record_v1 as wire};
 use crate::key::identity::Identity;
@@ -25,13 +25,9 @@ use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Subje
 use crate::time::StoreTime;
 
 pub(super) fn to_message(record: Record) -> wire::Record {
-    let past = |past: &Past| wire::Past {
-        execution: past.execution.0.to_vec(),
-        fence: past.fence.0,
-        suspected: past.suspected,
-    };
     let OlderFields { listening, timed_out_at_us, is_said_done } = OlderFields::of(&record);
     let attempts = encode_attempts(&record);
+
     wire::Record {
         subject: Some(encode_subject(record.subject)),
         candidate: Some(encode_candidate(record.candidate)),
@@ -43,7 +39,7 @@ pub(super) fn to_message(record: Record) -> wire::Record {
         revision: record.revision,
         created_at_us: record.created_at.0,
         changed_at_us: record.changed_at.0,
-        history: record.history.iter().map(past).collect(),
+        history: record.history.iter().map(encode_past).collect(),
         state: Some(encode_state(record.state)),
         gateway: record.gateway,
         trail: record.trail.map(encode_trail),
@@ -58,23 +54,18 @@ pub(super) fn to_message(record: Record) -> wire::Record {
     }
 }
 
-pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
+pub(super) fn from_message(record: wire::Record) -> Result<Record, WireError> {
     if record.fence == 0 {
         return Err(WireError::Missing("fence"));
     }
-    let past = |past: wire::Past| {
-        Ok(Past {
-            execution: execution(&past.execution)?,
-            fence: Fence(past.fence),
-            suspected: past.suspected,
-        })
-    };
+
     let older = OlderFields {
         listening: record.listening,
         timed_out_at_us: record.timed_out_at_us,
         is_said_done: record.is_said_done,
     };
     let is_unfinished = record.of_order.as_ref().is_some_and(|facts| facts.is_unfinished);
+
     let subject = decode_subject(record.subject)?;
     let mut checked = Record {
         candidate: decode_candidate(record.candidate)?,
@@ -87,9 +78,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         revision: record.revision,
         created_at: StoreTime(record.created_at_us),
         changed_at: StoreTime(record.changed_at_us),
-        history: History::restore(
-            record.history.into_iter().map(past).collect::<Result<_, WireError>>()?,
-        ),
+        history: History::restore(record.history.iter().map(decode_past).collect::<Decoded<_>>()?),
         state: decode_state(record.state.ok_or(WireError::Missing("state"))?, &subject)?,
         trail: record.trail.map(decode_trail).transpose()?,
         attempts: Attempts::default(),
@@ -107,11 +96,13 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
     if checked.subject.order.is_some() != checked.is_order() {
         return Err(WireError::Missing("of_order"));
     }
+
     checked.attempts = match &record.attempts {
         Some(stored) => decode_attempts(stored)?,
         None => older.attempts_of(&checked),
     };
     correct_older_fates(&mut checked, is_unfinished);
+
     Ok(checked)
 }
 
@@ -123,41 +114,68 @@ fn gateway(gateway: String, state: Option<&wire::record::State>) -> String {
     }
 }
 
-fn encode_trail(Trail { is_bound, hops, answered, ended }: Trail) -> wire::Trail {
-    let hop = |hop: Hop| wire::Hop {
-        candidate: Some(encode_candidate(hop.candidate)),
-        outcome: Some(encode_sealed(hop.outcome)),
-    };
-    let earlier = |Answered { candidate, outcome, at }| wire::Answered {
-        candidate: Some(encode_candidate(candidate)),
-        outcome: Some(encode_sealed(outcome)),
-        at_us: at.0,
-    };
-    wire::Trail {
-        is_bound,
-        answered: answered.into_iter().map(earlier).collect(),
-        ended: ended.into_iter().map(encode_ended).collect(),
-        hops: hops.into_iter().map(hop).collect(),
+fn encode_past(past: &Past) -> wire::Past {
+    wire::Past {
+        execution: past.execution.0.to_vec(),
+        fence: past.fence.0,
+        suspected: past.suspected,
     }
 }
 
-fn decode_trail(
-    wire::Trail { is_bound, hops, answered, ended }: wire::Trail,
-) -> Result<Trail, WireError> {
-    let hop = |hop: wire::Hop| {
-        let outcome = decode_sealed(hop.outcome.ok_or(WireError::Missing("outcome"))?)?;
-        Ok(Hop { candidate: decode_candidate(hop.candidate)?, outcome })
-    };
-    let earlier = |wire::Answered { candidate, outcome, at_us }| {
-        let Hop { candidate, outcome } = hop(wire::Hop { candidate, outcome })?;
-        Ok(Answered { candidate, outcome, at: StoreTime(at_us) })
-    };
+fn decode_past(past: &wire::Past) -> Decoded<Past> {
+    Ok(Past {
+        execution: execution(&past.execution)?,
+        fence: Fence(past.fence),
+        suspected: past.suspected,
+    })
+}
+
+fn encode_trail(trail: Trail) -> wire::Trail {
+    let Trail { is_bound, hops, answered, ended } = trail;
+    wire::Trail {
+        is_bound,
+        answered: answered.into_iter().map(encode_answered).collect(),
+        ended: ended.into_iter().map(encode_ended).collect(),
+        hops: hops.into_iter().map(encode_hop).collect(),
+    }
+}
+
+fn decode_trail(trail: wire::Trail) -> Decoded<Trail> {
+    let wire::Trail { is_bound, hops, answered, ended } = trail;
     Ok(Trail {
         is_bound,
-        answered: answered.into_iter().map(earlier).collect::<Decoded<_>>()?,
+        answered: answered.into_iter().map(decode_answered).collect::<Decoded<_>>()?,
         ended: ended.into_iter().map(decode_ended).collect::<Decoded<_>>()?,
-        hops: hops.into_iter().map(hop).collect::<Result<_, WireError>>()?,
+        hops: hops.into_iter().map(decode_hop).collect::<Decoded<_>>()?,
     })
+}
+
+fn encode_hop(hop: Hop) -> wire::Hop {
+    wire::Hop {
+        candidate: Some(encode_candidate(hop.candidate)),
+        outcome: Some(encode_sealed(hop.outcome)),
+    }
+}
+
+fn decode_hop(hop: wire::Hop) -> Decoded<Hop> {
+    let outcome = decode_sealed(hop.outcome.ok_or(WireError::Missing("outcome"))?)?;
+    let candidate = decode_candidate(hop.candidate)?;
+    Ok(Hop { candidate, outcome })
+}
+
+fn encode_answered(answered: Answered) -> wire::Answered {
+    let Answered { candidate, outcome, at } = answered;
+    wire::Answered {
+        candidate: Some(encode_candidate(candidate)),
+        outcome: Some(encode_sealed(outcome)),
+        at_us: at.0,
+    }
+}
+
+fn decode_answered(answered: wire::Answered) -> Decoded<Answered> {
+    let wire::Answered { candidate, outcome, at_us } = answered;
+    let Hop { candidate, outcome } = decode_hop(wire::Hop { candidate, outcome })?;
+    Ok(Answered { candidate, outcome, at: StoreTime(at_us) })
 }
 
 fn encode_state(state: State) -> wire::record::State {
@@ -193,45 +211,50 @@ fn encode_state(state: State) -> wire::record::State {
 
 fn decode_state(state: wire::record::State, subject: &Subject) -> Result<State, WireError> {
     Ok(match state {
-        wire::record::State::InProgress(it) if it.lease_until_us == 0 => {
-            return Err(WireError::Missing("lease_until_us"));
+        wire::record::State::InProgress(running) => {
+            if running.lease_until_us == 0 {
+                return Err(WireError::Missing("lease_until_us"));
+            }
+            State::InProgress {
+                claimed_at: StoreTime(running.claimed_at_us),
+                lease_until: StoreTime(running.lease_until_us),
+            }
         }
-        wire::record::State::InProgress(it) => State::InProgress {
-            claimed_at: StoreTime(it.claimed_at_us),
-            lease_until: StoreTime(it.lease_until_us),
-        },
-        wire::record::State::Completed(it) => {
-            let by = if it.by.is_empty() {
+        wire::record::State::Completed(completed) => {
+            let by = if completed.by.is_empty() {
                 CompletedBy::Operator
             } else {
-                CompletedBy::Execution(execution(&it.by)?)
+                CompletedBy::Execution(execution(&completed.by)?)
             };
-            let mut outcome = it.outcome.ok_or(WireError::Missing("outcome"))?;
+
+            let mut outcome = completed.outcome.ok_or(WireError::Missing("outcome"))?;
             give_older_result_its_kind(&mut outcome, by, subject);
             State::Completed { outcome: decode_sealed(outcome)?, by }
         }
-        wire::record::State::Retryable(it) => State::Retryable {
-            last_status: optional_status(it.last_status)?,
-            not_before: StoreTime(it.not_before_us),
-            unknown: it.unknown,
-            released: it.released,
+        wire::record::State::Retryable(retryable) => State::Retryable {
+            last_status: optional_status(retryable.last_status)?,
+            not_before: StoreTime(retryable.not_before_us),
+            unknown: retryable.unknown,
+            released: retryable.released,
         },
-        wire::record::State::Held(it) => {
-            State::Held { last_status: optional_status(it.last_status)?, lost_lease: it.lost_lease }
-        }
+        wire::record::State::Held(held) => State::Held {
+            last_status: optional_status(held.last_status)?,
+            lost_lease: held.lost_lease,
+        },
     })
 }
 
 fn encode_try(facts: Try) -> wire::Try {
     let Try { key, own_state, is_reopened, earlier, dropped_declines } = facts;
     let own_state = own_state.and_then(|state| match encode_state(state) {
-        wire::record::State::InProgress(it) => Some(wire::r#try::OwnState::InProgress(it)),
-        wire::record::State::Completed(it) => Some(wire::r#try::OwnState::Completed(it)),
-        wire::record::State::Retryable(it) => Some(wire::r#try::OwnState::Retryable(it)),
+        wire::record::State::InProgress(state) => Some(wire::r#try::OwnState::InProgress(state)),
+        wire::record::State::Completed(state) => Some(wire::r#try::OwnState::Completed(state)),
+        wire::record::State::Retryable(state) => Some(wire::r#try::OwnState::Retryable(state)),
         // `Held` (blocked by an unknown outcome) is stored only in the order's `state`, never in the `own_state` of one
         // of its keys.
         wire::record::State::Held(_) => None,
     });
+
     wire::Try {
         key: key.map(|key| key.0.to_vec()).unwrap_or_default(),
         own_state,
@@ -244,12 +267,13 @@ fn encode_try(facts: Try) -> wire::Try {
 
 fn decode_try(facts: wire::Try, subject: &Subject) -> Decoded<Try> {
     let own_state = facts.own_state.map(|state| match state {
-        wire::r#try::OwnState::InProgress(it) => wire::record::State::InProgress(it),
-        wire::r#try::OwnState::Completed(it) => wire::record::State::Completed(it),
-        wire::r#try::OwnState::Retryable(it) => wire::record::State::Retryable(it),
+        wire::r#try::OwnState::InProgress(state) => wire::record::State::InProgress(state),
+        wire::r#try::OwnState::Completed(state) => wire::record::State::Completed(state),
+        wire::r#try::OwnState::Retryable(state) => wire::record::State::Retryable(state),
     });
+
     Ok(Try {
-        key: if facts.key.is_empty() { None } else { Some(Identity(fixed(&facts.key, "key")?)) },
+        key: optional_fixed(&facts.key, "key")?.map(Identity),
         own_state: own_state.map(|state| decode_state(state, subject)).transpose()?,
         is_reopened: facts.is_reopened,
         earlier: facts.earlier.iter().map(|bytes| decode_earlier(bytes)).collect::<Decoded<_>>()?,
@@ -259,16 +283,19 @@ fn decode_try(facts: wire::Try, subject: &Subject) -> Decoded<Try> {
 
 fn decode_earlier(bytes: &[u8]) -> Decoded<Record> {
     let message = inner_record(bytes)?;
-    if message.of_order.as_ref().is_none_or(|facts| !facts.earlier.is_empty()) {
+
+    // A nested record is a try of the order, and has no nested tries of its own.
+    let is_flat_try = message.of_order.as_ref().is_some_and(|facts| facts.earlier.is_empty());
+    if !is_flat_try {
         return Err(WireError::OutOfRange("earlier"));
     }
-    check_record(message)
+
+    from_message(message)
 }
 
 /// Decodes a record that is nested in another. Its journal of observe-mode requests is dropped, to bound the nesting.
 fn inner_record(bytes: &[u8]) -> Decoded<wire::Record> {
-    let message =
-        wire::Record::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;
+    let message = decode_message(bytes)?;
     Ok(wire::Record { journal: None, ..message })
 }
 
@@ -281,7 +308,7 @@ fn encode_journal(Journal { base, runs }: Journal) -> wire::Journal {
 
 fn decode_journal(wire::Journal { base, runs }: wire::Journal) -> Decoded<Journal> {
     Ok(Journal {
-        base: if base.is_empty() { None } else { Some(check_record(inner_record(&base)?)?) },
+        base: if base.is_empty() { None } else { Some(from_message(inner_record(&base)?)?) },
         runs: runs.into_iter().take(RUNS_MAX).map(decode_run).collect::<Decoded<_>>()?,
     })
 }

@@ -2,7 +2,7 @@
 
 use prost::Message as _;
 
-use super::checks::{Decoded, execution, fence};
+use super::checks::{Decoded, decode_message, execution, fence};
 use super::final_kind::{decode_kind, encode_kind};
 use super::{WireError, record_v1, state_v1};
 use crate::bounds::{CANDIDATES_MAX, COOKIES_MAX, COOLDOWN_MAX_S};
@@ -27,20 +27,25 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>
     if bytes.is_empty() {
         return Ok(None);
     }
-    let message = state_v1::SessionRequest::decode(bytes)
-        .map_err(|error| WireError::Undecodable(error.to_string()))?;
+
+    let message: state_v1::SessionRequest = decode_message(bytes)?;
     if message.cooldown_us > u64::from(COOLDOWN_MAX_S) * SECOND_US
         || message.guest.len() > CANDIDATES_MAX
     {
         return Err(WireError::OutOfRange("session"));
     }
-    let unstored = state_v1::Sealed { kind: message.unstored, ..Default::default() };
+
+    let unstored = match message.unstored {
+        0 => None,
+        kind => Some(decode_kind(&state_v1::Sealed { kind, ..Default::default() })),
+    };
+
     Ok(Some(Box::new(SessionRequest {
         cooldown_us: message.cooldown_us,
         guest: message.guest,
         cookies: decode_cookies(&message.cookies, COOKIES_MAX * CANDIDATES_MAX),
         set_cookies: decode_cookies(&message.set_cookies, COOKIES_MAX),
-        unstored: (unstored.kind != 0).then(|| decode_kind(&unstored)),
+        unstored,
         stranger_keys_max: Some(message.stranger_keys_max).filter(|max| *max > 0),
         names_success: message.names_success,
     })))
@@ -48,11 +53,13 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>
 
 pub(super) fn encode_ended(ended: Ended) -> record_v1::Ended {
     let is_unseen = ended.is_unseen();
-    let mut unknown = ended.unknown.map(|unknown| record_v1::Unseen {
+    let unknown = ended.unknown.map(|unknown| record_v1::Unseen {
         request_id: unknown.request_id,
         locked_until_us: unknown.locked_until.unwrap_or_default().0,
         repeated_by: unknown.repeated_by.unwrap_or_default().0,
     });
+    let (unseen, unclear) = if is_unseen { (unknown, None) } else { (None, unknown) };
+
     record_v1::Ended {
         execution: ended.execution.0.to_vec(),
         fence: ended.fence.0,
@@ -60,8 +67,8 @@ pub(super) fn encode_ended(ended: Ended) -> record_v1::Ended {
         guest: ended.guest,
         set_cookies: encode_cookies(&ended.set_cookies),
         cooldown_until_us: ended.cooldown_until.0,
-        unseen: unknown.take_if(|_| is_unseen),
-        unclear: unknown,
+        unseen,
+        unclear,
     }
 }
 
@@ -73,6 +80,7 @@ pub(super) fn decode_ended(ended: record_v1::Ended) -> Decoded<Ended> {
         }
         None => None,
     };
+
     Ok(Ended {
         execution: execution(&ended.execution)?,
         fence: Fence(ended.fence),
@@ -89,11 +97,6 @@ fn encode_cookies(cookies: &[CookieDigest]) -> Vec<u64> {
 }
 
 fn decode_cookies(digests: &[u64], max: usize) -> Vec<CookieDigest> {
-    digests
-        .as_chunks()
-        .0
-        .iter()
-        .take(max)
-        .map(|&[name, value]| CookieDigest { name, value })
-        .collect()
+    let (pairs, _) = digests.as_chunks();
+    pairs.iter().take(max).map(|&[name, value]| CookieDigest { name, value }).collect()
 }

@@ -3,9 +3,9 @@
 
 use prost::Message;
 
-use super::checks::{fixed, optional_status};
-use super::convert::decode_order;
-use super::record_message::{check_record, to_message};
+use super::checks::{decode_message, fixed, optional_status};
+use super::record_message::{from_message, to_message};
+use super::record_parts::decode_order;
 use super::{WireError, record_v1 as wire};
 use crate::key::identity::Identity;
 use crate::record::Record;
@@ -63,7 +63,8 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
         return decode_record(bytes).map(Stored::Record);
     };
     let wire::Mark { until_us, moved_to, namespace, fingerprint, status, order } =
-        wire::Mark::decode(message).map_err(|error| WireError::Undecodable(error.to_string()))?;
+        decode_message(message)?;
+
     let kind = if let Some(digest) = decode_order(&order)? {
         PlaceholderKind::Order { digest, identity: Identity(fixed(&moved_to, "moved_to")?) }
     } else if fingerprint.is_empty() {
@@ -86,6 +87,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
     } else {
         FORMAT
     };
+
     let message = to_message(record);
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(format);
@@ -105,6 +107,5 @@ pub fn decode_record(bytes: &[u8]) -> Result<Record, WireError> {
         [format, ..] => return Err(WireError::Format(*format)),
         [] => return Err(WireError::Missing("format")),
     };
-    let record = wire::Record::decode(message);
-    check_record(record.map_err(|error| WireError::Undecodable(error.to_string()))?)
+    from_message(decode_message(message)?)
 }

@@ -18,11 +18,14 @@ pub(crate) struct OlderFields {
 impl OlderFields {
     pub(crate) fn of(record: &Record) -> Self {
         let mut fields = Self { is_said_done: record.is_said_done(), ..Self::default() };
-        for attempt in record.attempts.iter().filter(|_| record.unresolved()) {
-            let fence = attempt.fence.0;
-            fields.listening.extend(
-                attempt.listens_until().map(|until| wire::OpenCall { fence, until_us: until.0 }),
-            );
+        if !record.unresolved() {
+            return fields;
+        }
+
+        for attempt in record.attempts.iter() {
+            if let Some(until) = attempt.listens_until() {
+                fields.listening.push(wire::OpenCall { fence: attempt.fence.0, until_us: until.0 });
+            }
             if attempt.has_timed_out() && attempt.may_run_until().is_some() {
                 fields.timed_out_at_us = fields.timed_out_at_us.max(attempt.at.0);
             }
@@ -42,21 +45,11 @@ impl OlderFields {
         }
         self.add_timeouts(record, &mut attempts);
 
-        let is_released = matches!(record.state, State::Retryable { released: true, .. });
         if self.is_said_done {
-            // If an attempt is running now, the service's "done" answer was about the attempt before it.
-            let is_running = matches!(record.state, State::InProgress { .. });
-            let earlier = record.history.iter().last().filter(|_| is_running);
-            let fence = earlier.map_or(record.fence, |past| past.fence);
-            let known = attempts.get(fence).copied();
-            let attempt = known.unwrap_or(Attempt::unreported(fence, 0, record.changed_at));
-            attempts.put(Attempt {
-                fate: Fate::Succeeded,
-                said_done: Some(200),
-                cleared_by: None,
-                ..attempt
-            });
+            add_done_answer(record, &mut attempts);
         }
+
+        let is_released = matches!(record.state, State::Retryable { released: true, .. });
         let is_resolved_as_failed = matches!(
             &record.state,
             State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
@@ -71,12 +64,14 @@ impl OlderFields {
                 attempt.said_done.is_none() || !is_done_later
             });
         }
+
         attempts.was_held =
             is_released || record.closed > 0 || matches!(record.state, State::Held { .. });
         if is_released {
             // Assume that the operator released the key in spite of what other keys of the same order had done.
             attempts.other_keys_accepted_at = record.changed_at;
         }
+
         attempts
     }
 
@@ -87,15 +82,17 @@ impl OlderFields {
             .iter()
             .map(|call| (Fence(call.fence), Call::Open { until: StoreTime(call.until_us) }))
             .collect();
+
         if timeouts.is_empty() && at.0 > 0 {
-            let latest_unknown = attempts.iter().rfind(|attempt| attempt.fate.may_be_success());
-            let fence = latest_unknown.map(|attempt| attempt.fence).or(record
-                .history
-                .iter()
-                .last()
-                .map(|past| past.fence));
-            timeouts.extend(fence.map(|fence| (fence, Call::HungUp)));
+            let fence = match attempts.iter().rfind(|attempt| attempt.fate.may_be_success()) {
+                Some(latest_unknown) => Some(latest_unknown.fence),
+                None => record.history.iter().last().map(|past| past.fence),
+            };
+            if let Some(fence) = fence {
+                timeouts.push((fence, Call::HungUp));
+            }
         }
+
         for (fence, call) in timeouts {
             // An earlier attempt that was not flagged as a suspected duplicate must have been released by an operator.
             let released = Attempt {
@@ -108,12 +105,32 @@ impl OlderFields {
     }
 }
 
+/// Marks the attempt of which the service has said "done" as succeeded.
+fn add_done_answer(record: &Record, attempts: &mut Attempts) {
+    // If an attempt is running now, the service's "done" answer was about the attempt before it.
+    let is_running = matches!(record.state, State::InProgress { .. });
+    let fence = match record.history.iter().last() {
+        Some(earlier) if is_running => earlier.fence,
+        Some(_) | None => record.fence,
+    };
+
+    let known = attempts.get(fence).copied();
+    let attempt = known.unwrap_or(Attempt::unreported(fence, 0, record.changed_at));
+    attempts.put(Attempt {
+        fate: Fate::Succeeded,
+        said_done: Some(200),
+        cleared_by: None,
+        ..attempt
+    });
+}
+
 /// Corrects the results of attempts that version 0.5.0 has stored. That version recorded partial work on an order in
 /// the flag `is_unfinished`, and took a 302 for a success.
 pub(crate) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
     if is_unfinished {
         record.attempts.set_fate(Fate::Partial, |attempt| attempt.fate == Fate::NoEffect);
     }
+
     if let State::Completed { outcome, .. } = &record.state
         && outcome.kind == FinalKind::Redirected
     {
@@ -128,6 +145,7 @@ pub(crate) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
 pub(crate) fn latest_attempt(record: &Record) -> Option<Attempt> {
     let unreported = Attempt::unreported(record.fence, record.attempt, record.changed_at);
     let ended = |fate, status| Attempt { fate, status, call: Call::Ended, ..unreported };
+
     Some(match record.state {
         State::InProgress { .. } | State::Completed { .. } => return None,
         State::Held { lost_lease: true, .. } => unreported,

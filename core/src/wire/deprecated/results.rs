@@ -15,6 +15,7 @@ pub(crate) fn give_older_result_its_kind(
     if sealed.kind != i32::from(wire::FinalKind::Unspecified) {
         return;
     }
+
     // Every filter that supports orders sets `shows_no_work`, so for an order, `false` means that
     // the service may have done some work.
     let has_sign_of_work = subject.order.is_some() && !sealed.shows_no_work;

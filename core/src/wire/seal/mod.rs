@@ -11,7 +11,7 @@ use chacha20poly1305::aead::{AeadInOut, KeyInit};
 use chacha20poly1305::{ChaCha20Poly1305, Nonce};
 use prost::Message;
 
-use super::convert::{decode_outcome, encode_outcome};
+use super::outcome::{decode_outcome, encode_outcome};
 use super::state_v1;
 use crate::fingerprint::{Candidate, Fingerprint, Secret};
 use crate::key::identity::Identity;
@@ -38,8 +38,10 @@ impl Lock<'_> {
         let status = outcome.recorded_status();
         let cipher = self.cipher(secrets, &salt, status)?;
         let location = self.location_digest(secrets, &salt, &outcome).map(Box::new);
+
         let mut text = encode_outcome(outcome).encode_to_vec();
         cipher.encrypt_in_place(&Nonce::default(), b"", &mut text).ok()?;
+
         let Fingerprint { version, secret, .. } = self.fingerprint.clone();
         Some(Sealed {
             status,
@@ -78,7 +80,7 @@ impl Lock<'_> {
     /// Each outcome has an encryption key of its own, so the nonce can always be zero.
     fn cipher(self, secrets: &[Secret], salt: &[u8; 16], status: u16) -> Option<ChaCha20Poly1305> {
         let Fingerprint { version, secret, digest } = self.fingerprint;
-        let secret = secrets.iter().find(|it| it.id() == secret)?;
+        let secret = secrets.iter().find(|known| known.id() == secret)?;
         let key = secret.outcome_key([
             &self.identity.0,
             self.key.as_bytes(),
@@ -150,10 +152,13 @@ impl Sealed {
         candidates: &[Candidate],
     ) -> Option<Outcome> {
         // Try each match: fingerprints that cover different headers or query parameters can have the same version.
-        let fingerprints = candidates.iter().map(|candidate| &candidate.fingerprint);
-        let mut fitting =
-            fingerprints.filter(|it| it.version == self.version && it.secret == self.secret);
-        fitting.find_map(|fingerprint| Lock { identity, key, fingerprint }.open(secrets, self))
+        candidates
+            .iter()
+            .map(|candidate| &candidate.fingerprint)
+            .filter(|fingerprint| {
+                fingerprint.version == self.version && fingerprint.secret == self.secret
+            })
+            .find_map(|fingerprint| Lock { identity, key, fingerprint }.open(secrets, self))
     }
 }
 

@@ -1,0 +1,264 @@
+//! Encodes and decodes the operations that a filter sends to the server.
+
+use prost::Message as _;
+
+use super::budgets::{decode_budget, encode_budget};
+use super::checks::{Decoded, decode_message, execution, fence, fixed, optional_status, text};
+use super::deprecated::results::give_older_result_its_kind;
+use super::outcome::{decode_sealed, encode_sealed};
+use super::record_parts::{
+    decode_candidate, decode_fingerprint, decode_subject, decode_terms_in_bounds, encode_candidate,
+    encode_fingerprint, encode_subject, encode_terms,
+};
+use super::{CANDIDATES_MAX, PREVIOUS_MAX, PROTOCOL, WireError, state_v1 as wire};
+use crate::bounds::{CLAIM_CANDIDATES_MAX, LISTEN_MAX_MS, RETRY_AFTER_MAX_S};
+use crate::key::identity::Identity;
+use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Operation, Ticket, Timing};
+use crate::record::CompletedBy;
+use crate::time::StoreTime;
+
+/// The first version of the protocol with cooldowns.
+const PROTOCOL_OF_COOLDOWNS: u32 = 1;
+
+/// Encodes a filter's operation as a protobuf message. `None` for an operator's operation.
+#[must_use]
+pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
+    let Event::Filter { void_after, event } = operation.event else { return None };
+
+    let needs_protocol = if event.subject().has_cooldown() { PROTOCOL_OF_COOLDOWNS } else { 0 };
+    // A server before 0.6.0 would misread these operations, so they get a form that it refuses.
+    let needs_newer_server = event.subject().needs_newer_server()
+        || event.subject().order.is_some()
+        || matches!(event, FilterEvent::Fail(_));
+
+    let kind = match event {
+        FilterEvent::Claim(claim) => wire::operation::Kind::Claim(encode_claim(claim)),
+        FilterEvent::Renew(ticket) => {
+            wire::operation::Kind::Renew(wire::Renew { ticket: Some(encode_ticket(ticket)) })
+        }
+        FilterEvent::Complete { ticket, outcome } => {
+            wire::operation::Kind::Complete(wire::Complete {
+                ticket: Some(encode_ticket(ticket)),
+                outcome: Some(encode_sealed(outcome)),
+            })
+        }
+        FilterEvent::Fail(fail) => wire::operation::Kind::Fail(encode_fail(fail)),
+    };
+    let message =
+        wire::Operation { void_after_us: void_after.0, kind: Some(kind), ..Default::default() };
+
+    if needs_protocol > 0 {
+        let versioned = message.encode_to_vec();
+        return Some(wire::Operation { needs_protocol, versioned, ..Default::default() });
+    }
+    if needs_newer_server {
+        return Some(wire::Operation {
+            for_newer_server: message.encode_to_vec(),
+            ..Default::default()
+        });
+    }
+    Some(message)
+}
+
+/// Decodes a filter's operation from its protobuf message.
+///
+/// # Errors
+/// If it is invalid.
+pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
+    if message.needs_protocol > PROTOCOL {
+        return Err(WireError::OldServer(message.needs_protocol));
+    }
+
+    // An operation that older servers must refuse is nested in one of these fields.
+    let wrappers = [&message.versioned, &message.on_order, &message.for_newer_server];
+    let inner = wrappers.into_iter().find(|inner| !inner.is_empty());
+    if let Some(inner) = inner {
+        message = decode_message(inner)?;
+    }
+    if !message.identity.is_empty() {
+        return Err(WireError::OldFilter);
+    }
+
+    let mut event = match message.kind.ok_or(WireError::Missing("kind"))? {
+        wire::operation::Kind::Claim(claim) => FilterEvent::Claim(decode_claim(claim)?),
+        wire::operation::Kind::Renew(renew) => FilterEvent::Renew(decode_ticket(renew.ticket)?),
+        wire::operation::Kind::Complete(complete) => {
+            let ticket = decode_ticket(complete.ticket)?;
+            let mut outcome = complete.outcome.ok_or(WireError::Missing("outcome"))?;
+            let by = CompletedBy::Execution(ticket.execution);
+            give_older_result_its_kind(&mut outcome, by, &ticket.subject);
+            FilterEvent::Complete { ticket, outcome: decode_sealed(outcome)? }
+        }
+        wire::operation::Kind::Fail(fail) => FilterEvent::Fail(decode_fail(fail)?),
+    };
+
+    let void_after = StoreTime(message.void_after_us);
+    event.apply_masks();
+    let identity = Identity::of(event.subject());
+    Ok(Operation { identity, event: Event::Filter { void_after, event } })
+}
+
+pub(super) fn encode_claim(claim: Claim) -> wire::Claim {
+    // A single empty digest says that the claim omits its deliveries.
+    let deliveries = if claim.omits_deliveries {
+        vec![Vec::new()]
+    } else {
+        claim.deliveries.into_iter().map(Vec::from).collect()
+    };
+
+    wire::Claim {
+        execution: claim.execution.0.to_vec(),
+        candidates: claim.candidates.into_iter().map(encode_candidate).collect(),
+        terms: Some(encode_terms(claim.terms)),
+        subject: Some(encode_subject(claim.subject)),
+        previous: claim.previous.into_iter().map(encode_subject).collect(),
+        gateway: claim.gateway,
+        budget: encode_budget(claim.budget),
+        waited: claim.waited,
+        age_us: claim.age_us,
+        heeds_loss: claim.heeds_loss,
+        deliveries,
+    }
+}
+
+pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
+    if claim.candidates.is_empty() || claim.candidates.len() > CLAIM_CANDIDATES_MAX {
+        return Err(WireError::OutOfRange("candidates"));
+    }
+    if claim.previous.len() > PREVIOUS_MAX {
+        return Err(WireError::OutOfRange("previous"));
+    }
+
+    let candidates = claim.candidates.into_iter().map(Some).map(decode_candidate);
+    let previous = claim.previous.into_iter().map(Some).map(decode_subject);
+
+    let omits_deliveries = matches!(&claim.deliveries[..], [only] if only.is_empty());
+    let deliveries_max = if omits_deliveries { 0 } else { 3 * CANDIDATES_MAX };
+    let deliveries =
+        claim.deliveries.iter().take(deliveries_max).map(|digest| fixed(digest, "deliveries"));
+
+    Ok(Claim {
+        execution: execution(&claim.execution)?,
+        candidates: candidates.collect::<Decoded<_>>()?,
+        terms: decode_terms_in_bounds(claim.terms)?,
+        subject: decode_subject(claim.subject)?,
+        previous: previous.collect::<Decoded<_>>()?,
+        gateway: text(claim.gateway, "gateway")?,
+        budget: decode_budget(claim.budget)?,
+        waited: claim.waited,
+        age_us: claim.age_us,
+        heeds_loss: claim.heeds_loss,
+        deliveries: deliveries.collect::<Decoded<_>>()?,
+        omits_deliveries,
+    })
+}
+
+fn encode_ticket(ticket: Ticket) -> wire::Ticket {
+    wire::Ticket {
+        execution: ticket.execution.0.to_vec(),
+        fence: ticket.fence.0,
+        attempt: ticket.attempt,
+        sent: ticket.sent,
+        candidate: Some(encode_candidate(ticket.candidate)),
+        terms: Some(encode_terms(ticket.terms)),
+        subject: Some(encode_subject(ticket.subject)),
+        gateway: ticket.gateway,
+        is_late: ticket.is_late,
+    }
+}
+
+fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
+    let ticket = ticket.ok_or(WireError::Missing("ticket"))?;
+    Ok(Ticket {
+        execution: execution(&ticket.execution)?,
+        fence: fence(ticket.fence)?.ok_or(WireError::Missing("fence"))?,
+        attempt: ticket.attempt,
+        sent: ticket.sent,
+        candidate: decode_candidate(ticket.candidate)?,
+        terms: decode_terms_in_bounds(ticket.terms)?,
+        subject: decode_subject(ticket.subject)?,
+        gateway: text(ticket.gateway, "gateway")?,
+        is_late: ticket.is_late,
+    })
+}
+
+pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
+    let kind = match fail.kind {
+        FailKind::NeverSent => wire::FailKind::NeverSent,
+        FailKind::NotDone | FailKind::NeedsHeader | FailKind::SendAgain | FailKind::Unavailable => {
+            wire::FailKind::Retryable
+        }
+        FailKind::Ambiguous => wire::FailKind::Ambiguous,
+    };
+
+    let listens_us = match fail.timing {
+        Timing::TimedOut { listens_us } => listens_us,
+        Timing::InTime | Timing::HungUp | Timing::Late => 0,
+    };
+
+    // `send_again_status` is only needed if the status alone does not give the failure's kind.
+    let status = fail.status.map_or(0, u32::from);
+    let follows_from_status = fail.status.map(FailKind::of_retryable) == Some(fail.kind);
+    let asks_again = matches!(fail.kind, FailKind::SendAgain | FailKind::NeedsHeader);
+    let send_again_status = if asks_again && !follows_from_status { status } else { 0 };
+
+    wire::Fail {
+        execution: fail.execution.0.to_vec(),
+        fence: fail.fence.map_or(0, |fence| fence.0),
+        fingerprint: fail.fingerprint.map(encode_fingerprint),
+        kind: kind.into(),
+        status,
+        retry_after_us: fail.retry_after_us,
+        subject: Some(encode_subject(fail.subject)),
+        listens_us,
+        is_late: fail.timing == Timing::Late,
+        send_again_status,
+        has_hung_up: fail.timing == Timing::HungUp,
+        is_unavailable: fail.kind == FailKind::Unavailable,
+        is_not_done: matches!(fail.kind, FailKind::NotDone | FailKind::NeedsHeader),
+    }
+}
+
+pub(super) fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
+    let asks_again = fail.send_again_status != 0;
+    let status = optional_status(if asks_again { fail.send_again_status } else { fail.status })?;
+
+    let kind = match fail.kind() {
+        wire::FailKind::Unspecified => return Err(WireError::OutOfRange("kind")),
+        wire::FailKind::NeverSent => FailKind::NeverSent,
+        wire::FailKind::Retryable if asks_again && fail.is_not_done => FailKind::NeedsHeader,
+        wire::FailKind::Retryable if asks_again => FailKind::SendAgain,
+        wire::FailKind::Retryable if fail.is_unavailable => FailKind::Unavailable,
+        wire::FailKind::Retryable if fail.is_not_done => FailKind::NotDone,
+        wire::FailKind::Retryable => status.map_or(FailKind::NotDone, FailKind::of_retryable),
+        wire::FailKind::Ambiguous => FailKind::Ambiguous,
+    };
+
+    let timing = match (fail.listens_us, fail.is_late) {
+        (0, false) if fail.has_hung_up => Timing::HungUp,
+        (0, false) => Timing::InTime,
+        (0, true) => Timing::Late,
+        (listens_us, false) if listens_us <= u64::from(LISTEN_MAX_MS) * 1_000 => {
+            Timing::TimedOut { listens_us }
+        }
+        (_, _) => return Err(WireError::OutOfRange("listens_us")),
+    };
+
+    Ok(Fail {
+        execution: execution(&fail.execution)?,
+        fence: fence(fail.fence)?,
+        fingerprint: fail.fingerprint.map(decode_fingerprint).transpose()?,
+        kind,
+        status,
+        retry_after_us: decode_retry_after(fail.retry_after_us)?,
+        subject: decode_subject(fail.subject)?,
+        timing,
+    })
+}
+
+fn decode_retry_after(retry_after_us: u64) -> Decoded<u64> {
+    if retry_after_us > u64::from(RETRY_AFTER_MAX_S) * 1_000_000 {
+        return Err(WireError::OutOfRange("retry_after_us"));
+    }
+    Ok(retry_after_us)
+}

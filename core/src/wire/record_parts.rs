@@ -1,0 +1,171 @@
+//! Encodes and decodes the parts that operations and records share: fingerprints, terms and
+//! subjects.
+
+use super::checks::{Decoded, fixed, long_text, optional_fixed, text};
+use super::mask::{decode_mask, encode_mask};
+use super::session::{decode_session, encode_session};
+use super::{WireError, state_v1 as wire};
+use crate::bounds::{ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
+use crate::fingerprint::{Candidate, Fingerprint};
+use crate::record::order::OrderDigest;
+use crate::record::{OnAmbiguous, Strangers, Subject, Terms};
+use crate::retention::strangers::KEYS_MAX_LIMIT;
+
+pub(super) fn encode_fingerprint(fingerprint: Fingerprint) -> wire::Fingerprint {
+    wire::Fingerprint {
+        version: fingerprint.version,
+        secret: fingerprint.secret,
+        digest: fingerprint.digest.to_vec(),
+    }
+}
+
+pub(super) fn decode_fingerprint(fingerprint: wire::Fingerprint) -> Decoded<Fingerprint> {
+    Ok(Fingerprint {
+        version: fingerprint.version,
+        secret: text(fingerprint.secret, "secret")?,
+        digest: fixed(&fingerprint.digest, "digest")?,
+    })
+}
+
+pub(super) fn encode_candidate(candidate: Candidate) -> wire::Candidate {
+    wire::Candidate {
+        fingerprint: Some(encode_fingerprint(candidate.fingerprint)),
+        derived_key: candidate.derived_key,
+        recipe: candidate.recipe,
+    }
+}
+
+pub(super) fn decode_candidate(candidate: Option<wire::Candidate>) -> Decoded<Candidate> {
+    let candidate = candidate.ok_or(WireError::Missing("candidate"))?;
+    let fingerprint = candidate.fingerprint.ok_or(WireError::Missing("fingerprint"))?;
+    Ok(Candidate {
+        fingerprint: decode_fingerprint(fingerprint)?,
+        derived_key: text(candidate.derived_key, "derived_key")?,
+        recipe: candidate.recipe,
+    })
+}
+
+pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
+    let on_ambiguous = match terms.on_ambiguous {
+        OnAmbiguous::Reexecute => wire::OnAmbiguous::Reexecute,
+        OnAmbiguous::Ask | OnAmbiguous::Hold => wire::OnAmbiguous::Hold,
+    };
+    wire::Terms {
+        on_ambiguous: on_ambiguous.into(),
+        asks: terms.on_ambiguous == OnAmbiguous::Ask,
+        attempts_max: terms.attempts_max,
+        lease_us: terms.lease_us,
+        ttl_us: terms.ttl_us,
+        held_ttl_us: terms.held_ttl_us,
+        strangers: terms.strangers.map(Into::into),
+        derives_key: terms.derives_key,
+        second_person: terms.second_person,
+        label_repeats: terms.label_repeats,
+        outcomes: terms.outcomes,
+    }
+}
+
+impl From<Strangers> for wire::Strangers {
+    fn from(Strangers { keys_max, is_certain, are_events }: Strangers) -> Self {
+        Self { keys_max, is_certain, are_events }
+    }
+}
+
+impl From<wire::Strangers> for Strangers {
+    fn from(wire::Strangers { keys_max, is_certain, are_events }: wire::Strangers) -> Self {
+        Self { keys_max: keys_max.clamp(1, KEYS_MAX_LIMIT), is_certain, are_events }
+    }
+}
+
+/// Decodes the rule's settings that a filter has sent, and checks them against the configuration's limits.
+pub(super) fn decode_terms_in_bounds(terms: Option<wire::Terms>) -> Decoded<Terms> {
+    let terms = decode_terms(terms)?;
+
+    let is_in_bounds = (1..=ATTEMPTS_MAX).contains(&terms.attempts_max)
+        && (LEASE_MIN_MS * 1_000..=LEASE_MAX_MS * 1_000).contains(&terms.lease_us)
+        && terms.ttl_us <= TTL_MAX_S * 1_000_000
+        && terms.held_ttl_us <= TTL_MAX_S * 1_000_000;
+    if !is_in_bounds {
+        return Err(WireError::OutOfRange("terms"));
+    }
+
+    Ok(terms)
+}
+
+pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
+    let terms = terms.ok_or(WireError::Missing("terms"))?;
+    let on_ambiguous = match terms.on_ambiguous() {
+        wire::OnAmbiguous::Unspecified => return Err(WireError::OutOfRange("on_ambiguous")),
+        wire::OnAmbiguous::Reexecute => OnAmbiguous::Reexecute,
+        wire::OnAmbiguous::Hold if terms.asks => OnAmbiguous::Ask,
+        wire::OnAmbiguous::Hold => OnAmbiguous::Hold,
+    };
+    if terms.attempts_max == 0 || terms.lease_us == 0 {
+        return Err(WireError::OutOfRange("terms"));
+    }
+
+    Ok(Terms {
+        on_ambiguous,
+        attempts_max: terms.attempts_max,
+        lease_us: terms.lease_us,
+        ttl_us: terms.ttl_us,
+        held_ttl_us: terms.held_ttl_us,
+        strangers: terms.strangers.map(Into::into),
+        derives_key: terms.derives_key,
+        second_person: terms.second_person,
+        label_repeats: terms.label_repeats,
+        outcomes: terms.outcomes,
+    })
+}
+
+pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
+    wire::Subject {
+        namespace: subject.namespace,
+        rule: subject.rule,
+        client: subject.client,
+        key: subject.key,
+        host: subject.host,
+        request: subject.request,
+        request_id: subject.request_id,
+        label: subject.label,
+        is_session: subject.is_session,
+        mask: subject.mask.map(|mask| encode_mask(*mask)).unwrap_or_default(),
+        outcomes: subject.outcomes.map(Into::into),
+        own_hosts: subject.own_hosts.map(Into::into),
+        key_header: subject.key_header.map(Into::into),
+        session: subject.session.map(|request| encode_session(*request)).unwrap_or_default(),
+        scope: subject.scope.map(Vec::from).unwrap_or_default(),
+        order: subject.order.map(|order| order.0.to_vec()).unwrap_or_default(),
+        lower_case_order: subject
+            .lower_case_order
+            .map(|order| order.0.to_vec())
+            .unwrap_or_default(),
+    }
+}
+
+pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject> {
+    let subject = subject.ok_or(WireError::Missing("subject"))?;
+    Ok(Subject {
+        namespace: text(subject.namespace, "namespace")?,
+        rule: text(subject.rule, "rule")?,
+        client: text(subject.client, "client")?,
+        key: text(subject.key, "key")?,
+        host: text(subject.host, "host")?,
+        request: text(subject.request, "request")?,
+        request_id: text(subject.request_id, "request_id")?,
+        label: text(subject.label, "label")?,
+        scope: optional_fixed(&subject.scope, "scope")?,
+        is_session: subject.is_session && subject.order.is_empty(),
+        mask: decode_mask(&subject.mask)?,
+        outcomes: long_text(subject.outcomes, "outcomes")?,
+        own_hosts: long_text(subject.own_hosts, "own_hosts")?,
+        key_header: long_text(subject.key_header, "key_header")?,
+        session: decode_session(&subject.session)?,
+        order: decode_order(&subject.order)?,
+        lower_case_order: decode_order(&subject.lower_case_order)?.map(Box::new),
+    })
+}
+
+pub(super) fn decode_order(digest: &[u8]) -> Decoded<Option<OrderDigest>> {
+    Ok(optional_fixed(digest, "order")?.map(OrderDigest))
+}

@@ -1,0 +1,204 @@
+//! Encodes and decodes the server's replies to a filter's operations.
+
+use super::budgets::{decode_over_budget, encode_over_budget};
+use super::checks::{Decoded, fence, micros, optional_status, status, text};
+use super::deprecated::replies::refusal_for_any_filter;
+use super::outcome::{decode_sealed, encode_sealed};
+use super::record_parts::{
+    decode_candidate, decode_order, decode_terms, encode_candidate, encode_terms,
+};
+use super::{OperationResult, WireError, deprecated, state_v1 as wire};
+use crate::budget::Budget;
+use crate::operation::{Claimed, Detour, Reply, Verdict};
+
+/// Encodes the server's reply to a filter. A reply that is meant for an operator becomes `Failed`.
+#[must_use]
+pub fn encode_reply(reply: Reply) -> wire::Result {
+    let kind = match reply {
+        Reply::Claimed(claimed) => wire::result::Kind::Claimed(encode_claimed(claimed)),
+        Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
+            refusal_for_any_filter(encode_verdict(verdict), None)
+        }
+        Reply::ClaimAgain(Detour::Order(Some(order))) => {
+            refusal_for_any_filter(encode_verdict(Verdict::RuleChanged), Some(order))
+        }
+        Reply::ClaimAgain(Detour::Order(None)) => wire::result::Kind::WithoutOrder(true),
+        Reply::ClaimAgain(Detour::OrderName { index, rule, request }) => {
+            let index = index as u32;
+            wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request })
+        }
+        Reply::ClaimAgain(Detour::Name(index)) => wire::result::Kind::OtherName(index as u32),
+        Reply::ClaimAgain(Detour::Deliveries) => wire::result::Kind::WithDeliveries(true),
+        Reply::ClaimAgain(Detour::FirstFraming) => wire::result::Kind::FirstFraming(true),
+        Reply::ClaimAgain(Detour::Host(host)) => wire::result::Kind::OtherHost(host),
+        Reply::NotClaimed(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
+        Reply::Renewed { lease_left_us } => {
+            wire::result::Kind::Renewed(wire::Renewed { lease_left_us })
+        }
+        Reply::Reported => wire::result::Kind::Settled(wire::Settled {}),
+        Reply::Fenced(verdict) => wire::result::Kind::Fenced(encode_verdict(verdict)),
+        Reply::Gone => wire::result::Kind::Gone(wire::Gone {}),
+        Reply::Void => wire::result::Kind::Void(wire::Void {}),
+        Reply::Suspended => wire::result::Kind::Failed(wire::Failed {
+            why: "the store has lost data, and the rule's `on_store_loss` is `reject`. See \
+                  `latchkey store check`"
+                .to_owned(),
+            ..wire::Failed::default()
+        }),
+        Reply::Full => wire::result::Kind::Failed(wire::Failed {
+            why: deprecated::texts::RULE_FULL.to_owned(),
+            code: wire::FailureCode::RuleFull.into(),
+        }),
+        Reply::NeedsRetryToken(_) => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
+        Reply::Operator(_) => wire::result::Kind::Failed(wire::Failed {
+            why: "the state endpoint only accepts operations of filters".to_owned(),
+            ..wire::Failed::default()
+        }),
+    };
+
+    wire::Result { kind: Some(kind), ..wire::Result::default() }
+}
+
+/// Decodes the server's result for one operation.
+///
+/// # Errors
+/// If it is invalid. The operation's result is unknown then.
+pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
+    let reply = match result.kind.ok_or(WireError::Missing("result"))? {
+        wire::result::Kind::Claimed(claimed) => Reply::Claimed(decode_claimed(claimed)?),
+        wire::result::Kind::WithDeliveries(_) => Reply::ClaimAgain(Detour::Deliveries),
+        wire::result::Kind::FirstFraming(_) => Reply::ClaimAgain(Detour::FirstFraming),
+        wire::result::Kind::OtherName(index) => Reply::ClaimAgain(Detour::Name(index as usize)),
+        wire::result::Kind::OtherHost(host) => Reply::ClaimAgain(Detour::Host(text(host, "host")?)),
+        wire::result::Kind::WithoutOrder(_) => Reply::ClaimAgain(Detour::Order(None)),
+        wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request }) => {
+            Reply::ClaimAgain(Detour::OrderName { index: index as usize, rule, request })
+        }
+        wire::result::Kind::Unreadable(unreadable) if !unreadable.order.is_empty() => {
+            Reply::ClaimAgain(Detour::Order(decode_order(&unreadable.order)?))
+        }
+        wire::result::Kind::Refused(verdict) => Reply::NotClaimed(decode_verdict(verdict)?),
+        wire::result::Kind::Renewed(renewed) => {
+            Reply::Renewed { lease_left_us: micros(renewed.lease_left_us, "lease_left_us")? }
+        }
+        wire::result::Kind::Settled(_) => Reply::Reported,
+        wire::result::Kind::Fenced(verdict) => Reply::Fenced(decode_verdict(verdict)?),
+        wire::result::Kind::Gone(_) => Reply::Gone,
+        wire::result::Kind::Void(_) => Reply::Void,
+        wire::result::Kind::Unreadable(unreadable) => {
+            match unreadable.verdict.map(decode_verdict) {
+                Some(Ok(verdict)) => Reply::NotClaimed(verdict),
+                Some(Err(_)) | None => return Ok(OperationResult::Unreadable(unreadable.why)),
+            }
+        }
+        wire::result::Kind::Alone(wire::Alone { unpaid: true }) => {
+            Reply::NeedsRetryToken(Budget::default())
+        }
+        wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
+        wire::result::Kind::Failed(failed) => match failed.code() {
+            wire::FailureCode::RuleFull => Reply::Full,
+            wire::FailureCode::ServerTooOld | wire::FailureCode::Unspecified => {
+                return Ok(OperationResult::Failed(failed.why));
+            }
+        },
+    };
+
+    Ok(OperationResult::Reply(reply))
+}
+
+fn encode_claimed(claimed: Claimed) -> wire::Claimed {
+    wire::Claimed {
+        fence: claimed.fence.0,
+        attempt: claimed.attempt,
+        sent: claimed.sent,
+        lease_left_us: claimed.lease_left_us,
+        candidate: Some(encode_candidate(claimed.candidate)),
+        terms: Some(encode_terms(claimed.terms)),
+        earlier_may_have_succeeded: (claimed.attempt > 1)
+            .then_some(claimed.earlier_may_have_succeeded),
+        earlier_may_have_acted: claimed.earlier_may_have_acted,
+        may_meet_open_call: claimed.may_meet_open_call,
+    }
+}
+
+fn decode_claimed(claimed: wire::Claimed) -> Decoded<Claimed> {
+    Ok(Claimed {
+        fence: fence(claimed.fence)?.ok_or(WireError::Missing("fence"))?,
+        attempt: claimed.attempt,
+        sent: claimed.sent,
+        earlier_may_have_succeeded: claimed.earlier_may_have_succeeded(),
+        earlier_may_have_acted: claimed.earlier_may_have_acted,
+        may_meet_open_call: claimed.may_meet_open_call,
+        repeated: false,
+        lease_left_us: micros(claimed.lease_left_us, "lease_left_us")?,
+        candidate: decode_candidate(claimed.candidate)?,
+        terms: decode_terms(claimed.terms)?,
+    })
+}
+
+fn encode_verdict(verdict: Verdict) -> wire::Verdict {
+    let status = |status: Option<u16>| status.map_or(0, u32::from);
+    let kind = match verdict {
+        Verdict::InProgress { age_us, lease_left_us } => {
+            wire::verdict::Kind::InProgress(wire::InProgress { age_us, lease_left_us })
+        }
+        Verdict::Completed(outcome) => wire::verdict::Kind::Completed(encode_sealed(outcome)),
+        Verdict::RetryLater { after_us } => {
+            wire::verdict::Kind::RetryLater(wire::RetryLater { after_us })
+        }
+        Verdict::Exhausted { last_status } => {
+            wire::verdict::Kind::Exhausted(wire::Exhausted { last_status: status(last_status) })
+        }
+        Verdict::Held { last_status } => wire::verdict::Kind::Held(wire::Held {
+            last_status: status(last_status),
+            is_asking: false,
+            has_open_call: false,
+        }),
+        Verdict::Asking { last_status, has_open_call } => wire::verdict::Kind::Held(wire::Held {
+            last_status: status(last_status),
+            is_asking: true,
+            has_open_call,
+        }),
+        Verdict::Mismatch => wire::verdict::Kind::Mismatch(wire::Mismatch {}),
+        Verdict::RuleChanged => wire::verdict::Kind::RuleChanged(true),
+        Verdict::Observed { status } => wire::verdict::Kind::Observed(status.into()),
+        Verdict::OrderCompleted { status } => wire::verdict::Kind::OrderCompleted(status.into()),
+        Verdict::MayHavePaid => wire::verdict::Kind::MayHavePaid(true),
+        Verdict::Spent => wire::verdict::Kind::Spent(wire::Spent {}),
+        Verdict::OverBudget { scope, denied, window_s } => {
+            wire::verdict::Kind::OverBudget(encode_over_budget(scope, denied, window_s))
+        }
+    };
+
+    wire::Verdict { kind: Some(kind) }
+}
+
+fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
+    Ok(match verdict.kind.ok_or(WireError::Missing("verdict"))? {
+        wire::verdict::Kind::InProgress(wire::InProgress { age_us, lease_left_us }) => {
+            Verdict::InProgress { age_us, lease_left_us }
+        }
+        wire::verdict::Kind::Completed(outcome) => Verdict::Completed(decode_sealed(outcome)?),
+        wire::verdict::Kind::RetryLater(wire::RetryLater { after_us }) => {
+            Verdict::RetryLater { after_us }
+        }
+        wire::verdict::Kind::Exhausted(wire::Exhausted { last_status }) => {
+            Verdict::Exhausted { last_status: optional_status(last_status)? }
+        }
+        wire::verdict::Kind::Held(wire::Held { last_status, is_asking: true, has_open_call }) => {
+            Verdict::Asking { last_status: optional_status(last_status)?, has_open_call }
+        }
+        wire::verdict::Kind::Held(wire::Held { last_status, is_asking: false, .. }) => {
+            Verdict::Held { last_status: optional_status(last_status)? }
+        }
+        wire::verdict::Kind::Mismatch(_) => Verdict::Mismatch,
+        wire::verdict::Kind::RuleChanged(_) => Verdict::RuleChanged,
+        wire::verdict::Kind::Observed(code) => Verdict::Observed { status: status(code)? },
+        wire::verdict::Kind::OrderCompleted(code) => {
+            Verdict::OrderCompleted { status: status(code)? }
+        }
+        wire::verdict::Kind::MayHavePaid(_) => Verdict::MayHavePaid,
+        wire::verdict::Kind::Spent(_) => Verdict::Spent,
+        wire::verdict::Kind::OverBudget(over_budget) => decode_over_budget(over_budget)?,
+    })
+}
