@@ -24,8 +24,11 @@ pub struct RoundTrip(Option<u64>);
 impl RoundTrip {
     /// Updates the round-trip estimate with the duration of one network call.
     pub fn observe(&mut self, took_us: u64) {
-        let risen = self.0.map(|us| us + took_us.saturating_sub(us) / 32);
-        self.0 = Some(risen.map_or(took_us, |us| us.min(took_us)));
+        let estimate_us = match self.0 {
+            Some(old_us) if took_us > old_us => old_us + (took_us - old_us) / 32,
+            Some(_) | None => took_us,
+        };
+        self.0 = Some(estimate_us);
     }
 
     /// The estimated round-trip time, in µs. 0 before the first answer.
@@ -44,8 +47,11 @@ pub const PLAIN_ROUND_TRIPS: u64 = 2;
 #[must_use]
 pub const fn timeout_needed_ms(round_trips: u64, round_trip_ms: u64, transfer_ms: u64) -> u64 {
     // For jitter, add a quarter of a round trip, and half of the transfer time.
-    let quarters = round_trip_ms.saturating_mul(round_trips.saturating_mul(4).saturating_add(1));
-    quarters.saturating_add(transfer_ms.saturating_mul(6)).div_ceil(4)
+    // The sum is in quarters of a millisecond, so that it is rounded only once.
+    let trip_quarters =
+        round_trip_ms.saturating_mul(round_trips.saturating_mul(4).saturating_add(1));
+    let transfer_quarters = transfer_ms.saturating_mul(6);
+    trip_quarters.saturating_add(transfer_quarters).div_ceil(4)
 }
 
 /// The server's timeout for the store. It is shorter than the gateway's timeout for the server, so that the

@@ -15,27 +15,30 @@ pub fn sort_by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
     if items.len() < 2 {
         return;
     }
-    let mut places = places(items.len(), &|left, right| compare(&items[left], &items[right]));
+
+    let mut destinations =
+        destinations(items.len(), &|left, right| compare(&items[left], &items[right]));
     for index in 0..items.len() {
-        // Each swap takes one item to its final place.
-        while places[index] != index {
-            let place = places[index];
-            items.swap(index, place);
-            places.swap(index, place);
+        // Each swap takes one item to its final index.
+        while destinations[index] != index {
+            let destination = destinations[index];
+            items.swap(index, destination);
+            destinations.swap(index, destination);
         }
     }
 }
 
 /// For each item, its index in the sorted list.
 #[inline(never)]
-fn places(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+fn destinations(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut sorted: Vec<_> = (0..length).collect();
     sorted.sort_by(|left, right| compare(*left, *right));
-    let mut places = vec![0; length];
-    for (place, index) in sorted.into_iter().enumerate() {
-        places[index] = place;
+
+    let mut destinations = vec![0; length];
+    for (destination, index) in sorted.into_iter().enumerate() {
+        destinations[index] = destination;
     }
-    places
+    destinations
 }
 
 #[cfg(test)]

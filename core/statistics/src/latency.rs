@@ -17,12 +17,16 @@ pub fn bucket(latency: Duration) -> usize {
 /// The bucket that contains a percentile of `counts`. `None` if nothing was counted.
 #[must_use]
 pub fn percentile(counts: &[u64], percent: u64) -> Option<usize> {
-    let all: u64 = counts.iter().sum();
-    let mut sum = 0;
-    counts.iter().position(|count| {
-        sum += count;
-        sum > 0 && sum * 100 >= all * percent
-    })
+    let total: u64 = counts.iter().sum();
+
+    let mut cumulative = 0;
+    for (bucket, count) in counts.iter().enumerate() {
+        cumulative += count;
+        if cumulative > 0 && cumulative * 100 >= total * percent {
+            return Some(bucket);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

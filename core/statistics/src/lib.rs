@@ -69,7 +69,8 @@ macro_rules! statistics {
 
         impl Statistic {
             /// The number of counters, including latency buckets and request results.
-            pub const COUNT: usize = [$($at,)* $($o_at,)*].len() + 2 * BUCKETS + RequestResult::ALL.len();
+            pub const COUNT: usize =
+                [$($at,)* $($o_at,)*].len() + 2 * BUCKETS + RequestResult::ALL.len();
 
             /// The fixed index under which stores keep this counter.
             #[must_use]
@@ -108,7 +109,9 @@ macro_rules! statistics {
                     $(Statistic::$o_name => Some(&mut self.observed.$o_field),)*
                     Statistic::ClaimTime(bucket) => self.claim_ms.get_mut(bucket),
                     Statistic::CompleteTime(bucket) => self.complete_ms.get_mut(bucket),
-                    Statistic::Result(result) => Some(self.results.entry(result.name().to_owned()).or_default()),
+                    Statistic::Result(result) => {
+                        Some(self.results.entry(result.name().to_owned()).or_default())
+                    }
                 }
             }
 
@@ -311,13 +314,9 @@ impl Statistic {
     /// Parses a name such as `replays` or `claim_ms_le_5`. The first storage format kept counters under such names.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        let bucket = |bound: &str| match bound {
-            "inf" => Some(BOUNDS_MS.len()),
-            ms => BOUNDS_MS.binary_search(&ms.parse().ok()?).ok(),
-        };
         match name.split_once("_ms_le_") {
-            Some(("claim", bound)) => bucket(bound).map(Self::ClaimTime),
-            Some(("complete", bound)) => bucket(bound).map(Self::CompleteTime),
+            Some(("claim", bound)) => bucket_ending_at(bound).map(Self::ClaimTime),
+            Some(("complete", bound)) => bucket_ending_at(bound).map(Self::CompleteTime),
             Some(_) | None => name.parse().ok(),
         }
     }
@@ -364,9 +363,19 @@ impl Sums {
     }
 }
 
+/// The latency bucket that ends at `bound`, which is a number of ms or `inf`.
+fn bucket_ending_at(bound: &str) -> Option<usize> {
+    match bound {
+        "inf" => Some(BOUNDS_MS.len()),
+        ms => BOUNDS_MS.binary_search(&ms.parse().ok()?).ok(),
+    }
+}
+
 fn join_all(numbers: &mut Vec<u64>, others: &[u64]) {
     numbers.resize(numbers.len().max(others.len()), 0);
-    numbers.iter_mut().zip(others).for_each(|(number, other)| *number += other);
+    for (number, other) in numbers.iter_mut().zip(others) {
+        *number += other;
+    }
 }
 
 const fn is_zero(number: &u64) -> bool {

@@ -21,6 +21,7 @@ impl Observed {
         if self.requests == 0 {
             return None;
         }
+
         let twice = self.ran_twice();
         let all = requests(self.requests);
         let mut text = match (self.orders_paid_twice, twice) {
@@ -32,19 +33,24 @@ impl Observed {
             (orders, 0) => paid_twice(orders),
             (orders, _) => format!("{} {twice} of {all} ran twice.", paid_twice(orders)),
         };
+
         if twice > 0 {
             text += &format!(" Latchkey would have prevented {} of them.", self.prevented);
         }
+
         if self.resent > 0 {
             text += &format!(
-                " Envoy itself retried {}, and does not say whether the first try reached your service.",
+                " Envoy itself retried {}, and does not say whether the first try reached your \
+                 service.",
                 requests(self.resent)
             );
         }
+
         if self.alike > 0 {
             let look = if self.alike == 1 { "looks like a retry" } else { "look like retries" };
             text += &format!(" {} with a new key or none {look}.", requests(self.alike));
         }
+
         if self.blocked > 0 {
             let them = if self.blocked == 1 { "it" } else { "them" };
             let blocked = requests(self.blocked);
@@ -52,19 +58,24 @@ impl Observed {
                 " {blocked} ran after an error or another try. Latchkey would have blocked {them}."
             );
         }
+
         let rejected = self.would_reject();
         if rejected > 0 {
             text += &format!(" Latchkey would have rejected {}.", requests(rejected));
         }
+
         if self.cannot_tell > 0 {
             text += &format!(
                 " Latchkey cannot tell what enforcing would have done with {}.",
                 requests(self.cannot_tell)
             );
         }
+
         if self.alike > 0 || self.key_reused > 0 {
-            text += " Clients should keep the key for retries, and make a new key after each final answer.";
+            text += " Clients should keep the key for retries, and make a new key after each final \
+                     answer.";
         }
+
         Some(text)
     }
 }
@@ -72,7 +83,8 @@ impl Observed {
 fn paid_twice(orders: u64) -> String {
     let were = if orders == 1 { "order was" } else { "orders were" };
     format!(
-        "{orders} {were} paid twice in the last 24 hours. Latchkey would have let each order pay once."
+        "{orders} {were} paid twice in the last 24 hours. Latchkey would have let each order pay \
+         once."
     )
 }
 

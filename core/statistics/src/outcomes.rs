@@ -148,12 +148,9 @@ impl Sums {
             duplicates_stopped: self.count_of(RequestResult::Replayed) + stopped,
             unclear: 0,
         };
-        Outcomes {
-            unclear: self
-                .count_results(|result| !result.is_unguarded())
-                .saturating_sub(known.total()),
-            ..known
-        }
+
+        let guarded = self.count_results(|result| !result.is_unguarded());
+        Outcomes { unclear: guarded.saturating_sub(known.total()), ..known }
     }
 
     /// Servers up to 0.5.0 stored no results. For their minutes, this derives the results from the older sums.
@@ -161,6 +158,7 @@ impl Sums {
         if !self.results.is_empty() {
             return;
         }
+
         for statistic in (0..Statistic::COUNT).filter_map(Statistic::at) {
             if let Some(result) = statistic.as_result()
                 && let Some(&mut number @ 1..) = self.get_mut(statistic)

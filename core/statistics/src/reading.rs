@@ -31,7 +31,9 @@ impl<'de> Visitor<'de> for SumsVisitor {
                 "complete_ms" => sums.complete_ms = members.next_value()?,
                 name => match sums.number_named(name) {
                     Some(number) => *number = members.next_value()?,
-                    None => members.next_value().map(|IgnoredAny| ())?,
+                    None => {
+                        members.next_value::<IgnoredAny>()?;
+                    }
                 },
             }
         }
