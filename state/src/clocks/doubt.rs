@@ -18,31 +18,33 @@ pub(crate) struct ClockDoubt(AtomicU64);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reference {
     pub(crate) store: StoreTime,
-    pub(crate) ours: StoreTime,
+    pub(crate) local: StoreTime,
 }
 
 impl ClockDoubt {
     /// Compares a clock `reading` with its shard's `reference` to detect a large jump. Returns the next reference.
     pub(crate) fn compare(&self, reference: Option<Reference>, reading: Reference) -> Reference {
         let Some(reference) = reference else { return reading };
-        let elapsed_us = reading.ours.since(reference.ours);
+
+        let elapsed_us = reading.local.since(reference.local);
         let expected = reference.store.plus(elapsed_us);
         if reading.store.0.abs_diff(expected.0) > LARGE_JUMP_US {
-            self.extend(reading.ours, STEADY_US);
+            self.extend(reading.local, STEADY_US);
             return reading;
         }
+
         // Replace an old baseline reading: healthy clocks drift apart too, and years of drift are not a jump.
         if elapsed_us > STEADY_US { reading } else { reference }
     }
 
-    /// Distrusts the store's clock for at least `for_us` from the server's time `ours`.
-    pub(crate) fn extend(&self, ours: StoreTime, for_us: u64) {
-        self.0.fetch_max(ours.plus(for_us).0, Ordering::SeqCst);
+    /// Distrusts the store's clock for at least `for_us` from the server's time `local_now`.
+    pub(crate) fn extend(&self, local_now: StoreTime, for_us: u64) {
+        self.0.fetch_max(local_now.plus(for_us).0, Ordering::SeqCst);
     }
 
-    /// For how much longer the store's clock is distrusted at the server's time `ours`, in µs. `None` if it is trusted.
-    pub(crate) fn left_us(&self, ours: StoreTime) -> Option<u64> {
-        let left_us = StoreTime(self.0.load(Ordering::SeqCst)).since(ours);
+    /// For how much longer the store's clock is distrusted at the server's time `local_now`, in µs. `None` if it is trusted.
+    pub(crate) fn left_us(&self, local_now: StoreTime) -> Option<u64> {
+        let left_us = StoreTime(self.0.load(Ordering::SeqCst)).since(local_now);
         (left_us > 0).then_some(left_us)
     }
 }

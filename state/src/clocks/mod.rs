@@ -34,7 +34,8 @@ pub struct Moment {
 /// The clocks of all shards.
 #[derive(Debug)]
 pub(crate) struct Clocks {
-    pub(crate) ours: StoreClock,
+    /// This server's own clock.
+    pub(crate) local: StoreClock,
     round_trip: Mutex<RoundTrip>,
     shards: Mutex<[Shard; Name::SHARDS]>,
     jumps: AtomicU64,
@@ -46,7 +47,7 @@ pub(crate) struct Clocks {
 struct Shard {
     last: Moment,
     /// When the server last read the store's clock, by the server's own clock. `None` before the first reading.
-    heard_at: Option<StoreTime>,
+    last_read_at: Option<StoreTime>,
     has_jumped: bool,
     reference: Option<Reference>,
 }
@@ -62,9 +63,9 @@ impl From<Moment> for Env {
 // === impl Clocks ===
 
 impl Clocks {
-    pub(crate) fn new(ours: StoreClock) -> Self {
+    pub(crate) fn new(local: StoreClock) -> Self {
         Self {
-            ours,
+            local,
             round_trip: Mutex::default(),
             shards: Mutex::default(),
             jumps: AtomicU64::new(0),
@@ -74,21 +75,25 @@ impl Clocks {
 
     /// Records a reading `now` of the clock of `name`'s shard, and detects outages and clock jumps.
     pub(crate) fn heard(&self, name: &Name, now: StoreTime) -> Moment {
-        let ours = self.ours.now();
+        let local_now = self.local.now();
         let mut shards = self.shards.lock();
         let shard = &mut shards[name.shard()];
-        let jumped = shard.heard(now, ours);
+        let jump_us = shard.heard(now, local_now);
+
         // Under the lock, so that no caller sees a jumped time before the clock is marked as distrusted.
-        shard.reference = Some(self.doubt.compare(shard.reference, Reference { store: now, ours }));
-        let moment = self.with_doubt(Moment { now, ..shard.last }, ours);
+        let reading = Reference { store: now, local: local_now };
+        shard.reference = Some(self.doubt.compare(shard.reference, reading));
+        let moment = self.with_doubt(Moment { now, ..shard.last }, local_now);
+
+        let Some(jump_us) = jump_us else { return moment };
+
         // Count a clock jump once: shards on one machine see the same jump, one after the other.
-        let has_followed =
-            |it: &&Shard| it.has_jumped && it.estimate(ours).now.0.abs_diff(now.0) <= SILENCE_US;
-        let jumped = jumped.filter(|_| shards.iter().filter(has_followed).count() == 1);
+        let jumped_shards =
+            shards.iter().filter(|shard| shard.has_jumped_to(now, local_now)).count();
         drop(shards);
-        if let Some(us) = jumped {
+        if jumped_shards == 1 {
             self.jumps.fetch_add(1, Ordering::Relaxed);
-            let seconds = us as f64 / 1e6;
+            let seconds = jump_us as f64 / 1e6;
             tracing::warn!(seconds, "the store's clock jumped. Check its time synchronisation");
         }
         moment
@@ -96,29 +101,30 @@ impl Clocks {
 
     /// The shard of `name` answers reads, but gateways cannot renew their leases in it. That is an outage too.
     pub(crate) fn note_failing_writes(&self, name: &Name) {
-        let ours = self.ours.now();
+        let local_now = self.local.now();
         let mut shards = self.shards.lock();
         let shard = &mut shards[name.shard()];
-        shard.last.resumed_at = shard.estimate(ours).now;
+        shard.last.resumed_at = shard.estimate(local_now).now;
     }
 
     /// What the clock of `name`'s shard should read now.
     pub(crate) fn estimate(&self, name: &Name) -> Moment {
-        let ours = self.ours.now();
+        let local_now = self.local.now();
         let shard = self.shards.lock()[name.shard()];
-        self.with_doubt(shard.estimate(ours), ours)
+        self.with_doubt(shard.estimate(local_now), local_now)
     }
 
     /// The estimated store time of the shard whose outage ended most recently.
     pub(crate) fn latest(&self) -> Moment {
-        let ours = self.ours.now();
+        let local_now = self.local.now();
         let shards = *self.shards.lock();
-        let moments = shards.iter().map(|shard| shard.estimate(ours));
-        self.with_doubt(moments.max_by_key(|moment| moment.resumed_at).unwrap_or_default(), ours)
+        let moments = shards.iter().map(|shard| shard.estimate(local_now));
+        let latest = moments.max_by_key(|moment| moment.resumed_at).unwrap_or_default();
+        self.with_doubt(latest, local_now)
     }
 
-    fn with_doubt(&self, moment: Moment, ours: StoreTime) -> Moment {
-        Moment { is_clock_in_doubt: self.doubt.left_us(ours).is_some(), ..moment }
+    fn with_doubt(&self, moment: Moment, local_now: StoreTime) -> Moment {
+        Moment { is_clock_in_doubt: self.doubt.left_us(local_now).is_some(), ..moment }
     }
 
     pub(crate) fn round_trip(&self) -> MutexGuard<'_, RoundTrip> {
@@ -134,26 +140,34 @@ impl Clocks {
 
 impl Shard {
     /// Records a reading `now` of the store's clock, and returns by how many µs that clock has jumped, if it has.
-    fn heard(&mut self, now: StoreTime, ours: StoreTime) -> Option<i64> {
-        let expected = self.estimate(ours).now;
-        let off = now.0 as i64 - expected.0 as i64;
-        let jumped = self.heard_at.is_some() && off.unsigned_abs() > SILENCE_US;
+    fn heard(&mut self, now: StoreTime, local_now: StoreTime) -> Option<i64> {
+        let expected = self.estimate(local_now).now;
+        let offset_us = now.0 as i64 - expected.0 as i64;
+        let jumped = self.last_read_at.is_some() && offset_us.unsigned_abs() > SILENCE_US;
         self.has_jumped |= jumped;
-        let silent = now.since(self.last.now) > SILENCE_US;
-        if self.heard_at.is_none() || silent || jumped {
+
+        let was_silent = now.since(self.last.now) > SILENCE_US;
+        if self.last_read_at.is_none() || was_silent || jumped {
             self.last = Moment { now, resumed_at: now, ..self.last };
         }
+
         // The store's responses can arrive out of order, so keep only the latest clock reading.
         if now >= self.last.now {
             self.last.now = now;
-            self.heard_at = Some(ours);
+            self.last_read_at = Some(local_now);
         }
-        jumped.then_some(off)
+
+        jumped.then_some(offset_us)
     }
 
-    fn estimate(&self, ours: StoreTime) -> Moment {
-        let since = self.heard_at.map_or(0, |at| ours.since(at));
-        Moment { now: self.last.now.plus(since), ..self.last }
+    /// Whether this clock has ever jumped, and now reads about `now`.
+    fn has_jumped_to(&self, now: StoreTime, local_now: StoreTime) -> bool {
+        self.has_jumped && self.estimate(local_now).now.0.abs_diff(now.0) <= SILENCE_US
+    }
+
+    fn estimate(&self, local_now: StoreTime) -> Moment {
+        let elapsed_us = self.last_read_at.map_or(0, |at| local_now.since(at));
+        Moment { now: self.last.now.plus(elapsed_us), ..self.last }
     }
 }
 
@@ -169,7 +183,7 @@ mod tests {
     fn resumed_after(clocks: &Clocks, answers: &[u64]) -> u64 {
         let mut last = 0;
         for ms in answers {
-            if let StoreClock::Manual(ours) = &clocks.ours {
+            if let StoreClock::Manual(ours) = &clocks.local {
                 ours.store(START.0 + ms * 1_000, Ordering::SeqCst);
             }
             last = clocks.heard(&NAME, START.plus(ms * 1_000)).resumed_at.since(START) / 1_000;

@@ -21,7 +21,7 @@ use crate::search::KeyNames;
 /// An operation on a key, with its context in the batch, such as its index.
 pub(super) struct BatchOperation {
     /// The index of the operation in the batch, and of its result.
-    pub(super) place: usize,
+    pub(super) index: usize,
     pub(super) operation: Operation,
     /// If the key's storage names point to each other in a cycle, the claim ignores the pointer to this name: see
     /// [`Env::void_mark`]. Only for a key with storage names from an earlier configuration.
@@ -51,7 +51,7 @@ impl BatchOperation {
 }
 
 /// The state machine's input for one key: a batch's operations on that key, and context such as the time.
-pub(super) struct Question<'a> {
+pub(super) struct DecisionInput<'a> {
     pub(super) name: Name,
     pub(super) operations: &'a [BatchOperation],
     pub(super) env: &'a Env,
@@ -74,90 +74,76 @@ pub(super) struct Decision {
     pub(super) news: KeyNews,
 }
 
-impl Question<'_> {
+impl DecisionInput<'_> {
     /// Applies the operations one after the other. For their key, the store has `record`, or `placeholder`, which points
     /// to a record stored elsewhere, or neither.
     pub(super) fn decide(
         &self,
-        mut record: Option<Record>,
+        record: Option<Record>,
         placeholder: Option<&Placeholder>,
     ) -> Decision {
         let progress_before = record.as_ref().map(Progress::of);
         // A completed record no longer has the client's key, but the search index needs it.
         let stored_key = record.as_ref().map(|record| record.subject.key.clone());
 
-        let mut has_changed = false;
-        let mut counts = Counts::default();
-        let mut replies = Vec::with_capacity(self.operations.len());
-        let mut standings = Vec::with_capacity(self.operations.len());
-        let mut incidents = Vec::new();
-        let mut news = KeyNews::default();
+        let mut decision = Decision::unchanged(record, self.operations.len());
         for batch_operation in self.operations {
             if batch_operation.is_void(self.store_time) {
-                replies.push(Reply::Void);
-                standings.push(None);
-                continue;
+                decision.replies.push(Reply::Void);
+                decision.standings.push(None);
+            } else {
+                decision.apply(&batch_operation.operation, placeholder, self.env);
             }
-            let operation = &batch_operation.operation;
-            let release = record.as_ref().and_then(release_of);
-            let unknown = record
-                .as_ref()
-                .and_then(|record| Entry::before(&operation.event, record, self.env));
-            let step = match placeholder {
-                // The key holds a forwarding pointer only until the first change, which replaces it with a record.
-                Some(placeholder) if !has_changed => {
-                    transition::apply_to_placeholder(placeholder, &operation.event, self.env)
-                }
-                Some(_) | None => transition::apply(record, &operation.event, self.env),
-            };
-            incidents.extend(Incident::all_in_step(operation, &step));
-            if let Some(finding) = Finding::in_step(&operation.event, release, &step, self.env.now)
-                && let Some(record) = &step.record
-            {
-                news.duplicates.push(Duplicate::new(operation.identity, record, finding));
-            }
-            if let Some(record) = &step.record {
-                for entry in Entry::changes(unknown, &operation.event, &step, self.env) {
-                    news.duplicates.push(Duplicate::in_session(operation.identity, record, entry));
-                }
-            }
-            standings.push(transition::standing_after(&operation.event, &step));
-            record = step.record;
-            has_changed |= step.changed;
-            counts.add_all(&step.counts);
-            replies.push(step.reply);
         }
 
+        self.plan_bookkeeping(&mut decision, progress_before, stored_key.as_deref());
+        decision
+    }
+
+    /// Adds the updates of the label's history and of the search index to `decision`.
+    fn plan_bookkeeping(
+        &self,
+        decision: &mut Decision,
+        progress_before: Option<Progress>,
+        stored_key: Option<&str>,
+    ) {
+        let Decision { record: Some(record), has_changed, replies, news, .. } = decision else {
+            return;
+        };
         // Skip a `one_at_a_time` session: it has no label, and is gone before anybody searches for it.
-        if let Some(record) = record.as_ref().filter(|record| !record.subject.is_session) {
-            // A lease renewal does not update the label's list of keys. A repeated claim or outcome report does,
-            // even if the record is unchanged: the original may have failed to update that list.
-            if has_changed && progress_before != Some(Progress::of(record))
-                || grants_claim(&replies)
-                || replies.contains(&Reply::Reported)
-            {
-                news.label = LabelNote::of(self.name, record);
-            }
-            let names = || KeyNames::of(self.name, record, self.clients_key(stored_key.as_deref()));
-            // Index an order when another key tries to pay it: operators search by any of its keys, and the previous
-            // key may have ended without a result.
-            let follows_other_try = begins_attempt(&replies) && record.tries().count() > 1;
-            if has_changed && (!record.unresolved() || follows_other_try) {
-                news.completed = Some(names());
-            }
-            // Add a replayed key to the search index if it has no `trail` field: versions without the index did
-            // not write that field either. Always index an order: if a crash lost its index entry, its service
-            // could never find it to allow another payment.
-            if replies.iter().any(is_replay) {
-                news.replayed = if record.trail.is_none() || record.is_order() {
-                    Some(names())
-                } else {
-                    // Index a stored error by rule and status: an older server or a crash may have left that out.
-                    KeyNames::of_stored_error(self.name, record)
-                };
-            }
+        if record.subject.is_session {
+            return;
         }
-        Decision { record, has_changed, counts, replies, standings, incidents, news }
+
+        // A lease renewal does not update the label's list of keys. A repeated claim or outcome report does,
+        // even if the record is unchanged: the original may have failed to update that list.
+        let has_progressed = *has_changed && progress_before != Some(Progress::of(record));
+        if has_progressed || grants_claim(replies) || replies.contains(&Reply::Reported) {
+            news.label = LabelNote::of(self.name, record);
+        }
+
+        // Index an order when another key tries to pay it: operators search by any of its keys, and the previous
+        // key may have ended without a result.
+        let follows_other_try = begins_attempt(replies) && record.tries().count() > 1;
+        if *has_changed && (!record.unresolved() || follows_other_try) {
+            news.completed = Some(self.search_terms(record, stored_key));
+        }
+
+        // Add a replayed key to the search index if it has no `trail` field: versions without the index did
+        // not write that field either. Always index an order: if a crash lost its index entry, its service
+        // could never find it to allow another payment.
+        if replies.iter().any(is_replay) {
+            news.replayed = if record.trail.is_none() || record.is_order() {
+                Some(self.search_terms(record, stored_key))
+            } else {
+                // Index a stored error by rule and status: an older server or a crash may have left that out.
+                KeyNames::of_stored_error(self.name, record)
+            };
+        }
+    }
+
+    fn search_terms(&self, record: &Record, stored_key: Option<&str>) -> KeyNames {
+        KeyNames::of(self.name, record, self.clients_key(stored_key))
     }
 
     /// The key as the client has sent it. Empty if neither the stored record nor an operation has it.
@@ -167,6 +153,7 @@ impl Question<'_> {
         {
             return key;
         }
+
         for batch_operation in self.operations {
             let Event::Filter { event, .. } = &batch_operation.operation.event else { continue };
             let key = match event {
@@ -182,8 +169,58 @@ impl Question<'_> {
     }
 }
 
+impl Decision {
+    /// The decision before the first of `operation_count` operations is applied.
+    fn unchanged(record: Option<Record>, operation_count: usize) -> Self {
+        Self {
+            record,
+            has_changed: false,
+            counts: Counts::default(),
+            replies: Vec::with_capacity(operation_count),
+            standings: Vec::with_capacity(operation_count),
+            incidents: Vec::new(),
+            news: KeyNews::default(),
+        }
+    }
+
+    /// Lets `core` apply one operation, and collects its reply, incidents and duplicates.
+    fn apply(&mut self, operation: &Operation, placeholder: Option<&Placeholder>, env: &Env) {
+        let event = &operation.event;
+        let record = self.record.take();
+        let release = record.as_ref().and_then(release_of);
+        let entry_before = record.as_ref().and_then(|record| Entry::before(event, record, env));
+
+        let step = match placeholder {
+            // The key holds a forwarding pointer only until the first change, which replaces it with a record.
+            Some(placeholder) if !self.has_changed => {
+                transition::apply_to_placeholder(placeholder, event, env)
+            }
+            Some(_) | None => transition::apply(record, event, env),
+        };
+
+        self.incidents.extend(Incident::all_in_step(operation, &step));
+        let duplicates = &mut self.news.duplicates;
+        if let Some(finding) = Finding::in_step(event, release, &step, env.now)
+            && let Some(record) = &step.record
+        {
+            duplicates.push(Duplicate::new(operation.identity, record, finding));
+        }
+        if let Some(record) = &step.record {
+            for entry in Entry::changes(entry_before, event, &step, env) {
+                duplicates.push(Duplicate::in_session(operation.identity, record, entry));
+            }
+        }
+
+        self.standings.push(transition::standing_after(event, &step));
+        self.record = step.record;
+        self.has_changed |= step.changed;
+        self.counts.add_all(&step.counts);
+        self.replies.push(step.reply);
+    }
+}
+
 /// The fields of a record whose change must update its label's list of keys.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Progress {
     fence: Fence,
     revision: u64,

@@ -26,7 +26,7 @@ use latchkey_core::transition::order::{self, names::Obstacle};
 
 use super::Driver;
 use super::decision::BatchOperation;
-use super::placeholders::{Reserved, Returned};
+use super::placeholders::{KeyUpdate, ReadValue};
 use crate::tables::side_data::busy;
 use crate::{Name, StoreError};
 
@@ -35,27 +35,33 @@ use crate::{Name, StoreError};
 pub(super) struct Locations {
     /// Whether each claim proceeds or is answered at once, by its index in the batch. Only for claims whose key has
     /// several storage names.
-    pub(super) by_place: BTreeMap<usize, Result<Way, StoreError>>,
+    pub(super) next_steps: BTreeMap<usize, Result<NextStep, StoreError>>,
     /// The earliest time that the store reported. `None` if the store was not called, or did not respond.
     pub(super) store_time: Option<StoreTime>,
     /// The stored values that were read while locating the claims' records. The batch need not read them again.
-    pub(super) returned: BTreeMap<Identity, Returned>,
+    pub(super) values: BTreeMap<Identity, ReadValue>,
 }
 
 /// Whether a claim proceeds or is answered at once, if its key has several storage names.
-pub(super) enum Way {
+pub(super) enum NextStep {
     /// The claim proceeds under the storage name that the gateway sent. It ignores a pointer to `void_mark`, to
     /// break a cycle: see [`Env::void_mark`](latchkey_core::transition::Env::void_mark).
-    Here { void_mark: Option<Identity> },
+    Proceed { void_mark: Option<Identity> },
     /// The claim is not applied. The gateway gets this reply, and perhaps whether the key's request took effect.
-    Back(Box<Reply>, Option<KeyStanding>),
+    Reply { reply: Box<Reply>, standing: Option<KeyStanding> },
+}
+
+impl NextStep {
+    fn reply(reply: Reply) -> Self {
+        Self::Reply { reply: Box::new(reply), standing: None }
+    }
 }
 
 /// A claim that must be looked up under several storage names, because the configuration has changed, or
 /// because it has both an order and a key.
 #[derive(Clone, Copy)]
 struct RenamedClaim<'a> {
-    place: usize,
+    index: usize,
     /// The storage name under which the gateway asks to claim the key.
     own_name: Identity,
     claim: &'a Claim,
@@ -67,12 +73,12 @@ enum NameUse<'a> {
     Own,
     /// The key's storage name under an earlier configuration, in `namespace`. A pointer to the storage name being
     /// claimed is written there.
-    Previous { of: RenamedClaim<'a>, namespace: &'a str },
+    Previous { renamed: RenamedClaim<'a>, namespace: &'a str },
     /// A storage name of the idempotency key in `namespace`. A pointer to the claim's order is written there.
     KeyOfOrder { claim: &'a Claim, namespace: &'a str },
 }
 
-type ReservedNames = BTreeMap<Identity, Result<Reserved, StoreError>>;
+type KeyUpdates = BTreeMap<Identity, Result<KeyUpdate, StoreError>>;
 
 impl Driver {
     /// Finds the storage name under which each claim in `operations` must run, and writes forwarding pointers
@@ -82,107 +88,110 @@ impl Driver {
         if claims.is_empty() {
             return Locations::default();
         }
+
         let names = names_of(&claims);
-        let reserved = self
-            .placeholder(&names, |name, found, now| {
-                self.placeholder_for(name, found, now).map(Stored::Mark)
+        let updates = self
+            .update_keys(&names, |name_use, stored, now| {
+                self.placeholder_for(name_use, stored, now).map(Stored::Mark)
             })
             .await;
-        self.report_new_placeholders(&names, &reserved);
+        self.report_new_placeholders(&names, &updates);
 
-        let mut by_place = BTreeMap::new();
+        let mut next_steps = BTreeMap::new();
         for renamed in claims {
-            by_place.insert(renamed.place, self.way_of(renamed.claim, &reserved).await);
+            next_steps.insert(renamed.index, self.next_step(renamed.claim, &updates).await);
         }
-        let store_time = reserved.values().flatten().map(|reserved| reserved.now).min();
-        let unchanged = |(name, reserved): (_, Result<Reserved, _>)| {
-            Some((name, reserved.ok()?.into_unchanged()?))
-        };
-        Locations {
-            by_place,
-            store_time,
-            returned: reserved.into_iter().filter_map(unchanged).collect(),
+        let store_time = updates.values().flatten().map(|update| update.now).min();
+
+        let mut values = BTreeMap::new();
+        for (name, update) in updates {
+            if let Ok(update) = update
+                && let Some(value) = update.into_unchanged()
+            {
+                values.insert(name, value);
+            }
         }
+
+        Locations { next_steps, store_time, values }
     }
 
-    /// The forwarding pointer to write under the storage name `name`, which holds `found`. `None` writes nothing.
+    /// The forwarding pointer to write under a storage name that holds `stored`. `None` writes nothing.
     fn placeholder_for(
         &self,
-        name: &NameUse<'_>,
-        found: Option<&Stored>,
+        name_use: &NameUse<'_>,
+        stored: Option<&Stored>,
         now: StoreTime,
     ) -> Option<Placeholder> {
-        let (of, namespace) = match name {
-            NameUse::Own => return None,
+        match name_use {
+            NameUse::Own => None,
             NameUse::KeyOfOrder { claim, namespace } => {
-                return order::names::reserve(
-                    self.unless_expired(found, namespace, now),
-                    claim,
-                    now,
-                );
+                let stored = self.unless_expired(stored, namespace, now);
+                order::names::reserve(stored, claim, now)
             }
-            NameUse::Previous { of, namespace } => (of, namespace),
-        };
-        let found = self.unless_expired(found, namespace, now);
-        let terms = &of.claim.terms;
-        if terms.strangers.is_some() {
-            reserve_for_stranger(found, of.own_name, terms.ttl_us, now)
-        } else {
-            reserve(found, of.own_name, terms.ttl_us, now)
+            NameUse::Previous { renamed, namespace } => {
+                let stored = self.unless_expired(stored, namespace, now);
+                let terms = &renamed.claim.terms;
+                if terms.strangers.is_some() {
+                    reserve_for_stranger(stored, renamed.own_name, terms.ttl_us, now)
+                } else {
+                    reserve(stored, renamed.own_name, terms.ttl_us, now)
+                }
+            }
         }
     }
 
     fn report_new_placeholders(
         &self,
         names: &BTreeMap<Identity, NameUse<'_>>,
-        reserved: &ReservedNames,
+        updates: &KeyUpdates,
     ) {
         for (identity, name_use) in names {
-            let NameUse::Previous { of, .. } = name_use else { continue };
-            let Some(Ok(Reserved { written: Some(placeholder), now, .. })) = reserved.get(identity)
-            else {
-                continue;
-            };
-            if let Stored::Mark(Placeholder { kind: PlaceholderKind::Moved(moved_to), .. }) =
-                placeholder.stored
+            if let NameUse::Previous { renamed, .. } = name_use
+                && let Some(Ok(update)) = updates.get(identity)
+                && let Some(written) = &update.written
+                && let Stored::Mark(placeholder) = &written.stored
+                && let PlaceholderKind::Moved(moved_to) = placeholder.kind
             {
-                let name = Name(identity.0);
                 self.bookkeeping.after_placeholder_is_written(
-                    of.claim,
-                    name,
-                    placeholder.version,
+                    renamed.claim,
+                    Name(identity.0),
+                    written.version,
                     moved_to,
-                    *now,
+                    update.now,
                 );
             }
         }
     }
 
     /// Lets `core` choose which of its key's storage names `claim` must use, by what the store has under each one.
-    async fn way_of(&self, claim: &Claim, reserved: &ReservedNames) -> Result<Way, StoreError> {
-        let (mut records, mut keys) = (Vec::new(), Vec::new());
+    async fn next_step(&self, claim: &Claim, updates: &KeyUpdates) -> Result<NextStep, StoreError> {
+        let mut records = Vec::new();
+        let mut keys = Vec::new();
         for subject in claim.subjects() {
-            records.push(self.name_in_store(Identity::of(subject), subject, reserved)?);
+            records.push(self.name_in_store(Identity::of(subject), subject, updates)?);
             if let Some(key) = Identity::of_key(subject) {
-                keys.push(self.name_in_store(key, subject, reserved)?);
+                keys.push(self.name_in_store(key, subject, updates)?);
             }
         }
-        let back = |reply| Way::Back(Box::new(reply), None);
-        Ok(match (order::names::obstacle(claim, &keys, &records), locate(&records)) {
-            (Some(Obstacle::Detour(detour)), _) => back(Reply::ClaimAgain(detour)),
-            (Some(Obstacle::UnknownName), _) => back(Reply::NotClaimed(Verdict::RuleChanged)),
+
+        let obstacle = order::names::obstacle(claim, &keys, &records);
+        Ok(match (obstacle, locate(&records)) {
+            (Some(Obstacle::Detour(detour)), _) => NextStep::reply(Reply::ClaimAgain(detour)),
+            (Some(Obstacle::UnknownName), _) => {
+                NextStep::reply(Reply::NotClaimed(Verdict::RuleChanged))
+            }
             (Some(Obstacle::OtherOrder(identity)), _) => {
                 let other_order = Box::pin(self.get(identity)).await?;
                 let standing = other_order.and_then(|other| {
                     keys.iter().find_map(|key| order::standing_of_key(&other, key.name))
                 });
-                Way::Back(Box::new(Reply::NotClaimed(Verdict::Mismatch)), standing)
+                NextStep::Reply { reply: Box::new(Reply::NotClaimed(Verdict::Mismatch)), standing }
             }
             (None, Location::Previous(index)) => {
                 let stored = records.get(index + 1).and_then(|previous| previous.stored);
-                back(Reply::ClaimAgain(order::names::detour_to(index, stored)))
+                NextStep::reply(Reply::ClaimAgain(order::names::detour_to(index, stored)))
             }
-            (None, Location::Here { void_mark }) => Way::Here { void_mark },
+            (None, Location::Here { void_mark }) => NextStep::Proceed { void_mark },
         })
     }
 
@@ -190,10 +199,11 @@ impl Driver {
         &self,
         name: Identity,
         subject: &Subject,
-        reserved: &'m ReservedNames,
+        updates: &'m KeyUpdates,
     ) -> Result<NameInStore<'m>, StoreError> {
-        let reserved = reserved.get(&name).ok_or_else(busy)?.as_ref().map_err(Clone::clone)?;
-        let stored = self.unless_expired(reserved.current(), &subject.namespace, reserved.now);
+        let result = updates.get(&name).ok_or_else(busy)?;
+        let update = result.as_ref().map_err(Clone::clone)?;
+        let stored = self.unless_expired(update.current(), &subject.namespace, update.now);
         Ok(NameInStore { name, stored })
     }
 
@@ -211,12 +221,13 @@ impl Driver {
 
 fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
     let mut claims = Vec::new();
-    for (place, operation) in operations.iter().enumerate() {
-        if let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event
-            && (!claim.previous.is_empty()
-                || (claim.subject.order.is_some() && !claim.subject.key.is_empty()))
-        {
-            claims.push(RenamedClaim { place, own_name: operation.identity, claim });
+    for (index, operation) in operations.iter().enumerate() {
+        let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event else {
+            continue;
+        };
+        let has_order_and_key = claim.subject.order.is_some() && !claim.subject.key.is_empty();
+        if !claim.previous.is_empty() || has_order_and_key {
+            claims.push(RenamedClaim { index, own_name: operation.identity, claim });
         }
     }
     claims
@@ -228,14 +239,16 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
     let mut names = BTreeMap::new();
     for renamed in claims {
         names.entry(renamed.own_name).or_insert(NameUse::Own);
+
         for previous in &renamed.claim.previous {
-            let name_use = NameUse::Previous { of: *renamed, namespace: &previous.namespace };
+            let name_use = NameUse::Previous { renamed: *renamed, namespace: &previous.namespace };
             // Never write a pointer to itself. An order's previous and current storage names are equal if only
             // the idempotency key differs.
             if Identity::of(previous) != renamed.own_name {
                 names.insert(Identity::of(previous), name_use);
             }
         }
+
         let claim = renamed.claim;
         for subject in claim.subjects().filter(|subject| subject.order.is_some()) {
             if let Some(key) = Identity::of_key(subject) {
@@ -260,16 +273,17 @@ pub(super) fn redirect_claims(
     standings: &mut [Option<KeyStanding>],
 ) -> Vec<BatchOperation> {
     let mut remaining = Vec::with_capacity(operations.len());
-    for (place, operation) in operations.into_iter().enumerate() {
-        match locations.by_place.get(&place) {
-            None => remaining.push(BatchOperation { place, operation, void_mark: None }),
-            Some(&Ok(Way::Here { void_mark })) => {
-                remaining.push(BatchOperation { place, operation, void_mark });
+    for (index, operation) in operations.into_iter().enumerate() {
+        match locations.next_steps.get(&index) {
+            None => remaining.push(BatchOperation { index, operation, void_mark: None }),
+            Some(&Ok(NextStep::Proceed { void_mark })) => {
+                remaining.push(BatchOperation { index, operation, void_mark });
             }
-            Some(Ok(Way::Back(reply, standing))) => {
-                (results[place], standings[place]) = (Ok(Reply::clone(reply)), *standing);
+            Some(Ok(NextStep::Reply { reply, standing })) => {
+                results[index] = Ok(Reply::clone(reply));
+                standings[index] = *standing;
             }
-            Some(Err(error)) => results[place] = Err(error.clone()),
+            Some(Err(error)) => results[index] = Err(error.clone()),
         }
     }
     remaining

@@ -7,15 +7,15 @@ use latchkey_core::data_loss::Trace;
 use latchkey_core::time::StoreTime;
 
 use super::Driver;
-use super::recent::{Unstamped, Written};
+use super::recent::{TrackedWrite, Unstamped};
 use crate::{StoreError, SwapResult};
 
 /// A recent write to verify against the store.
-struct Asked {
+struct PendingCheck {
     /// The index in `parts` of the store partition that the write went to.
-    place: usize,
+    part_index: usize,
     at: StoreTime,
-    written: Written,
+    write: TrackedWrite,
 }
 
 impl Driver {
@@ -26,42 +26,46 @@ impl Driver {
         parts: &[usize],
         writes_max: usize,
     ) -> Vec<Result<Option<StoreTime>, StoreError>> {
-        let mut asked = Vec::new();
-        for (place, part) in parts.iter().enumerate() {
-            for Unstamped { at, written } in self.recent.latest_unstamped(*part, writes_max) {
-                asked.push(Asked { place, at, written });
+        let mut pending = Vec::new();
+        for (part_index, part) in parts.iter().enumerate() {
+            for Unstamped { at, write } in self.recent.latest_unstamped(*part, writes_max) {
+                pending.push(PendingCheck { part_index, at, write });
             }
         }
+
         // One request to the store must not name a key twice. Keep a key's first execution, since a later one can hide
         // its loss, and prefer that execution's outcome to its claim.
-        asked.sort_by_key(|Asked { written, .. }| (written.name, written.fence, !written.is_final));
-        asked.dedup_by_key(|asked| asked.written.name);
+        pending
+            .sort_by_key(|PendingCheck { write, .. }| (write.name, write.fence, !write.is_final));
+        pending.dedup_by_key(|pending| pending.write.name);
 
-        let checks = asked.iter().map(|asked| asked.written.check()).collect();
+        let checks = pending.iter().map(|pending| pending.write.check()).collect();
         let answers = self.swap_records(checks).await;
+
         let mut lost = vec![Ok(None); parts.len()];
-        for (Asked { place, at, written }, answer) in asked.into_iter().zip(answers) {
-            match answer.map(|answer| is_lost(&written, answer)) {
-                Ok(true) => lost[place] = Ok(Some(at)),
+        for (PendingCheck { part_index, at, write }, answer) in pending.into_iter().zip(answers) {
+            match answer.map(|answer| is_lost(&write, answer)) {
+                Ok(true) => lost[part_index] = Ok(Some(at)),
                 Ok(false) | Err(StoreError::Unreadable(_)) => {}
-                Err(error) => lost[place] = Err(error),
+                Err(error) => lost[part_index] = Err(error),
             }
         }
         lost
     }
 }
 
-fn is_lost(written: &Written, answer: SwapResult) -> bool {
-    if written.may_be_dropped(answer.now) {
+fn is_lost(write: &TrackedWrite, answer: SwapResult) -> bool {
+    if write.may_be_dropped(answer.now) {
         return false;
     }
-    let fate = written.fate(answer);
-    match fate.trace {
+
+    let result = write.check_result(answer);
+    match result.trace {
         Trace::Missing | Trace::Repeated => true,
         // The record can have the execution's claim, and still lack its outcome.
         Trace::Kept => {
-            let found = fate.changed_record.filter(|_| written.is_final);
-            found.is_some_and(|found| !found.record.has_result_for(written.execution))
+            let Some(changed) = result.changed_record else { return false };
+            write.is_final && !changed.record.has_result_for(write.execution)
         }
     }
 }

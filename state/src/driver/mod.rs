@@ -47,7 +47,8 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Safeguard;
 
 use crate::bookkeeping::Bookkeeping;
-use crate::clocks::Moment;
+use crate::clocks::{Clocks, Moment};
+use crate::tables::side_data::{SideData, busy};
 use crate::{Collection, Name, Store, StoreClock, StoreError, SwapResult, Write};
 
 pub use apply::Applied;
@@ -55,10 +56,9 @@ pub(crate) use observed::Noted;
 pub use open_keys::{OpenRecords, ReadLimits};
 pub use sweep::Swept;
 
-use crate::clocks::Clocks;
-use crate::tables::side_data::{SideData, busy};
-use owned::Owned;
-use recent::Recent;
+use owned::OwnedRecords;
+use recent::RecentWrites;
+use space::SpaceProof;
 use stamps::Stamps;
 
 /// How often servers call [`Driver::ping`].
@@ -70,11 +70,11 @@ pub struct Driver {
     store: Arc<dyn Store>,
     clocks: Arc<Clocks>,
     side_data: SideData,
-    owned: Owned,
-    recent: Recent,
+    owned: OwnedRecords,
+    recent: RecentWrites,
     stamps: Stamps,
     bookkeeping: Bookkeeping,
-    proven: space::Proven,
+    space_proof: SpaceProof,
     /// The safeguard to turn off. `None`, except in a test that shows why the safeguard is needed.
     without: Option<Safeguard>,
 }
@@ -90,10 +90,10 @@ impl Driver {
             side_data,
             store,
             clocks,
-            owned: Owned::default(),
-            recent: Recent::default(),
+            owned: OwnedRecords::default(),
+            recent: RecentWrites::default(),
             stamps: Stamps::default(),
-            proven: space::Proven::default(),
+            space_proof: SpaceProof::default(),
             without: None,
         }
     }
@@ -112,9 +112,10 @@ impl Driver {
     /// If no part of the store answers.
     pub async fn ping(&self) -> Result<StoreTime, StoreError> {
         let names: Vec<_> = (0..Name::SHARDS).map(Name::first_in).collect();
-        let questions = names.iter().map(|name| self.ping_question(*name)).collect();
-        let began = self.clocks.ours.now();
-        let answers = self.store.swap(Collection::Records, questions).await;
+        let requests = names.iter().map(|name| self.ping_request(*name)).collect();
+        let began_at = self.clocks.local.now();
+        let answers = self.store.swap(Collection::Records, requests).await;
+
         let mut earliest: Option<StoreTime> = None;
         let mut last_error = None;
         for (name, answer) in names.iter().zip(answers) {
@@ -126,17 +127,19 @@ impl Driver {
                 Err(error) => last_error = Some(error),
             }
         }
+
         let Some(earliest) = earliest else { return Err(last_error.unwrap_or_else(busy)) };
-        self.clocks.round_trip().observe(self.clocks.ours.now().since(began));
+        self.clocks.round_trip().observe(self.clocks.local.now().since(began_at));
         Ok(earliest)
     }
 
     /// A ping is normally a read. But a Postgres that waits for its standby still answers reads. So while the regular
     /// writes of the stamp fail, a ping takes the write path, and fails like a write.
-    fn ping_question(&self, mut name: Name) -> Write {
+    fn ping_request(&self, mut name: Name) -> Write {
         if !self.stamps.is_failing() {
             return Write::read(name, None);
         }
+
         // Ping a random key: Postgres is slow for a key that has many dead rows.
         fastrand::fill(&mut name.0[1..]);
         Write::check(name, None)
@@ -203,4 +206,9 @@ impl Driver {
     pub async fn counts(&self) -> Result<Counts, StoreError> {
         self.store.counts().await
     }
+}
+
+/// The entry after which the next page begins. `None` unless `page` has all `limit` entries.
+fn last_of_full_page<T>(page: &[T], limit: usize) -> Option<&T> {
+    if page.len() == limit { page.last() } else { None }
 }

@@ -13,8 +13,8 @@ use latchkey_core::transition::Env;
 use latchkey_core::transition::observed::{self, Answer, Forecast, News};
 
 use super::Driver;
-use super::locations::Way;
-use super::placeholders::{Replacement, Reserved};
+use super::locations::NextStep;
+use super::placeholders::{KeyUpdate, Replacement};
 use crate::bookkeeping::KeyNews;
 use crate::labels::LabelNote;
 use crate::search::KeyNames;
@@ -47,21 +47,23 @@ impl Driver {
     ) -> BTreeMap<Identity, Noted> {
         let pending = self.group_by_location(runs).await;
         let names = pending.iter().map(|(name, pending)| (*name, (*name, &pending.runs))).collect();
+
         // Records can change concurrently, so keep only the decision whose compare-and-swap succeeds.
         let mut decided = BTreeMap::new();
-        let writing = self.placeholder(&names, |(name, runs), found, now| {
-            let noted = self.add_runs(found, runs, now);
+        let writing = self.update_keys(&names, |(name, runs), stored, now| {
+            let noted = self.add_runs(stored, runs, now);
             let record = noted.record.clone();
             decided.insert(*name, noted);
             record.map(Stored::Record)
         });
-        let mut written = writing.await;
+        let mut updates = writing.await;
+
         for (name, Pending { runs, news }) in pending {
             let noted = decided.entry(name).or_default();
-            if let Some(Ok(reserved)) = written.remove(&name) {
-                self.keep_books(name, &reserved, runs.iter().map(|run| &run.claim.subject));
+            if let Some(Ok(update)) = updates.remove(&name) {
+                self.update_bookkeeping(name, &update, runs.iter().map(|run| &run.claim.subject));
             } else {
-                *noted = unknown(&runs, CannotTell::ReportLost);
+                *noted = cannot_tell(&runs, CannotTell::ReportLost);
             }
             noted.news.extend(news);
         }
@@ -76,19 +78,22 @@ impl Driver {
         &self,
         subjects: &BTreeMap<Identity, Subject>,
     ) -> Result<Vec<Identity>, StoreError> {
-        let adopting = self.placeholder(subjects, |subject, found, now| match found? {
+        let adopting = self.update_keys(subjects, |subject, stored, now| match stored? {
             Stored::Mark(placeholder) => {
                 placeholder.record(subject.clone(), now).map(Stored::Record)
             }
             Stored::Record(_) => None,
         });
-        let mut taken = Vec::new();
-        for (name, reserved) in adopting.await {
-            let reserved = reserved?;
-            self.keep_books(name, &reserved, subjects.get(&name).into_iter());
-            taken.extend(reserved.current().map(|_| name));
+
+        let mut existing = Vec::new();
+        for (name, update) in adopting.await {
+            let update = update?;
+            self.update_bookkeeping(name, &update, subjects.get(&name).into_iter());
+            if update.current().is_some() {
+                existing.push(name);
+            }
         }
-        Ok(taken)
+        Ok(existing)
     }
 
     /// Groups the observe mode requests in `runs` by the storage name that enforce mode would claim. If a claim
@@ -97,54 +102,52 @@ impl Driver {
         &self,
         runs: Vec<(Identity, ObservedRun)>,
     ) -> BTreeMap<Identity, Pending> {
-        let claim = |(identity, run): &(Identity, ObservedRun)| {
-            let event = FilterEvent::Claim(run.claim.clone());
-            Operation {
-                identity: *identity,
-                event: Event::Filter { void_after: run.ended_at, event },
-            }
-        };
-        let mut locations =
-            self.find_locations(&runs.iter().map(claim).collect::<Vec<_>>()).await.by_place;
+        let claims: Vec<_> = runs.iter().map(|(identity, run)| claim_of(*identity, run)).collect();
+        let mut next_steps = self.find_locations(&claims).await.next_steps;
+
         let mut pending = BTreeMap::<Identity, Pending>::new();
-        for (place, (mut name, mut run)) in runs.into_iter().enumerate() {
+        for (index, (mut name, mut run)) in runs.into_iter().enumerate() {
             let previous = std::mem::take(&mut run.claim.previous);
-            let mut news = Vec::new();
-            if let Some(Ok(Way::Back(reply, _))) = locations.remove(&place) {
+            let mut news = None;
+            if let Some(Ok(NextStep::Reply { reply, .. })) = next_steps.remove(&index) {
                 if let Some(location) = location_after(&reply, &run.claim.subject, &previous) {
-                    (name, run.claim.subject) = (Identity::of(&location), location);
+                    name = Identity::of(&location);
+                    run.claim.subject = location;
                     // Drop the response: its encryption is bound to the storage name that was just replaced.
-                    run.result.iter_mut().for_each(|outcome| outcome.text.clear());
+                    if let Ok(outcome) = &mut run.result {
+                        outcome.text.clear();
+                    }
                 } else if let Reply::NotClaimed(verdict) = &*reply {
-                    news.push(News {
-                        forecast: Forecast::new(&run, Some(Answer::of(verdict)), None),
-                        replaces: None,
-                    });
+                    let forecast = Forecast::new(&run, Some(Answer::of(verdict)), None);
+                    news = Some(News { forecast, replaces: None });
                     run.is_rejected = true;
                 } else {
                     run.cannot_tell = Some(CannotTell::RuleChanged);
                 }
             }
+
             let pending = pending.entry(name).or_default();
-            pending.news.append(&mut news);
+            pending.news.extend(news);
             // If enforce mode would have rejected this observed request, store it only if it may have had an effect.
             if !run.is_rejected || run.fate().may_have_acted() {
                 pending.runs.push(run);
             }
         }
+
         for pending in pending.values_mut() {
             pending.runs.sort_by_key(|run| run.began_at);
         }
         pending
     }
 
-    /// Applies the observe mode requests in `runs` to `found`, the entry that is stored for their key.
-    fn add_runs(&self, found: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> Noted {
+    /// Applies the observe mode requests in `runs` to `stored`, the entry that is stored for their key.
+    fn add_runs(&self, stored: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> Noted {
         let Some(ObservedRun { claim, began_at, .. }) = runs.first() else {
             return Noted::default();
         };
         let env = Env { now, without: self.without, ..self.moment().into() };
-        let mut record = match found {
+
+        let mut record = match stored {
             None => None,
             Some(Stored::Mark(placeholder)) if now > placeholder.until => None,
             Some(Stored::Record(record)) if record.has_expired(now, env.is_clock_in_doubt) => None,
@@ -161,37 +164,46 @@ impl Driver {
             {
                 placeholder.record_for(claim, *began_at)
             }
-            Some(_) => return unknown(runs, CannotTell::RuleChanged),
+            Some(_) => return cannot_tell(runs, CannotTell::RuleChanged),
         };
+
         let payments_before = record.as_ref().map_or(0, Record::payments);
-        let news =
-            runs.iter().flat_map(|run| observed::note(&mut record, run.clone(), &env)).collect();
+        let mut news = Vec::new();
+        for run in runs {
+            news.extend(observed::note(&mut record, run.clone(), &env));
+        }
         Noted { news, record, payments_before }
     }
 
     /// Updates the search index and the label's list of keys for the written record. Also indexes the keys and ids
     /// of `requests`.
-    fn keep_books<'s>(
+    fn update_bookkeeping<'s>(
         &self,
         Identity(name): Identity,
-        reserved: &Reserved,
+        update: &KeyUpdate,
         requests: impl Iterator<Item = &'s Subject>,
     ) {
-        let Some(Replacement { version, stored: Stored::Record(record) }) = &reserved.written
-        else {
+        let Some(Replacement { version, stored: Stored::Record(record) }) = &update.written else {
             return;
         };
+
         let name = Name(name);
         let mut news = KeyNews {
             completed: Some(KeyNames::with_observed(name, record, requests)),
             ..KeyNews::default()
         };
         self.bookkeeping.before_record_is_written(name, *version, record, &mut news);
-        self.bookkeeping.after_replies_are_final(news, Some(reserved.now));
+        self.bookkeeping.after_replies_are_final(news, Some(update.now));
         if let Some(note) = LabelNote::of(name, record) {
             self.bookkeeping.note_label_later(note);
         }
     }
+}
+
+/// The claim that a gateway in enforce mode would have sent for `run`.
+fn claim_of(identity: Identity, run: &ObservedRun) -> Operation {
+    let event = FilterEvent::Claim(run.claim.clone());
+    Operation { identity, event: Event::Filter { void_after: run.ended_at, event } }
 }
 
 /// The storage name under which a gateway would claim again after `reply`. `None` for another rule's order,
@@ -216,10 +228,12 @@ fn location_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<
     }
 }
 
-fn unknown(runs: &[ObservedRun], reason: CannotTell) -> Noted {
-    let news = |run| News {
-        forecast: Forecast { cannot_tell: Some(reason), ..Forecast::new(run, None, None) },
-        replaces: None,
-    };
-    Noted { news: runs.iter().map(news).collect(), ..Noted::default() }
+/// The result for `runs` if the server cannot tell what enforce mode would have answered.
+fn cannot_tell(runs: &[ObservedRun], reason: CannotTell) -> Noted {
+    let mut noted = Noted::default();
+    for run in runs {
+        let forecast = Forecast { cannot_tell: Some(reason), ..Forecast::new(run, None, None) };
+        noted.news.push(News { forecast, replaces: None });
+    }
+    noted
 }

@@ -7,11 +7,11 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::retention::Waiting;
 
-use super::Driver;
+use super::{Driver, last_of_full_page};
 use crate::{Name, StoreError};
 
 /// The page size for reads. Claims can run between two pages.
-const CHUNK: usize = 1_000;
+const PAGE_SIZE: usize = 1_000;
 
 /// The most unfinished keys that a scan reads, by their state. More would slow down the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct ReadLimits {
 pub struct OpenRecords<'a> {
     driver: &'a Driver,
     /// How many more keys the scan may read, by their state.
-    left: ReadLimits,
+    remaining: ReadLimits,
     source: Source,
     after: Option<Name>,
     /// The keys that wait for a retry, and were found in the list of open records. The separate index of such keys
@@ -73,7 +73,7 @@ impl Driver {
     pub fn open_records(&self, limits: ReadLimits) -> OpenRecords<'_> {
         OpenRecords {
             driver: self,
-            left: limits,
+            remaining: limits,
             source: Source::Listed,
             after: None,
             listed_waiting: HashSet::new(),
@@ -110,24 +110,27 @@ impl OpenRecords<'_> {
 
     async fn next_listed(&mut self) -> Result<Vec<(Identity, Record)>, StoreError> {
         let after = self.after.map(|Name(name)| Identity(name));
-        let (records, next) = self.driver.open(after, CHUNK).await?;
+        let (records, next) = self.driver.open(after, PAGE_SIZE).await?;
+
         let mut page = Vec::new();
         for (identity, record) in records {
             match record.waiting() {
-                None if self.left.stuck_or_running == 0 => self.lacks_stuck_keys = true,
+                None if self.remaining.stuck_or_running == 0 => self.lacks_stuck_keys = true,
                 None => {
-                    self.left.stuck_or_running -= 1;
+                    self.remaining.stuck_or_running -= 1;
                     page.push((identity, record));
                 }
-                Some(kind) if *self.left.of_kind(kind) == 0 => self.lacks_waiting_keys = true,
+                Some(kind) if *self.remaining.of_kind(kind) == 0 => self.lacks_waiting_keys = true,
                 Some(kind) => {
-                    *self.left.of_kind(kind) -= 1;
+                    *self.remaining.of_kind(kind) -= 1;
                     self.listed_waiting.insert(identity);
                     page.push((identity, record));
                 }
             }
         }
-        self.after = next.filter(|_| !self.lacks_stuck_keys).map(|Identity(name)| Name(name));
+
+        self.after =
+            if self.lacks_stuck_keys { None } else { next.map(|Identity(name)| Name(name)) };
         if self.after.is_none() {
             self.source = Source::Pointers(Waiting::Unconfirmed);
         }
@@ -138,27 +141,29 @@ impl OpenRecords<'_> {
         &mut self,
         kind: Waiting,
     ) -> Result<Vec<(Identity, Record)>, StoreError> {
-        let limit = CHUNK.min(*self.left.of_kind(kind));
+        let limit = PAGE_SIZE.min(*self.remaining.of_kind(kind));
         let pointers = match limit {
             0 => Vec::new(),
             _ => self.driver.pointers(kind, self.after, limit).await?,
         };
-        *self.left.of_kind(kind) -= pointers.len();
+        *self.remaining.of_kind(kind) -= pointers.len();
         self.lacks_waiting_keys |= limit == 0;
-        self.after = pointers.last().filter(|_| pointers.len() == limit).map(|last| last.name);
+
+        self.after = last_of_full_page(&pointers, limit).map(|last| last.name);
         if self.after.is_none() {
             self.source = match kind {
                 Waiting::Unconfirmed => Source::Pointers(Waiting::WithoutEffect),
                 Waiting::WithoutEffect => Source::Ended,
             };
         }
+
         let moment = self.driver.moment();
         let mut page = Vec::new();
-        for found in pointers.into_iter().filter_map(|pointer| pointer.target) {
-            let identity = Identity(found.name.0);
-            let is_shown = found.record.is_shown(moment.now, moment.is_clock_in_doubt);
+        for decoded in pointers.into_iter().filter_map(|pointer| pointer.target) {
+            let identity = Identity(decoded.name.0);
+            let is_shown = decoded.record.is_shown(moment.now, moment.is_clock_in_doubt);
             if is_shown && !self.listed_waiting.contains(&identity) {
-                page.push((identity, found.record));
+                page.push((identity, decoded.record));
             }
         }
         Ok(page)

@@ -13,7 +13,7 @@ use crate::formats::records::VersionedRecord;
 const GENERATION_MAX: usize = 8_192;
 
 #[derive(Debug, Default)]
-pub(super) struct Owned(Mutex<Generations>);
+pub(super) struct OwnedRecords(Mutex<Generations>);
 
 /// The cache drops its older generation when the younger one is full.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ struct Generations {
     older: HashMap<Name, VersionedRecord>,
 }
 
-impl Owned {
+impl OwnedRecords {
     pub(super) fn put(&self, name: Name, record: VersionedRecord) {
         let Generations { younger, older } = &mut *self.0.lock();
         if younger.len() >= GENERATION_MAX {
@@ -41,7 +41,7 @@ impl Owned {
     /// Takes the record out of the cache, and returns it if `execution` owns it.
     pub(super) fn take(&self, name: &Name, execution: ExecutionId) -> Option<VersionedRecord> {
         let Generations { younger, older } = &mut *self.0.lock();
-        let found = younger.remove(name).or_else(|| older.remove(name))?;
-        (found.record.execution == execution).then_some(found)
+        let cached = younger.remove(name).or_else(|| older.remove(name))?;
+        (cached.record.execution == execution).then_some(cached)
     }
 }

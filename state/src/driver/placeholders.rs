@@ -21,18 +21,25 @@ use crate::{
 
 /// A key's previous value in the store, and the record or pointer that this server has written in its place.
 #[derive(Clone, Debug)]
-pub(crate) struct Reserved {
+pub(crate) struct KeyUpdate {
     pub(crate) before: Option<Stored>,
     /// The record or pointer that was written for the key. `None` if the key's stored value is unchanged.
     pub(super) written: Option<Replacement>,
     /// The time that the store reported in its response.
     pub(super) now: StoreTime,
     /// The version of the key's previous value, and when the store returned it. `None` if the key had no value.
-    returned: Option<(Version, Moment)>,
+    reading: Option<Reading>,
+}
+
+/// The version of a value that the store has returned, and the time of that answer.
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    version: Version,
+    moment: Moment,
 }
 
 /// A key's stored value and its version, as read from the store during a batch.
-pub(super) struct Returned {
+pub(super) struct ReadValue {
     pub(super) version: Version,
     pub(super) stored: Stored,
     pub(super) moment: Moment,
@@ -45,119 +52,133 @@ pub(super) struct Replacement {
     pub(super) stored: Stored,
 }
 
-impl Reserved {
+impl KeyUpdate {
     /// The key's value as read from the store. `None` if the key had no value, or this server has replaced it.
-    pub(super) fn into_unchanged(self) -> Option<Returned> {
-        let (version, moment) = self.returned.filter(|_| self.written.is_none())?;
-        Some(Returned { version, stored: self.before?, moment })
+    pub(super) fn into_unchanged(self) -> Option<ReadValue> {
+        if self.written.is_some() {
+            return None;
+        }
+        let Reading { version, moment } = self.reading?;
+        Some(ReadValue { version, stored: self.before?, moment })
     }
 
     /// The key's current value in the store.
     pub(super) fn current(&self) -> Option<&Stored> {
         match &self.written {
-            Some(placeholder) => Some(&placeholder.stored),
+            Some(replacement) => Some(&replacement.stored),
             None => self.before.as_ref(),
         }
     }
 }
 
 /// A key's stored value, either assumed or read from the store.
-struct Found {
+struct Snapshot {
     identity: Identity,
     /// The stored value's version, and when it was read. Like `stored`, `None` if the key is not in the store.
-    returned: Option<(Version, Moment)>,
+    reading: Option<Reading>,
     stored: Option<Stored>,
     now: StoreTime,
 }
 
-impl Found {
+impl Snapshot {
     const fn nothing(identity: Identity, now: StoreTime) -> Self {
-        Self { identity, returned: None, stored: None, now }
+        Self { identity, reading: None, stored: None, now }
     }
 }
 
 /// What to remember about a compare-and-swap write until the store responds.
-struct PlannedPlaceholder {
+struct PlannedUpdate {
     identity: Identity,
     /// The result to return if the compare-and-swap succeeds.
-    reserved: Reserved,
+    update: KeyUpdate,
     /// What the audit log needs about the replaced record, if that record has expired with an unknown outcome.
     replaced_expiry: Option<Expiry>,
 }
 
 /// The result of one compare-and-swap round: finished, or to be retried with the value that the store returned.
 #[expect(clippy::large_enum_variant, reason = "it is matched at once, and never kept")]
-enum Answered {
-    Finished(Reserved),
-    DecideAgain(Found),
+enum RoundResult {
+    Finished(KeyUpdate),
+    DecideAgain(Snapshot),
 }
 
 impl Driver {
     /// Runs a compare-and-swap loop for each key in `names`. `decide` gets the key's `T`, its stored value and the
     /// time, and returns the value to write, if any. A new or unchanged key takes one round trip.
-    pub(crate) async fn placeholder<T: Sync>(
+    pub(crate) async fn update_keys<T: Sync>(
         &self,
         names: &BTreeMap<Identity, T>,
         mut decide: impl FnMut(&T, Option<&Stored>, StoreTime) -> Option<Stored>,
-    ) -> BTreeMap<Identity, Result<Reserved, StoreError>> {
-        let mut plan = |found: Found| {
-            let placeholder = decide(&names[&found.identity], found.stored.as_ref(), found.now);
-            self.plan_placeholder(found, placeholder)
+    ) -> BTreeMap<Identity, Result<KeyUpdate, StoreError>> {
+        let mut plan = |snapshot: Snapshot| {
+            let new_value =
+                decide(&names[&snapshot.identity], snapshot.stored.as_ref(), snapshot.now);
+            self.plan_update(snapshot, new_value)
         };
+
         // The first compare-and-swap round assumes that none of the keys exists in the store.
         let mut next_round = Vec::new();
         for identity in names.keys() {
             let now = self.clocks.estimate(&Name(identity.0)).now;
-            next_round.push(plan(Found::nothing(*identity, now)));
+            next_round.push(plan(Snapshot::nothing(*identity, now)));
         }
+
         let mut results = BTreeMap::new();
         for _ in 0..UPDATE_ROUNDS_MAX {
             if next_round.is_empty() {
                 break;
             }
-            let (planned_placeholders, writes): (Vec<PlannedPlaceholder>, Vec<Write>) =
-                next_round.drain(..).unzip();
-            if let Err(error) = self.note_replaced_keys(&planned_placeholders).await {
-                for planned in planned_placeholders {
+
+            let (updates, writes): (Vec<PlannedUpdate>, Vec<Write>) = next_round.drain(..).unzip();
+            if let Err(error) = self.note_replaced_keys(&updates).await {
+                for planned in updates {
                     results.insert(planned.identity, Err(error.clone()));
                 }
                 break;
             }
+
             let answers = self.store.swap(Collection::Records, writes).await;
-            for (planned, answer) in planned_placeholders.into_iter().zip(answers) {
+            for (planned, answer) in updates.into_iter().zip(answers) {
                 let identity = planned.identity;
-                let result = match self.read_placeholder_answer(planned, answer) {
-                    Err(error) => Err(error),
-                    Ok(Answered::Finished(reserved)) => Ok(reserved),
-                    Ok(Answered::DecideAgain(found)) => {
-                        let is_taken = found.returned.is_some();
-                        let (planned, write) = plan(found);
-                        if is_taken && planned.reserved.written.is_none() {
-                            // Nothing to write, and the key's value was just read, so skip the next compare-and-swap.
-                            Ok(planned.reserved)
-                        } else {
-                            next_round.push((planned, write));
-                            continue;
-                        }
+                let snapshot = match self.read_update_answer(planned, answer) {
+                    Ok(RoundResult::DecideAgain(snapshot)) => snapshot,
+                    Ok(RoundResult::Finished(update)) => {
+                        results.insert(identity, Ok(update));
+                        continue;
+                    }
+                    Err(error) => {
+                        results.insert(identity, Err(error));
+                        continue;
                     }
                 };
-                results.insert(identity, result);
+
+                let has_value = snapshot.reading.is_some();
+                let (planned, write) = plan(snapshot);
+                if has_value && planned.update.written.is_none() {
+                    // Nothing to write, and the key's value was just read, so skip the next compare-and-swap.
+                    results.insert(identity, Ok(planned.update));
+                } else {
+                    next_round.push((planned, write));
+                }
             }
         }
+
         for (planned, _) in next_round {
             results.insert(planned.identity, Err(busy()));
         }
         results
     }
 
-    /// The write that replaces the stored value `found` with `placeholder`. With `None`, it only compares versions.
-    fn plan_placeholder(
+    /// The write that replaces the stored value `snapshot` with `new_value`. With `None`, it only compares versions.
+    fn plan_update(
         &self,
-        found: Found,
-        mut placeholder: Option<Stored>,
-    ) -> (PlannedPlaceholder, Write) {
-        let Found { identity, returned, stored, now } = found;
-        let mut write = Write::check(Name(identity.0), returned.map(|(version, _)| version));
+        snapshot: Snapshot,
+        mut new_value: Option<Stored>,
+    ) -> (PlannedUpdate, Write) {
+        let Snapshot { identity, reading, stored, now } = snapshot;
+        let expected = reading.map(|reading| reading.version);
+        let mut write = Write::check(Name(identity.0), expected);
+
         let mut replaced_expiry = None;
         if let Some(Stored::Record(record)) = &stored
             && now > record.expires_at()
@@ -165,66 +186,64 @@ impl Driver {
             let moment = Moment { now, ..self.moment() };
             // While the store's clock is distrusted, some records are kept past their expiry. Never replace those.
             if !record.has_expired(now, moment.is_clock_in_doubt) {
-                placeholder = None;
+                new_value = None;
             }
-            if placeholder.is_some() {
+            if new_value.is_some() {
                 replaced_expiry = Expiry::of(write.name, record, moment);
             }
             if replaced_expiry.is_some() {
                 write.counts.add(Counter::ExpiredUnresolved, 1);
             }
         }
+
         let mut written = None;
-        if let Some(placeholder) = placeholder {
-            let (kept, bytes) = match placeholder.clone() {
+        if let Some(new_value) = new_value {
+            let (kept, bytes) = match new_value.clone() {
                 Stored::Mark(placeholder) => {
                     (Kept::Until(placeholder.until), encode_placeholder(placeholder))
                 }
                 Stored::Record(record) => (records::kept(&record), encode_record(record)),
             };
             let value = Value::new(bytes);
-            written = Some(Replacement { version: value.version, stored: placeholder });
+            written = Some(Replacement { version: value.version, stored: new_value });
             write.change = Change::Put(value, kept);
             write.void_after = now.plus(WRITE_LIVES_US);
         }
-        let reserved = Reserved { before: stored, written, now, returned };
-        (PlannedPlaceholder { identity, reserved, replaced_expiry }, write)
+
+        let update = KeyUpdate { before: stored, written, now, reading };
+        (PlannedUpdate { identity, update, replaced_expiry }, write)
     }
 
     /// Saves for the audit log the records that have expired with an unknown outcome. They must not be replaced
     /// before that.
-    async fn note_replaced_keys(
-        &self,
-        planned_placeholders: &[PlannedPlaceholder],
-    ) -> Result<(), StoreError> {
-        let expiries: Vec<_> = planned_placeholders
-            .iter()
-            .filter_map(|planned| planned.replaced_expiry.clone())
-            .collect();
+    async fn note_replaced_keys(&self, updates: &[PlannedUpdate]) -> Result<(), StoreError> {
+        let expiries: Vec<_> =
+            updates.iter().filter_map(|planned| planned.replaced_expiry.clone()).collect();
         if expiries.is_empty() {
             return Ok(());
         }
         Box::pin(self.bookkeeping.before_expired_keys_go(&expiries)).await
     }
 
-    fn read_placeholder_answer(
+    fn read_update_answer(
         &self,
-        planned: PlannedPlaceholder,
+        planned: PlannedUpdate,
         answer: Result<SwapResult, StoreError>,
-    ) -> Result<Answered, StoreError> {
+    ) -> Result<RoundResult, StoreError> {
         let SwapResult { now, result } = answer?;
         let identity = planned.identity;
         let name = Name(identity.0);
         let moment = self.clocks.heard(&name, now);
+
         Ok(match result {
-            Swapped::Done => Answered::Finished(Reserved { now, ..planned.reserved }),
+            Swapped::Done => RoundResult::Finished(KeyUpdate { now, ..planned.update }),
             Swapped::Changed(Some(value)) => {
                 let stored = Some(records::read(&name, &value)?);
-                let returned = Some((value.version, moment));
-                Answered::DecideAgain(Found { identity, returned, stored, now })
+                let reading = Some(Reading { version: value.version, moment });
+                RoundResult::DecideAgain(Snapshot { identity, reading, stored, now })
             }
             Swapped::Changed(None) | Swapped::Void => {
-                Answered::DecideAgain(Found::nothing(identity, now))
+                RoundResult::DecideAgain(Snapshot::nothing(identity, now))
             }
         })
     }

@@ -28,7 +28,7 @@ const SEARCH_US: u64 = HOUR_US;
 
 /// A claim or an outcome that this server has written, remembered to detect data loss.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Written {
+pub(super) struct TrackedWrite {
     pub(super) name: Name,
     version: Version,
     pub(super) execution: ExecutionId,
@@ -45,31 +45,31 @@ pub(super) struct Written {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unstamped {
     pub(super) at: StoreTime,
-    pub(super) written: Written,
+    pub(super) write: TrackedWrite,
 }
 
 /// The result of checking whether the store has kept or lost a write that it had acknowledged.
-pub(super) struct Fate {
+pub(super) struct CheckResult {
     pub(super) trace: Trace,
     /// The key's record, if it has changed since the write.
     pub(super) changed_record: Option<VersionedRecord>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Recent(Mutex<Lists>);
+pub(super) struct RecentWrites(Mutex<Lists>);
 
 #[derive(Debug, Default)]
 struct Lists {
     /// The claims that this server has granted, the latest first.
-    claims: VecDeque<Written>,
+    claims: VecDeque<TrackedWrite>,
     /// For each part of the store: the writes since its last stamp, oldest first.
     unstamped: [Vec<Unstamped>; Name::SHARDS],
     /// The claims that the store may have lost, and until when the server checks them.
-    wanted: VecDeque<Written>,
-    wanted_until: StoreTime,
+    suspects: VecDeque<TrackedWrite>,
+    search_until: StoreTime,
 }
 
-impl Written {
+impl TrackedWrite {
     /// The write to track for data loss, if `replies` grant a claim or confirm a final outcome in `record`.
     pub(super) fn of(
         name: Name,
@@ -81,6 +81,7 @@ impl Written {
             // Each request of a `one_at_a_time` session overwrites the previous one, which would look like data loss.
             return None;
         }
+
         // A completed key can run again: when the client follows its stored redirect, or when the real webhook event
         // follows a refused forgery. Do not mistake that for data loss.
         let stays_completed = matches!(&record.state, State::Completed { outcome, .. }
@@ -89,6 +90,7 @@ impl Written {
         if !is_final && !grants_claim(replies) {
             return None;
         }
+
         // Under any rule, an unauthenticated sender's key may be evicted once the service has refused its
         // request. That can still happen to a running request.
         let is_unconfirmed = record.unresolved() || record.leftover().is_some();
@@ -115,9 +117,10 @@ impl Written {
     }
 
     /// Interprets the store's answer to [`Self::check`].
-    pub(super) fn fate(&self, answer: SwapResult) -> Fate {
-        let no_sign_of_loss = Fate { trace: Trace::Kept, changed_record: None };
+    pub(super) fn check_result(&self, answer: SwapResult) -> CheckResult {
+        let no_sign_of_loss = CheckResult { trace: Trace::Kept, changed_record: None };
         let Swapped::Changed(value) = answer.result else { return no_sign_of_loss };
+
         let mut changed_record = None;
         if let Some(value) = value {
             changed_record = VersionedRecord::read(&self.name, &value);
@@ -129,57 +132,60 @@ impl Written {
         if answer.now > self.expires_at {
             return no_sign_of_loss;
         }
+
         let record = changed_record.as_ref().map(|changed| &changed.record);
-        Fate { trace: Trace::of(self.execution, self.fence, record), changed_record }
+        CheckResult { trace: Trace::of(self.execution, self.fence, record), changed_record }
     }
 }
 
-impl Recent {
-    pub(super) fn add(&self, part: usize, written: Written, now: StoreTime) {
+impl RecentWrites {
+    pub(super) fn add(&self, part: usize, write: TrackedWrite, now: StoreTime) {
         let mut lists = self.0.lock();
-        if !written.is_final {
+        if !write.is_final {
             lists.claims.truncate(CLAIMS_MAX - 1);
-            lists.claims.push_front(written);
+            lists.claims.push_front(write);
         }
+
         let unstamped = &mut lists.unstamped[part];
         if let Some(last) = unstamped.last() {
-            let stands_for_last =
-                now.since(last.at) < PAUSE_US || last.written.execution == written.execution;
-            if stands_for_last || unstamped.len() >= UNSTAMPED_MAX {
+            let supersedes_last =
+                now.since(last.at) < PAUSE_US || last.write.execution == write.execution;
+            if supersedes_last || unstamped.len() >= UNSTAMPED_MAX {
                 unstamped.pop();
             }
         }
-        unstamped.push(Unstamped { at: now, written });
+        unstamped.push(Unstamped { at: now, write });
     }
 
     /// Stops tracking the writes to this `part` of the store that precede its stamp `at_us`. After a
     /// new data loss, starts the search for lost claims whose requests ran again.
-    pub(super) fn stamped(&self, part: usize, at_us: u64, has_new_loss: bool) {
+    pub(super) fn note_stamp(&self, part: usize, at_us: u64, has_new_loss: bool) {
         let mut lists = self.0.lock();
-        let Lists { claims, unstamped, wanted, wanted_until } = &mut *lists;
-        unstamped[part].retain(|write| write.at.0 >= at_us);
+        let Lists { claims, unstamped, suspects, search_until } = &mut *lists;
+        unstamped[part].retain(|unstamped| unstamped.at.0 >= at_us);
         if has_new_loss {
-            wanted.clone_from(claims);
-            *wanted_until = StoreTime(at_us).plus(SEARCH_US);
+            suspects.clone_from(claims);
+            *search_until = StoreTime(at_us).plus(SEARCH_US);
         }
     }
 
-    /// Up to `most` writes that are newer than the stamp in this `part` of the store, latest first.
-    pub(super) fn latest_unstamped(&self, part: usize, most: usize) -> Vec<Unstamped> {
-        self.0.lock().unstamped[part].iter().rev().take(most).copied().collect()
+    /// Up to `limit` writes that are newer than the stamp in this `part` of the store, latest first.
+    pub(super) fn latest_unstamped(&self, part: usize, limit: usize) -> Vec<Unstamped> {
+        self.0.lock().unstamped[part].iter().rev().take(limit).copied().collect()
     }
 
-    /// Takes up to `most` of the claims that the store may have lost.
-    pub(super) fn take_wanted(&self, most: usize, now: StoreTime) -> Vec<Written> {
+    /// Takes up to `limit` of the claims that the store may have lost.
+    pub(super) fn take_suspects(&self, limit: usize, now: StoreTime) -> Vec<TrackedWrite> {
         let mut lists = self.0.lock();
-        if now > lists.wanted_until {
-            lists.wanted = VecDeque::new();
+        if now > lists.search_until {
+            lists.suspects = VecDeque::new();
         }
-        let count = lists.wanted.len().min(most);
-        lists.wanted.drain(..count).collect()
+
+        let count = lists.suspects.len().min(limit);
+        lists.suspects.drain(..count).collect()
     }
 
-    pub(super) fn want_again(&self, claims: Vec<Written>) {
-        self.0.lock().wanted.extend(claims);
+    pub(super) fn requeue_suspects(&self, claims: Vec<TrackedWrite>) {
+        self.0.lock().suspects.extend(claims);
     }
 }

@@ -3,7 +3,7 @@
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 
-use super::Driver;
+use super::{Driver, last_of_full_page};
 use crate::formats::records;
 use crate::{Collection, Name, StoreError, Swapped, Write};
 
@@ -17,6 +17,7 @@ impl Driver {
         let (moment, result) =
             self.side_data.ask(Collection::Records, Write::read(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
+
         let record = records::read(&name, &value)?.record();
         Ok(record.filter(|record| record.is_shown(moment.now, moment.is_clock_in_doubt)))
     }
@@ -34,8 +35,8 @@ impl Driver {
     ) -> Result<(Vec<(Identity, Record)>, Option<Identity>), StoreError> {
         let after = after.map(|Identity(after)| Name(after));
         let listed = self.store.list(Collection::Records, after, limit).await?;
-        let last_of_full_page = listed.last().filter(|_| listed.len() == limit);
-        let next = last_of_full_page.map(|(Name(last), _)| Identity(*last));
+        let next = last_of_full_page(&listed, limit).map(|(name, _)| Identity(name.0));
+
         let moment = self.moment();
         let mut open = Vec::new();
         for (name, value) in listed {

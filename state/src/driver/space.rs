@@ -18,15 +18,33 @@ const FREE_BYTES_MIN: u64 = 64 << 10;
 /// Whether the store is known to have free space: it has accepted an insert since this server started, and
 /// since the last failed operation.
 #[derive(Debug, Default)]
-pub(super) struct Proven {
+pub(super) struct SpaceProof {
     has_space: AtomicBool,
-    /// How many probes in a row have failed, and why the last one did.
-    failed_probes: Mutex<Option<(u32, String)>>,
+    failed_probes: Mutex<Option<FailedProbes>>,
 }
 
-impl Proven {
-    pub(super) fn doubt(&self) {
+/// How many probes in a row have failed, and why the last one did.
+#[derive(Debug)]
+struct FailedProbes {
+    count: u32,
+    last_error: String,
+}
+
+impl SpaceProof {
+    pub(super) fn invalidate(&self) {
         self.has_space.store(false, Ordering::Relaxed);
+    }
+
+    fn note_probe(&self, result: &Result<(), StoreError>) {
+        let mut failed = self.failed_probes.lock();
+        let Err(error) = result else {
+            *failed = None;
+            return;
+        };
+
+        let count = failed.as_ref().map_or(1, |failed| failed.count.saturating_add(1));
+        *failed = Some(FailedProbes { count, last_error: error.to_string() });
+        self.invalidate();
     }
 }
 
@@ -38,7 +56,7 @@ impl Driver {
     pub async fn space(&self) -> Result<Space, StoreError> {
         let space = self.store.space().await?;
         if is_used_up(space) {
-            self.proven.doubt();
+            self.space_proof.invalidate();
         }
         Ok(space)
     }
@@ -51,7 +69,7 @@ impl Driver {
 
     /// Makes the next [probe](Self::probe) write to the store, even if the store seems healthy.
     pub fn forget_proof_of_space(&self) {
-        self.proven.doubt();
+        self.space_proof.invalidate();
     }
 
     /// Tests the store by adding and deleting an entry. After a success, does nothing until the store may be full.
@@ -59,40 +77,50 @@ impl Driver {
     /// # Errors
     /// If no part of the store takes a new entry.
     pub async fn probe(&self) -> Result<(), StoreError> {
-        if self.proven.has_space.swap(true, Ordering::Relaxed) {
+        if self.space_proof.has_space.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
+
+        let mut result = self.add_probe_entry().await;
+        if result.is_ok() && self.space().await.is_ok_and(is_used_up) {
+            result = Err(StoreError::Down("its disk or memory is full".to_owned()));
+        }
+
+        self.space_proof.note_probe(&result);
+        result
+    }
+
+    /// Adds and deletes an entry in the first part of the store that takes it.
+    async fn add_probe_entry(&self) -> Result<(), StoreError> {
+        // The probe's entry is harmless among the retry budgets: every release knows that collection, and
+        // never scans it.
+        let collection = Collection::Accounts;
+
         let mut result = Ok(());
         for part in 0..self.store.parts() {
             let mut name = Name::first_in(part);
             fastrand::fill(&mut name.0[1..]);
-            // The probe's entry is harmless among the retry budgets: every release knows that collection, and
-            // never scans it.
-            let (collection, kept) = (Collection::Accounts, Kept::Until(self.moment().now));
-            result = self
-                .side_data()
-                .add(collection, name, " ".repeat(PROBE_BYTES), kept)
-                .await
-                .map(drop);
-            if result.is_ok() {
-                // If the deletion fails, the probe's test entry expires anyway.
-                let _ = self.side_data().delete(collection, name).await;
-                break;
+            let kept = Kept::Until(self.moment().now);
+
+            match self.side_data().add(collection, name, " ".repeat(PROBE_BYTES), kept).await {
+                Ok(_) => {
+                    // If the deletion fails, the probe's test entry expires anyway.
+                    let _ = self.side_data().delete(collection, name).await;
+                    return Ok(());
+                }
+                Err(error) => result = Err(error),
             }
         }
-        if result.is_ok() && self.space().await.is_ok_and(is_used_up) {
-            result = Err(StoreError::Down("its disk or memory is full".to_owned()));
-        }
-        let mut failed = self.proven.failed_probes.lock();
-        let count = failed.as_ref().map_or(1, |(count, _)| count.saturating_add(1));
-        *failed = result.as_ref().err().map(|error| (count, error.to_string()));
-        result.inspect_err(|_| self.proven.doubt())
+        result
     }
 
     /// Why this server cannot write to the store, if more than one [probe](Self::probe) in a row has failed.
     #[must_use]
     pub fn write_failure(&self) -> Option<String> {
-        self.proven.failed_probes.lock().clone().filter(|(count, _)| *count > 1).map(|(_, why)| why)
+        match &*self.space_proof.failed_probes.lock() {
+            Some(failed) if failed.count > 1 => Some(failed.last_error.clone()),
+            Some(_) | None => None,
+        }
     }
 }
 

@@ -113,7 +113,8 @@ impl Driver {
     /// If no part of the store can be reached and written.
     pub async fn watch(&self) -> Result<(), StoreError> {
         let parts: Vec<_> = (0..self.store.parts()).collect();
-        let stamps = self.inspect_stamps(&parts, Inspection::Regular).await;
+        let mut stamps = self.inspect_stamps(&parts, Inspection::Regular).await;
+
         let mut unavailable_parts = 0;
         for (part, stamp) in stamps.iter().enumerate() {
             if stamp.as_ref().is_err_and(StoreError::is_temporary) {
@@ -122,15 +123,15 @@ impl Driver {
             }
         }
         self.stamps.known().is_failing = unavailable_parts == parts.len();
-        let mut result = Ok(());
-        for stamp in stamps {
-            match stamp {
-                Ok(_) => return Ok(()),
-                Err(error) => result = Err(error),
-            }
+
+        if !stamps.iter().any(Result::is_ok)
+            && let Some(Err(last_error)) = stamps.pop()
+        {
+            // Make the next probe write: the status reports failed writes only from the probe.
+            self.space_proof.invalidate();
+            return Err(last_error);
         }
-        // The status hears of failed writes only from the probe.
-        result.inspect_err(|_| self.proven.doubt())
+        Ok(())
     }
 
     /// Waits until this server has seen that its store has moved, and returns the new address.
@@ -141,9 +142,10 @@ impl Driver {
     /// Records an outage if writes of the stamp to `part` keep failing. Pings only read, so they miss that.
     fn note_failed_stamp(&self, part: usize) {
         let advanced_at = self.stamps.known().advanced_at.get(&part).copied();
-        if advanced_at.is_some_and(|at| self.clocks.ours.now().since(at) <= FAILING_WRITES_US) {
+        if advanced_at.is_some_and(|at| self.clocks.local.now().since(at) <= FAILING_WRITES_US) {
             return;
         }
+
         for name in (0..Name::SHARDS).map(Name::first_in) {
             if self.part(&name) == part {
                 self.clocks.note_failing_writes(&name);
@@ -161,6 +163,7 @@ impl Driver {
         let mut known = self.stamps.known();
         let Known { last, reports, .. } = &mut *known;
         let stamp = last.get(&0);
+
         if let Some(seen) = seen {
             let report = GatewayReport { seen, only_namespace };
             let needs_inspection =
@@ -172,6 +175,7 @@ impl Driver {
                 return None;
             }
         }
+
         stamp.map(StoreStamp::as_seen)
     }
 
@@ -221,7 +225,7 @@ impl Driver {
         parts: &[usize],
         inspection: Inspection,
     ) -> Vec<Result<StoreStamp, StoreError>> {
-        let began_at = self.clocks.ours.now();
+        let began_at = self.clocks.local.now();
         // Copy the write times that gateways have seen before reading the store: a time seen after that read
         // proves no data loss.
         let reports = self.stamps.known().reports.clone();
@@ -229,36 +233,38 @@ impl Driver {
         let evictions = self.store.evictions().await;
         let comparisons =
             self.comparisons(parts, inspection, &reports, &evictions, &last_evictions);
+
         let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
         let writes_max = match inspection {
             Inspection::Regular => UNSTAMPED_MAX,
             Inspection::BeforeClaim => WRITES_BEFORE_CLAIM,
         };
         let comparing =
-            self.side_data.update_all(Collection::Stamps, &names, |at, text, moment| {
-                self.compare_stamp(text, moment, comparisons[at])
+            self.side_data.update_all(Collection::Stamps, &names, |index, text, moment| {
+                self.compare_stamp(text, moment, comparisons[index])
             });
         let (compared, lost_writes) = tokio::join!(comparing, self.lost_writes(parts, writes_max));
 
         let mut stamps = Vec::new();
-        for (at, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
+        for (index, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
             let compared = match lost_write {
                 Ok(None) => compared,
                 // The store has lost a write. The first data loss check did not know that, so repeat it to record
                 // the loss.
                 Ok(lost_write_at) => {
-                    let comparison = Comparison { lost_write_at, ..comparisons[at] };
+                    let comparison = Comparison { lost_write_at, ..comparisons[index] };
                     let compare =
                         |text: Option<&str>, moment| self.compare_stamp(text, moment, comparison);
-                    self.side_data.update(Collection::Stamps, names[at], compare).await
+                    self.side_data.update(Collection::Stamps, names[index], compare).await
                 }
                 Err(error) => Err(error),
             };
+
             let stamp = compared.flatten();
             if let Ok(stamp) = &stamp {
-                self.remember_stamp(parts[at], stamp, &reports);
+                self.remember_stamp(parts[index], stamp, &reports);
                 let mut known = self.stamps.known();
-                known.evictions.insert(parts[at], evictions.clone());
+                known.evictions.insert(parts[index], evictions.clone());
                 known.watched_at = known.watched_at.max(Some(began_at));
             }
             stamps.push(stamp);
@@ -304,22 +310,29 @@ impl Driver {
         if let Some(address) = &stamp.moved_to {
             let _seen_before = self.stamps.moved_to.set(address.clone());
         }
-        let moved = self.stamps.moved_to.get().map(|address| StoreError::moved(address));
-        if let Some(error) = moved.or_else(|| stamps::refusal(&stamp)) {
+        let refusal = match self.stamps.moved_to.get() {
+            Some(address) => Some(StoreError::moved(address)),
+            None => stamps::refusal(&stamp),
+        };
+        if let Some(error) = refusal {
             return (None, Err(error.while_open()));
         }
+
         let is_start = comparison.last_seen.is_none();
-        let ours = self.clocks.ours.now();
+        let local_now = self.clocks.local.now();
         if is_start && let Some(for_us) = stamp.clock_doubt_at_start_us(moment.now) {
-            self.clocks.doubt.extend(ours, for_us);
+            self.clocks.doubt.extend(local_now, for_us);
         }
+
         comparison.record_losses(&mut stamp, moment.now);
+
         // A server always advances the store's last write time at its start, so that restoring a backup from just
         // before shows as data loss.
         if comparison.inspection == Inspection::Regular && (is_start || stamp.is_due(moment.now)) {
             stamp.advance(moment.now);
-            stamp.clock_doubt_left_us = self.clocks.doubt.left_us(ours);
+            stamp.clock_doubt_left_us = self.clocks.doubt.left_us(local_now);
         }
+
         let has_changed = stored.as_ref() != Some(&stamp);
         (has_changed.then(|| put(&stamp)), Ok(stamp))
     }
@@ -329,17 +342,19 @@ impl Driver {
         if part == 0 {
             known.reports.retain(|report| !compared_reports.contains(report));
         }
+
         let last = known.last.get(&part);
         // The store's responses can arrive out of order, so ignore a write time older than the last one seen.
         if last.is_some_and(|last| last.at_us > stamp.at_us) {
             return;
         }
+
         let has_advanced = last.is_none_or(|last| last.at_us < stamp.at_us);
         let has_new_loss = last.and_then(end_of_loss_us) != end_of_loss_us(stamp);
-        self.recent.stamped(part, stamp.at_us, has_new_loss);
+        self.recent.note_stamp(part, stamp.at_us, has_new_loss);
         known.last.insert(part, stamp.clone());
         if has_advanced {
-            known.advanced_at.insert(part, self.clocks.ours.now());
+            known.advanced_at.insert(part, self.clocks.local.now());
         }
     }
 }
@@ -358,6 +373,7 @@ impl Comparison<'_> {
         }
         let seen_by_gateways: Vec<_> =
             self.reports.iter().filter_map(|report| report.unrecorded_loss(stamp)).collect();
+
         for loss in seen_by_server {
             stamp.record(loss, now);
         }

@@ -3,14 +3,14 @@
 use latchkey_core::retention::Waiting;
 use latchkey_core::transition;
 
-use super::Driver;
-use super::waiting::{Found, collection_of};
+use super::waiting::{DecodedRecord, collection_of};
+use super::{Driver, last_of_full_page};
 use crate::expiries::Expiry;
 use crate::{Change, Collection, Name, StoreError, Swapped, Value, Write};
 
-/// With less than `1 / SCARCE_PART` of its capacity free, a store drops expired entries even while its clock is
+/// With less than `1 / LOW_SPACE_DIVISOR` of its capacity free, a store drops expired entries even while its clock is
 /// distrusted.
-const SCARCE_PART: u64 = 10;
+const LOW_SPACE_DIVISOR: u64 = 10;
 
 /// The progress of a sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,10 +38,11 @@ impl Driver {
         self.ping().await?;
         if self.moment().is_clock_in_doubt {
             let space = self.store.space().await?.limit;
-            if space.is_none_or(|space| space.free >= space.capacity / SCARCE_PART) {
+            if space.is_none_or(|space| space.free >= space.capacity / LOW_SPACE_DIVISOR) {
                 return Ok(0);
             }
         }
+
         self.store.drop_expired(limit).await
     }
 
@@ -52,11 +53,13 @@ impl Driver {
     /// If the store cannot be reached.
     pub async fn sweep(&self, after: Option<Name>, limit: usize) -> Result<Swept, StoreError> {
         let listed = self.store.list(Collection::Records, after, limit).await?;
-        let next = listed.last().filter(|_| listed.len() == limit).map(|(name, _)| *name);
-        let mut records: Vec<_> = listed.into_iter().filter_map(Found::read).collect();
-        self.list_unseen_ends(&records).await;
+        let next = last_of_full_page(&listed, limit).map(|(name, _)| *name);
+        let mut records: Vec<_> = listed.into_iter().filter_map(DecodedRecord::read).collect();
+
+        self.report_unseen_ends(&records).await;
         let dropped = self.drop_expired_records(&mut records).await?;
         self.unlist_past_sessions(&mut records).await?;
+
         // Move keys that wait for a retry out of the list of open records only if that list is long: a short
         // list is cheap to read, and older servers miss the moved keys.
         let unlisted = if next.is_some() { self.unlist_waiting(&records).await? } else { 0 };
@@ -75,38 +78,46 @@ impl Driver {
         limit: usize,
     ) -> Result<Swept, StoreError> {
         let pointers = self.pointers(kind, after, limit).await?;
-        let next = pointers.last().filter(|_| pointers.len() == limit).map(|last| last.name);
-        let (mut records, mut stale) = (Vec::new(), Vec::new());
+        let next = last_of_full_page(&pointers, limit).map(|last| last.name);
+
+        let mut records = Vec::new();
+        let mut stale = Vec::new();
         for pointer in pointers {
             match pointer.target {
-                Some(found) => records.push(found),
+                Some(decoded) => records.push(decoded),
                 None => stale.push(self.deletion(pointer.name, &pointer.value)),
             }
         }
-        let dropped = self.drop_expired_records(&mut records).await?
-            + self.delete_all(collection_of(kind), stale).await?;
-        Ok(Swept { dropped, unlisted: 0, next })
+
+        let dropped_records = self.drop_expired_records(&mut records).await?;
+        let dropped_pointers = self.delete_all(collection_of(kind), stale).await?;
+        Ok(Swept { dropped: dropped_records + dropped_pointers, unlisted: 0, next })
     }
 
     /// Takes the expired ones out of `records` and out of the store, and returns how many it deleted.
-    async fn drop_expired_records(&self, records: &mut Vec<Found>) -> Result<usize, StoreError> {
+    async fn drop_expired_records(
+        &self,
+        records: &mut Vec<DecodedRecord>,
+    ) -> Result<usize, StoreError> {
         let mut deletions = Vec::new();
         let mut expiries = Vec::new();
-        for found in std::mem::take(records) {
-            let moment = self.clocks.estimate(&found.name);
-            match transition::expired(&found.record, &moment.into()) {
+        for decoded in std::mem::take(records) {
+            let moment = self.clocks.estimate(&decoded.name);
+            match transition::expired(&decoded.record, &moment.into()) {
                 Some(counts) => {
-                    expiries.extend(Expiry::of(found.name, &found.record, moment));
-                    deletions.push((found, counts));
+                    expiries.extend(Expiry::of(decoded.name, &decoded.record, moment));
+                    deletions.push((decoded, counts));
                 }
-                None => records.push(found),
+                None => records.push(decoded),
             }
         }
+
         self.bookkeeping.before_expired_keys_go(&expiries).await?;
+
         // Saving the expiries for the audit log took time, so compute the deadlines of the deletions only now.
         let mut writes = Vec::new();
-        for (found, counts) in deletions {
-            writes.push(Write { counts, ..self.deletion(found.name, &found.value) });
+        for (decoded, counts) in deletions {
+            writes.push(Write { counts, ..self.deletion(decoded.name, &decoded.value) });
         }
         self.delete_all(Collection::Records, writes).await
     }
@@ -122,10 +133,14 @@ impl Driver {
         collection: Collection,
         deletions: Vec<Write>,
     ) -> Result<usize, StoreError> {
+        if deletions.is_empty() {
+            return Ok(0);
+        }
+
         let mut deleted = 0;
-        if !deletions.is_empty() {
-            for answer in self.store.swap(collection, deletions).await {
-                deleted += usize::from(answer?.result == Swapped::Done);
+        for answer in self.store.swap(collection, deletions).await {
+            if answer?.result == Swapped::Done {
+                deleted += 1;
             }
         }
         Ok(deleted)

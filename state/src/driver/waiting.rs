@@ -28,7 +28,7 @@ use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 const REPORT_MARGIN_US: u64 = 30 * DAY_US;
 
 /// A key's decoded record, with its storage name and its raw value in the store.
-pub(super) struct Found {
+pub(super) struct DecodedRecord {
     pub(super) name: Name,
     pub(super) value: Value,
     pub(super) record: Record,
@@ -39,10 +39,10 @@ pub(super) struct Pointer {
     pub(super) name: Name,
     pub(super) value: Value,
     /// The key's record. `None` if the key no longer waits for a retry, or its kind of [`Waiting`] has changed.
-    pub(super) target: Option<Found>,
+    pub(super) target: Option<DecodedRecord>,
 }
 
-impl Found {
+impl DecodedRecord {
     /// Decodes a stored record. `None` if the value is unreadable, or only points to a record stored elsewhere.
     pub(super) fn read((name, value): (Name, Value)) -> Option<Self> {
         let record = read_record(&name, &value)?;
@@ -62,53 +62,65 @@ pub(super) const fn collection_of(kind: Waiting) -> Collection {
 impl Driver {
     /// Moves the `records` that wait for a retry from the list of unfinished keys to separate indexes. Returns how
     /// many it moved.
-    pub(super) async fn unlist_waiting(&self, records: &[Found]) -> Result<usize, StoreError> {
+    pub(super) async fn unlist_waiting(
+        &self,
+        records: &[DecodedRecord],
+    ) -> Result<usize, StoreError> {
         let mut unlisted = 0;
         for kind in [Waiting::Unconfirmed, Waiting::WithoutEffect] {
             let waiting: Vec<_> =
-                records.iter().filter(|found| found.record.waiting() == Some(kind)).collect();
+                records.iter().filter(|decoded| decoded.record.waiting() == Some(kind)).collect();
             if waiting.is_empty() {
                 continue;
             }
+
             // Rewrite a key's index entry with a new version even if it exists, since another server may be
             // about to delete it.
-            let names: Vec<_> = waiting.iter().map(|found| found.name).collect();
+            let names: Vec<_> = waiting.iter().map(|decoded| decoded.name).collect();
             let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
             for written in self.side_data().update_all(collection_of(kind), &names, put).await {
                 written?;
             }
-            let writes = waiting.into_iter().map(|found| self.unlisting(found)).collect();
+
+            let writes = waiting.into_iter().map(|decoded| self.unlisting(decoded)).collect();
             for answer in self.store.swap(Collection::Records, writes).await {
-                unlisted += usize::from(answer?.result == Swapped::Done);
+                if answer?.result == Swapped::Done {
+                    unlisted += 1;
+                }
             }
         }
         Ok(unlisted)
     }
 
-    /// A lost gateway reports nothing, and its customer may never come back. So the sweep lists such a request.
-    pub(super) async fn list_unseen_ends(&self, records: &[Found]) {
+    /// A lost gateway reports nothing, and its customer may never come back. So the sweep adds such a
+    /// request to the list of duplicates.
+    pub(super) async fn report_unseen_ends(&self, records: &[DecodedRecord]) {
         let now = self.moment().now;
         let mut entries = Vec::new();
-        for Found { name, record, .. } in
-            records.iter().filter(|found| found.record.is_past_session(now))
-        {
+        for DecodedRecord { name, record, .. } in records {
+            if !record.is_past_session(now) {
+                continue;
+            }
+
             // The record may have expired while no server ran, so look at the moment in which its lock ended.
             let env = Env::new(record.session_ends_at(), StoreTime(0));
-            let entry = Entry::of_unseen_end(record, &env);
-            entries
-                .extend(entry.map(|entry| Duplicate::in_session(Identity(name.0), record, entry)));
+            if let Some(entry) = Entry::of_unseen_end(record, &env) {
+                entries.push(Duplicate::in_session(Identity(name.0), record, entry));
+            }
         }
+
         self.bookkeeping.duplicates.note(entries).await;
     }
 
     /// Takes the sessions that have ended out of `records`, and off the list. Nobody looks for them, so they need no pointer.
     pub(super) async fn unlist_past_sessions(
         &self,
-        records: &mut Vec<Found>,
+        records: &mut Vec<DecodedRecord>,
     ) -> Result<(), StoreError> {
         let now = self.moment().now;
-        let past = records.extract_if(.., |found| found.record.is_past_session(now));
-        let writes: Vec<_> = past.map(|found| self.unlisting(&found)).collect();
+        let past = records.extract_if(.., |decoded| decoded.record.is_past_session(now));
+        let writes: Vec<_> = past.map(|decoded| self.unlisting(&decoded)).collect();
+
         if !writes.is_empty() {
             for answer in self.store.swap(Collection::Records, writes).await {
                 answer?;
@@ -119,15 +131,16 @@ impl Driver {
 
     /// The write that takes a record off the list of unfinished keys. The record is not re-encoded, so that fields
     /// written by newer versions survive.
-    fn unlisting(&self, found: &Found) -> Write {
-        let margin_us = if found.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
-        let kept = Kept::Until(found.record.expires_at().plus(margin_us));
+    fn unlisting(&self, decoded: &DecodedRecord) -> Write {
+        let margin_us = if decoded.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
+        let kept = Kept::Until(decoded.record.expires_at().plus(margin_us));
         let value = Value {
-            version: unlisted_version(found.value.version),
-            bytes: found.value.bytes.clone(),
+            version: unlisted_version(decoded.value.version),
+            bytes: decoded.value.bytes.clone(),
         };
+
         let change = Change::Put(value, kept);
-        Write { change, ..self.deletion(found.name, &found.value) }
+        Write { change, ..self.deletion(decoded.name, &decoded.value) }
     }
 
     /// Reads up to `limit` entries after the cursor `after` from the index of keys of `kind` that wait for a
@@ -142,16 +155,22 @@ impl Driver {
         if listed.is_empty() {
             return Ok(Vec::new());
         }
+
         let names = listed.iter().map(|(name, _)| *name).collect();
         let mut targets = HashMap::new();
         for entry in self.store.look_up(Collection::Records, names).await? {
-            if let Some(found) = Found::read(entry)
-                && found.record.waiting() == Some(kind)
+            if let Some(decoded) = DecodedRecord::read(entry)
+                && decoded.record.waiting() == Some(kind)
             {
-                targets.insert(found.name, found);
+                targets.insert(decoded.name, decoded);
             }
         }
-        let pointer = |(name, value)| Pointer { name, value, target: targets.remove(&name) };
-        Ok(listed.into_iter().map(pointer).collect())
+
+        let pointers = listed.into_iter().map(|(name, value)| Pointer {
+            name,
+            value,
+            target: targets.remove(&name),
+        });
+        Ok(pointers.collect())
     }
 }

@@ -7,38 +7,47 @@ use crate::driver::transaction::Transaction;
 impl Driver {
     /// Checks the store for lost data, if a claim must not run after a loss. A store can be emptied at any
     /// time, so the last regular inspection is not enough. If the store may have moved, all claims wait for this check.
-    pub(super) async fn look_for_data_loss(&self, transactions: &mut [Transaction<'_>]) {
-        let may_have_moved = self.stamps.may_have_moved(self.clocks.ours.now());
-        let needs_check = |transaction: &Transaction<'_>| {
-            transaction.claims().any(|claim| claim.heeds_loss || may_have_moved)
-        };
+    pub(super) async fn check_for_data_loss(&self, transactions: &mut [Transaction<'_>]) {
+        let may_have_moved = self.stamps.may_have_moved(self.clocks.local.now());
         let mut parts = Vec::new();
         for transaction in &*transactions {
-            if needs_check(transaction) {
+            if transaction.needs_loss_check(may_have_moved) {
                 parts.push(self.part(&transaction.name));
             }
         }
         if parts.is_empty() {
             return;
         }
+
         // Always check partition 0 of the store: the write times that gateways remember come from it. The keys
         // are sorted, so their partitions are too.
         parts.insert(0, 0);
         parts.dedup();
         let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
         let loss = self.last_loss();
-        for transaction in transactions.iter_mut().filter(|transaction| needs_check(transaction)) {
+
+        for transaction in transactions {
+            if !transaction.needs_loss_check(may_have_moved) {
+                continue;
+            }
+
             let own_part = self.part(&transaction.name);
-            if let Err(error) = &stamps[parts.partition_point(|part| *part < own_part)] {
+            let index = parts.partition_point(|part| *part < own_part);
+            if let Err(error) = &stamps[index] {
                 transaction.fail(error.clone());
             }
-            let Some(namespace) = transaction.namespace_that_heeds_losses() else { continue };
-            transaction.has_loss = loss.as_ref().is_some_and(|loss| loss.affects(namespace));
+            if let Some(namespace) = transaction.namespace_that_heeds_losses() {
+                transaction.has_loss = loss.as_ref().is_some_and(|loss| loss.affects(namespace));
+            }
         }
     }
 }
 
 impl<'o> Transaction<'o> {
+    fn needs_loss_check(&self, may_have_moved: bool) -> bool {
+        self.claims().any(|claim| claim.heeds_loss || may_have_moved)
+    }
+
     /// The key's namespace, if the rule of one of its claims suspends requests after the store has lost data.
     fn namespace_that_heeds_losses(&self) -> Option<&'o str> {
         self.claims().find(|claim| claim.heeds_loss).map(|claim| claim.subject.namespace.as_str())

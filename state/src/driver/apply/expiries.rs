@@ -8,22 +8,23 @@ impl Driver {
     /// audit log. If that write fails, the operations on these keys fail. The batch's other keys go on.
     pub(super) async fn note_expired_keys(
         &self,
-        asking: &mut Vec<&mut Transaction<'_>>,
+        active: &mut Vec<&mut Transaction<'_>>,
         writes: &mut Vec<Write>,
     ) {
         let mut expiries = Vec::new();
-        for transaction in &*asking {
+        for transaction in &*active {
             expiries.extend(transaction.replaced_expiry().cloned());
         }
         if expiries.is_empty() {
             return;
         }
+
         let Err(error) = Box::pin(self.bookkeeping.before_expired_keys_go(&expiries)).await else {
             return;
         };
-        for transaction in
-            asking.extract_if(.., |transaction| transaction.replaced_expiry().is_some())
-        {
+
+        let failed = active.extract_if(.., |transaction| transaction.replaced_expiry().is_some());
+        for transaction in failed {
             writes.retain(|write| write.name != transaction.name);
             transaction.fail(error.clone());
         }

@@ -23,11 +23,11 @@ impl Driver {
         transactions: &mut [Transaction<'_>],
         seen: &SeenHistories,
     ) {
-        let needing = transactions.iter_mut().filter(|transaction| transaction.needs_other_keys());
-        join_all(
-            needing.map(|transaction| transaction.read_other_keys(&self.bookkeeping.orders, seen)),
-        )
-        .await;
+        let reads = transactions
+            .iter_mut()
+            .filter(|transaction| transaction.needs_other_keys())
+            .map(|transaction| transaction.read_other_keys(&self.bookkeeping.orders, seen));
+        join_all(reads).await;
     }
 
     /// Updates the history of each label. A claim is granted only after that history has its key. An
@@ -38,12 +38,12 @@ impl Driver {
         transactions: &mut [Transaction<'_>],
         seen: &SeenHistories,
     ) {
-        let mut waiting_transactions = Vec::new();
+        let mut waiting = Vec::new();
         let mut notes = Vec::new();
         for transaction in transactions {
             let Some(note) = transaction.take_label_note() else { continue };
-            if transaction.grants_claim() || transaction.answers_operator() {
-                waiting_transactions.push(transaction);
+            if transaction.grants_claim() || transaction.replies_to_operator() {
+                waiting.push(transaction);
                 notes.push(note);
             } else {
                 self.bookkeeping.note_label_later(note);
@@ -52,10 +52,9 @@ impl Driver {
         if notes.is_empty() {
             return;
         }
+
         let results = Box::pin(self.bookkeeping.note_labels_now(&notes, seen)).await;
-        for ((transaction, note), result) in
-            waiting_transactions.into_iter().zip(notes).zip(results)
-        {
+        for ((transaction, note), result) in waiting.into_iter().zip(notes).zip(results) {
             let Err(error) = result else { continue };
             if transaction.grants_claim() {
                 // Fail the claim. The gateway repeats it, as after any lost reply.

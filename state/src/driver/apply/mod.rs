@@ -56,12 +56,14 @@ impl Driver {
                 incidents: Vec::new(),
             });
         }
+
         let seen = SeenHistories::default();
         let prefetch = self.prefetch_labels(labels::histories_of_orders(&operations), &seen);
-        join(prefetch, self.take_steps(operations, &seen)).await.1
+        let ((), applied) = join(prefetch, self.apply_batch(operations, &seen)).await;
+        applied
     }
 
-    async fn take_steps(
+    async fn apply_batch(
         &self,
         operations: Vec<Operation>,
         seen: &SeenHistories,
@@ -83,14 +85,14 @@ impl Driver {
             operations.chunk_by(|left, right| left.identity() == right.identity())
         {
             let mut transaction = Transaction::new(operations_on_key, self);
-            if let Some(returned) = locations.returned.remove(&Identity(transaction.name.0)) {
-                transaction.start_from(returned);
+            if let Some(value) = locations.values.remove(&Identity(transaction.name.0)) {
+                transaction.start_from(value);
             }
             transactions.push(transaction);
         }
 
         // 3. Check the store for data loss, if a claim's rule suspends requests after such a loss.
-        self.look_for_data_loss(&mut transactions).await;
+        self.check_for_data_loss(&mut transactions).await;
 
         // 4. `core` decides, and the store writes the records. The same request can create the history
         //    of a new label.
@@ -106,8 +108,14 @@ impl Driver {
             transactions.iter().filter_map(Transaction::store_time).min().or(locations.store_time);
         let mut incidents = Vec::new();
         for transaction in transactions {
-            transaction.hand_over(&mut results, &mut standings, &mut incidents, &self.bookkeeping);
+            transaction.deliver_results(
+                &mut results,
+                &mut standings,
+                &mut incidents,
+                &self.bookkeeping,
+            );
         }
+
         match store_time {
             Some(now) => Ok(Applied { now, results, standings, incidents }),
             None => Err(results.into_iter().find_map(Result::err).unwrap_or_else(busy)),
@@ -124,45 +132,50 @@ impl Driver {
         for _ in 0..ROUNDS_MAX {
             let unfinished =
                 transactions.iter().filter(|transaction| !transaction.is_finished()).count();
-            let mut asking = Vec::with_capacity(unfinished);
+            let mut active = Vec::with_capacity(unfinished);
             let mut writes = Vec::with_capacity(unfinished);
             for transaction in &mut *transactions {
                 if let Some(write) = transaction.next_write(self) {
-                    asking.push(transaction);
+                    active.push(transaction);
                     writes.push(write);
                 }
             }
-            self.note_expired_keys(&mut asking, &mut writes).await;
-            let is_last = writes.is_empty();
-            if !is_last {
-                self.swap_once(asking, writes).await;
+            self.note_expired_keys(&mut active, &mut writes).await;
+
+            let has_writes = !writes.is_empty();
+            if has_writes {
+                self.swap_once(active, writes).await;
             }
+
             if transactions.iter().any(Transaction::needs_other_keys) {
                 self.read_other_keys(transactions, seen).await;
-            } else if is_last {
+            } else if !has_writes {
                 return;
             }
         }
     }
 
-    /// Sends one write for each key in `asking`, and hands the store's answer to that key's `Transaction`.
-    async fn swap_once(&self, mut asking: Vec<&mut Transaction<'_>>, writes: Vec<Write>) {
+    /// Sends one write for each key in `active`, and hands the store's answer to that key's `Transaction`.
+    async fn swap_once(&self, mut active: Vec<&mut Transaction<'_>>, writes: Vec<Write>) {
         let mut histories = Vec::new();
-        for (place, transaction) in asking.iter().enumerate() {
-            histories.extend(transaction.new_history(place));
+        for (index, transaction) in active.iter().enumerate() {
+            histories.extend(transaction.new_history(index));
         }
+
         let Answers { results, added } =
             self.store.swap_and_add(Collection::Records, writes, &histories).await;
+
         for (history, is_added) in histories.into_iter().zip(added) {
             if is_added {
-                asking[history.write].drop_label_note();
+                active[history.write].drop_label_note();
                 self.bookkeeping.after_history_is_added(history);
             }
         }
-        for (transaction, answer) in asking.into_iter().zip(results) {
+
+        for (transaction, answer) in active.into_iter().zip(results) {
             if answer.as_ref().is_err_and(StoreError::is_temporary) {
                 // The store may be full.
-                self.proven.doubt();
+                self.space_proof.invalidate();
             }
             transaction.take_answer(answer, self);
         }

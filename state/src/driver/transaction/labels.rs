@@ -29,11 +29,14 @@ impl OtherKeys {
 
     /// Asks for the other keys, and returns true, if `replies` would run a released key without a look at them.
     pub(super) fn demand_for(&mut self, record: Option<&Record>, replies: &[Reply]) -> bool {
-        let is_needed = self.may_be_needed_for(record) && decision::begins_attempt(replies);
-        if is_needed && let Some(record) = record {
+        if self.may_be_needed_for(record)
+            && decision::begins_attempt(replies)
+            && let Some(record) = record
+        {
             *self = Self::Needed(Box::new(record.subject.clone()));
+            return true;
         }
-        is_needed
+        false
     }
 
     pub(super) fn verdict(&self, record: Option<&Record>) -> OtherKeysVerdict {
@@ -63,14 +66,15 @@ impl Transaction<'_> {
         matches!(self.other_keys, OtherKeys::Needed(_)) && !self.is_finished()
     }
 
-    /// A new list of the keys used for this key's label, to be stored together with the write at index `write`.
+    /// A new list of the keys used for this key's label, to be stored together with the write at `write_index`.
     /// `None` unless that write grants a claim of a new key: the label of an older key already has such a list.
-    pub(in crate::driver) fn new_history(&self, write: usize) -> Option<Addition> {
+    pub(in crate::driver) fn new_history(&self, write_index: usize) -> Option<Addition> {
         let note = self.news.label.as_ref()?;
-        if !self.sent.as_ref()?.is_new_key || !self.grants_claim() {
+        let sent = self.sent.as_ref()?;
+        if !sent.is_new_key || !self.grants_claim() {
             return None;
         }
-        note.to_addition(write)
+        note.to_addition(write_index)
     }
 
     /// Drops the update for the label's [list of keys](Self::new_history), because the store has just created

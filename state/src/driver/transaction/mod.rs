@@ -6,25 +6,24 @@
 //!   the record that it has. The loop decides again with that record, and now the reply is a replay.
 //!   A replay changes nothing, so the loop needs no second round.
 
+mod basis;
 mod labels;
 
-use latchkey_core::budget::Budget;
 use latchkey_core::network::WRITE_LIVES_US;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Reply};
 use latchkey_core::record::key_standing::KeyStanding;
-use latchkey_core::record::placeholder::{Placeholder, Stored};
 use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Env;
 use latchkey_core::transition::swap::{self, Certainty, Next};
 use latchkey_core::wire::encode_record;
 
+use self::basis::{Basis, Content};
 use self::labels::OtherKeys;
 use super::Driver;
-use super::decision::{self, BatchOperation, Decision, Question};
-use super::owned::Owned;
-use super::placeholders::Returned;
-use super::recent::Written;
+use super::decision::{self, BatchOperation, Decision, DecisionInput};
+use super::placeholders::ReadValue;
+use super::recent::TrackedWrite;
 use crate::bookkeeping::{Bookkeeping, KeyNews};
 use crate::clocks::Moment;
 use crate::expiries::Expiry;
@@ -65,25 +64,6 @@ enum Status {
     Failed(StoreError),
 }
 
-/// What the server knows about a key's stored value: nothing, a guess, or what the store returned.
-enum Basis {
-    /// The server cannot guess the key's stored value, so it must read it.
-    Unknown,
-    /// A guess about the key's stored value, which the next compare-and-swap checks.
-    Assumed(Content),
-    /// The key's value as the store returned it during the current batch, and the time of that answer.
-    Confirmed(Content, Moment),
-}
-
-/// A key's value in the store: nothing, a record or a pointer.
-#[expect(clippy::large_enum_variant, reason = "a box would cost each payment an allocation")]
-#[derive(Clone)]
-enum Content {
-    Nothing,
-    Record(VersionedRecord),
-    Placeholder(Version, Placeholder),
-}
-
 /// What to remember about a write until the store answers.
 struct SentChange {
     /// The record's new version.
@@ -93,7 +73,7 @@ struct SentChange {
     /// The record being written, if the key's execution is running.
     running_record: Option<Record>,
     /// The claim or the outcome that this write stores, remembered to detect data loss.
-    written: Option<Written>,
+    tracked: Option<TrackedWrite>,
     /// What the audit log needs about the replaced record, if that record has expired with an unknown outcome.
     replaced_expiry: Option<Expiry>,
 }
@@ -120,7 +100,8 @@ impl<'o> Transaction<'o> {
     }
 
     /// Starts the compare-and-swap loop from the value that this batch has already read, instead of guessing it.
-    pub(super) fn start_from(&mut self, Returned { version, stored, moment }: Returned) {
+    pub(super) fn start_from(&mut self, value: ReadValue) {
+        let ReadValue { version, stored, moment } = value;
         self.basis = Basis::Confirmed(Content::of_stored(version, stored), moment);
         self.store_time = Some(moment.now);
     }
@@ -131,16 +112,16 @@ impl<'o> Transaction<'o> {
         if self.is_finished() {
             return None;
         }
+
         let ask_for_record = Write::check(self.name, None);
-        let (content, moment, certainty) = match std::mem::replace(&mut self.basis, Basis::Unknown)
-        {
+        let (content, moment, certainty) = match self.basis.take() {
             Basis::Unknown => return Some(ask_for_record),
             Basis::Assumed(content) => {
                 (content, driver.clocks.estimate(&self.name), Certainty::Assumed)
             }
             Basis::Confirmed(content, moment) => (content, moment, Certainty::Confirmed),
         };
-        let expected = content.version();
+
         let expiry = content.record().and_then(|record| Expiry::of(self.name, record, moment));
         if expiry.is_some() && certainty == Certainty::Assumed {
             // The cached record may be stale. Read it first, so that a key that has an outcome by now is not
@@ -148,14 +129,17 @@ impl<'o> Transaction<'o> {
             return Some(ask_for_record);
         }
 
+        // Deciding consumes the value, so keep a copy if the decision may have to be repeated.
         let may_need_other_keys = self.other_keys.may_be_needed_for(content.record());
-        let undecided =
-            (may_need_other_keys && certainty == Certainty::Confirmed).then(|| content.clone());
+        let may_decide_again = may_need_other_keys && certainty == Certainty::Confirmed;
+        let original = may_decide_again.then(|| content.clone());
+
+        let expected = content.version();
         let Decision { record, has_changed, counts, replies, standings, incidents, news } =
             self.decide(content, moment, driver);
         if self.other_keys.demand_for(record.as_ref(), &replies) {
             // Discard this decision, and decide again after reading the label's other keys.
-            let Some(content) = undecided else { return Some(ask_for_record) };
+            let Some(content) = original else { return Some(ask_for_record) };
             self.basis = Basis::Confirmed(content, moment);
             return None;
         }
@@ -176,9 +160,7 @@ impl<'o> Transaction<'o> {
                 Some(Write::check(self.name, expected))
             }
             Next::Reply => {
-                let needs_retry_token =
-                    self.replies.iter().any(|reply| matches!(reply, Reply::NeedsRetryToken(_)));
-                if needs_retry_token
+                if self.needs_retry_token()
                     && let Content::Record(unchanged) = Content::of_record(expected, record)
                 {
                     // Cache the record: the claim is sent again as soon as the budget grants a retry token.
@@ -191,21 +173,25 @@ impl<'o> Transaction<'o> {
     }
 
     fn decide(&self, content: Content, moment: Moment, driver: &Driver) -> Decision {
-        let void_mark = self.operations.iter().find_map(|operation| operation.void_mark);
-        let other_keys = self.other_keys.verdict(content.record());
-        let (has_loss, without) = (self.has_loss, driver.without);
-        let is_full = self.claims().any(|claim| driver.bookkeeping.strangers.is_full(claim));
-        let env = Env { has_loss, is_full, void_mark, other_keys, without, ..moment.into() };
-        let question = Question {
+        let env = Env {
+            void_mark: self.operations.iter().find_map(|operation| operation.void_mark),
+            other_keys: self.other_keys.verdict(content.record()),
+            has_loss: self.has_loss,
+            is_full: self.claims().any(|claim| driver.bookkeeping.strangers.is_full(claim)),
+            without: driver.without,
+            ..moment.into()
+        };
+        let input = DecisionInput {
             name: self.name,
             operations: self.operations,
             env: &env,
             store_time: self.store_time,
         };
+
         match content {
-            Content::Nothing => question.decide(None, None),
-            Content::Record(stored) => question.decide(Some(stored.record), None),
-            Content::Placeholder(_, placeholder) => question.decide(None, Some(&placeholder)),
+            Content::Nothing => input.decide(None, None),
+            Content::Record(stored) => input.decide(Some(stored.record), None),
+            Content::Placeholder(_, placeholder) => input.decide(None, Some(&placeholder)),
         }
     }
 
@@ -222,15 +208,17 @@ impl<'o> Transaction<'o> {
             version,
             is_new_key,
             running_record: None,
-            written: None,
+            tracked: None,
             replaced_expiry,
         };
         let sent = self.sent.insert(sent);
         let Some(record) = record else { return Change::Delete };
-        sent.written = Written::of(self.name, version, &record, &self.replies);
+
+        sent.tracked = TrackedWrite::of(self.name, version, &record, &self.replies);
         if matches!(record.state, State::InProgress { .. }) {
             sent.running_record = Some(record.clone());
         }
+
         bookkeeping.before_record_is_written(self.name, version, &record, &mut self.news);
         let kept = records::kept(&record);
         Change::Put(Value { version, bytes: encode_record(record) }, kept)
@@ -258,12 +246,13 @@ impl<'o> Transaction<'o> {
         };
         let moment = driver.clocks.heard(&self.name, now);
         self.store_time = Some(now);
+
         match (result, self.sent.take()) {
             (Swapped::Done, Some(sent)) => self.finish_write(sent, moment, driver),
             (Swapped::Done, None) => {
                 // The store has confirmed the guessed value. If there was no guess, it has confirmed that the key
                 // is absent.
-                let content = match std::mem::replace(&mut self.basis, Basis::Unknown) {
+                let content = match self.basis.take() {
                     Basis::Assumed(content) => content,
                     Basis::Unknown | Basis::Confirmed(..) => Content::Nothing,
                 };
@@ -281,9 +270,10 @@ impl<'o> Transaction<'o> {
     /// Finishes the work on this key after the store has applied the write.
     fn finish_write(&mut self, sent: SentChange, moment: Moment, driver: &Driver) {
         self.status = Status::Succeeded;
-        if let Some(written) = sent.written {
-            driver.recent.add(driver.part(&self.name), written, moment.now);
+        if let Some(tracked) = sent.tracked {
+            driver.recent.add(driver.part(&self.name), tracked, moment.now);
         }
+
         if let Some(record) = sent.running_record {
             for reply in &mut self.replies {
                 swap::grant_lease(reply, &record, &moment.into());
@@ -295,7 +285,7 @@ impl<'o> Transaction<'o> {
 
     /// Puts each result at its operation's index. If the compare-and-swap succeeded, also reports incidents and
     /// updates the search index.
-    pub(super) fn hand_over(
+    pub(super) fn deliver_results(
         self,
         results: &mut [Result<Reply, StoreError>],
         standings: &mut [Option<KeyStanding>],
@@ -309,11 +299,12 @@ impl<'o> Transaction<'o> {
                     incidents.push(incident);
                 }
                 bookkeeping.after_replies_are_final(self.news, self.store_time);
+
                 for (operation, reply) in self.operations.iter().zip(self.replies) {
-                    results[operation.place] = Ok(reply);
+                    results[operation.index] = Ok(reply);
                 }
                 for (operation, standing) in self.operations.iter().zip(self.standings) {
-                    standings[operation.place] = standing;
+                    standings[operation.index] = standing;
                 }
                 return;
             }
@@ -321,9 +312,10 @@ impl<'o> Transaction<'o> {
             // Every compare-and-swap attempt failed, because another server had changed the record.
             Status::Unfinished => busy(),
         };
+
         bookkeeping.after_write_is_unconfirmed(&self.news);
         for operation in self.operations {
-            results[operation.place] = Err(error.clone());
+            results[operation.index] = Err(error.clone());
         }
     }
 
@@ -363,67 +355,11 @@ impl<'o> Transaction<'o> {
         decision::grants_claim(&self.replies)
     }
 
-    pub(super) fn answers_operator(&self) -> bool {
+    fn needs_retry_token(&self) -> bool {
+        self.replies.iter().any(|reply| matches!(reply, Reply::NeedsRetryToken(_)))
+    }
+
+    pub(super) fn replies_to_operator(&self) -> bool {
         self.replies.iter().any(|reply| matches!(reply, Reply::Operator(_)))
-    }
-}
-
-impl Basis {
-    /// Guesses the stored record from the event and the cache. A correct guess saves a round trip.
-    fn guess(name: Name, event: &Event, owned: &Owned) -> Self {
-        let Event::Filter { event, .. } = event else { return Self::Unknown };
-        let execution = match event {
-            FilterEvent::Claim(claim) => {
-                // Most claims are for new keys. But a claim without a budget may be a retry that has just been granted
-                // a retry token. This server cached the record of such a retry a moment ago.
-                let may_have_retry_token = claim.budget == Budget::default();
-                let retried = if may_have_retry_token { owned.take_retryable(&name) } else { None };
-                return Self::Assumed(retried.map_or(Content::Nothing, Content::Record));
-            }
-            FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => ticket.execution,
-            FilterEvent::Fail(fail) => fail.execution,
-        };
-        match owned.take(&name, execution) {
-            Some(remembered) => Self::Assumed(Content::Record(remembered)),
-            // Not cached: the execution has claimed its key through another server, or long ago.
-            None => Self::Unknown,
-        }
-    }
-}
-
-impl Content {
-    fn read(name: &Name, value: Option<&Value>) -> Result<Self, StoreError> {
-        let Some(value) = value else { return Ok(Self::Nothing) };
-        Ok(Self::of_stored(value.version, records::read(name, value)?))
-    }
-
-    fn of_stored(version: Version, stored: Stored) -> Self {
-        match stored {
-            Stored::Record(record) => Self::Record(VersionedRecord { version, record }),
-            Stored::Mark(placeholder) => Self::Placeholder(version, placeholder),
-        }
-    }
-
-    fn of_record(version: Option<Version>, record: Option<Record>) -> Self {
-        match (version, record) {
-            (Some(version), Some(record)) => Self::Record(VersionedRecord { version, record }),
-            (None, _) | (_, None) => Self::Nothing,
-        }
-    }
-
-    const fn version(&self) -> Option<Version> {
-        match self {
-            Self::Nothing => None,
-            Self::Record(VersionedRecord { version, .. }) | Self::Placeholder(version, _) => {
-                Some(*version)
-            }
-        }
-    }
-
-    const fn record(&self) -> Option<&Record> {
-        match self {
-            Self::Record(stored) => Some(&stored.record),
-            Self::Nothing | Self::Placeholder(..) => None,
-        }
     }
 }
