@@ -5,6 +5,7 @@ use latchkey_core::data_loss::SeenStamp;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::questions::AskedRules;
 use latchkey_core::record::Subject;
+use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::wire::state_v1::{
     Alone, BatchReply, Failed, FailureCode, Gateway, Operation as OperationMessage,
     Result as ResultMessage, Unreadable, result,
@@ -47,6 +48,14 @@ struct PendingOperation {
     is_rule_asked: bool,
 }
 
+/// The result of one operation, ready for the batch's reply.
+struct EncodedResult {
+    kind: ResultKind,
+    message: ResultMessage,
+    /// What the statistics should count. `None` if the operation is invalid or has failed.
+    note: Option<Note>,
+}
+
 /// The protobuf overhead of one result in a batch's reply: its field tag, and its length in up to four bytes,
 /// which is enough for everything under [`REPLY_BYTES_MAX`].
 const FRAME_BYTES: usize = 5;
@@ -61,13 +70,14 @@ impl Batch {
         if envelope.operations.len() > OPERATIONS_MAX {
             return Err(CallError::TooMany);
         }
+
         let (operations, waiting) = envelope.operations.into_iter().map(decode_one).unzip();
         Ok((Self { operations, waiting }, envelope.gateway))
     }
 
     /// Checks that the `gateway` and all keys are in the caller's namespaces. So a gateway with another namespace's
     /// token fails at its first heartbeat, and not at its first payment.
-    pub(super) fn check(
+    pub(super) fn check_namespaces(
         &self,
         gateway: Option<&Gateway>,
         access: &Access,
@@ -75,38 +85,42 @@ impl Batch {
         if !access.is_limited() {
             return Ok(());
         }
+
         // The first release's filters do not name their namespace.
-        let own = gateway
+        let gateway_namespace = gateway
             .map(|gateway| &gateway.namespace)
             .filter(|name| (1..=TEXT_BYTES_MAX).contains(&name.len()));
         let subjects = self.operations.iter().flatten().filter_map(subjects).flatten();
-        let Some(other) =
-            subjects.map(|subject| &subject.namespace).chain(own).find(|name| !access.allows(name))
-        else {
-            return Ok(());
-        };
-        let error = CallError::Namespace(other.clone());
-        access.log_once(&error.detail());
-        Err(error)
+        let mut namespaces = subjects.map(|subject| &subject.namespace).chain(gateway_namespace);
+
+        if let Some(forbidden) = namespaces.find(|name| !access.allows(name)) {
+            let error = CallError::Namespace(forbidden.clone());
+            access.log_once(&error.detail());
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Splits the batch into what is needed later to encode the reply, and the valid operations for the store.
     pub(super) fn split(self, asked_rules: &AskedRules) -> (Pending, Vec<Operation>) {
-        let mut good = Vec::with_capacity(self.operations.len());
-        let remember = |(operation, waiting): (Result<Operation, WireError>, Waiting)| {
-            operation.map(|operation| {
-                let what = PendingOperation {
-                    kind: OperationKind::of(&operation),
-                    counted: CountedOperation::of(&operation),
-                    waiting,
-                    is_rule_asked: is_rule_asked(&operation, asked_rules),
-                };
-                good.push(operation);
-                what
-            })
-        };
-        let pending = self.operations.into_iter().zip(self.waiting).map(remember).collect();
-        (Pending(pending), good)
+        let mut pending = Vec::with_capacity(self.operations.len());
+        let mut valid = Vec::with_capacity(self.operations.len());
+        for (operation, waiting) in self.operations.into_iter().zip(self.waiting) {
+            match operation {
+                Ok(operation) => {
+                    pending.push(Ok(PendingOperation {
+                        kind: OperationKind::of(&operation),
+                        counted: CountedOperation::of(&operation),
+                        waiting,
+                        is_rule_asked: is_rule_asked(&operation, asked_rules),
+                    }));
+                    valid.push(operation);
+                }
+                Err(error) => pending.push(Err(error)),
+            }
+        }
+
+        (Pending(pending), valid)
     }
 }
 
@@ -147,83 +161,112 @@ impl Pending {
         meters: &Meters,
     ) -> (Vec<u8>, Vec<Note>) {
         let count = self.0.len();
-        let room = if count > 1 { REPLY_BYTES_MAX } else { usize::MAX };
-        let mut used = 0;
+        let bytes_max = if count > 1 { REPLY_BYTES_MAX } else { usize::MAX };
+        let mut used_bytes = 0;
         let mut applied_results = applied.results.into_iter();
         let mut standings = applied.standings.into_iter();
         let mut results = Vec::with_capacity(count);
         let mut notes = Vec::with_capacity(count);
-        for (at, pending) in self.0.into_iter().enumerate() {
-            let (kind, note, (result_kind, message)) = match pending {
-                Ok(PendingOperation { kind, counted, waiting, is_rule_asked }) => {
-                    let mut result = applied_results.next();
-                    if !is_rule_asked && let Some(Ok(reply)) = &mut result {
-                        reply.hold_instead_of_asking();
-                    }
-                    // Omit the stored response: a lease renewal has no use for it, and it may be too large for a slow
-                    // network.
-                    if let (OperationKind::Renew, Some(Ok(Reply::Fenced(Verdict::Completed(it))))) =
-                        (kind, &mut result)
-                    {
-                        it.text = Vec::new();
-                    }
-                    let reply = result.as_ref().and_then(|result| result.as_ref().ok());
-                    let note = reply.map(|reply| Note::new(counted, reply).of_client_that(waiting));
-                    let (result_kind, message) = encode_result(result);
-                    (
-                        kind,
-                        note,
-                        (result_kind, with_key_standing(message, standings.next().flatten())),
-                    )
+
+        for (index, pending) in self.0.into_iter().enumerate() {
+            let kind = pending.as_ref().map_or(OperationKind::Invalid, |operation| operation.kind);
+            let mut result = match pending {
+                Ok(operation) => {
+                    operation.encode(applied_results.next(), standings.next().flatten())
                 }
-                Err(error) => (OperationKind::Invalid, None, invalid(&error)),
+                Err(error) => EncodedResult::invalid(&error),
             };
+
             // Reserve enough bytes to answer each remaining operation with `Alone` ("resend it in its own batch").
-            let kept = (count - at) * FRAME_BYTES;
-            let length = FRAME_BYTES + message.encoded_len();
-            let (result_kind, message, note) = if used + length + kept > room {
-                let alone = message_of(result::Kind::Alone(Alone::default()));
-                (ResultKind::Alone, alone, note.map(Note::unanswered))
-            } else {
-                (result_kind, message, note)
-            };
-            used += FRAME_BYTES + message.encoded_len();
-            meters.operation(kind, result_kind);
-            results.push(message);
-            notes.extend(note);
+            let reserved_bytes = (count - index) * FRAME_BYTES;
+            if used_bytes + result.framed_len() + reserved_bytes > bytes_max {
+                result = result.into_alone();
+            }
+            used_bytes += result.framed_len();
+
+            meters.operation(kind, result.kind);
+            results.push(result.message);
+            notes.extend(result.note);
         }
-        (
-            BatchReply { now_us: applied.now.0, results, sighting, asks_for_deliveries: true }
-                .encode_to_vec(),
-            notes,
-        )
+
+        let reply =
+            BatchReply { now_us: applied.now.0, results, sighting, asks_for_deliveries: true };
+        (reply.encode_to_vec(), notes)
     }
 }
 
-fn encode_result(result: Option<Result<Reply, StoreError>>) -> (ResultKind, ResultMessage) {
-    match result {
-        Some(Ok(reply)) => (ResultKind::of(&reply), encode_reply(reply)),
-        Some(Err(StoreError::Unreadable(why))) => (
-            ResultKind::Unreadable,
-            message_of(result::Kind::Unreadable(Unreadable { why, ..Unreadable::default() })),
-        ),
-        Some(Err(error)) => failed(error.reason().to_owned()),
-        None => failed("the store gave no result".to_owned()),
+// === impl PendingOperation ===
+
+impl PendingOperation {
+    fn encode(
+        self,
+        result: Option<Result<Reply, StoreError>>,
+        standing: Option<KeyStanding>,
+    ) -> EncodedResult {
+        let encoded = match result {
+            Some(Ok(reply)) => self.encode_reply(reply),
+            Some(Err(StoreError::Unreadable(why))) => EncodedResult::unreadable(why),
+            Some(Err(error)) => EncodedResult::failed(error.reason().to_owned()),
+            None => EncodedResult::failed("the store gave no result".to_owned()),
+        };
+        EncodedResult { message: with_key_standing(encoded.message, standing), ..encoded }
+    }
+
+    fn encode_reply(self, mut reply: Reply) -> EncodedResult {
+        if !self.is_rule_asked {
+            reply.hold_instead_of_asking();
+        }
+
+        // Omit the stored response: a lease renewal has no use for it, and it may be too large for a slow
+        // network.
+        if self.kind == OperationKind::Renew
+            && let Reply::Fenced(Verdict::Completed(outcome)) = &mut reply
+        {
+            outcome.text = Vec::new();
+        }
+
+        let note = Note::new(self.counted, &reply).of_client_that(self.waiting);
+        EncodedResult {
+            kind: ResultKind::of(&reply),
+            message: encode_reply(reply),
+            note: Some(note),
+        }
     }
 }
 
-fn invalid(error: &WireError) -> (ResultKind, ResultMessage) {
-    let WireError::OldServer(_) = error else {
-        return failed(format!("not an operation: {error}"));
-    };
-    let failed = Failed { why: error.to_string(), code: FailureCode::ServerTooOld.into() };
-    (ResultKind::Failed, message_of(result::Kind::Failed(failed)))
-}
+// === impl EncodedResult ===
 
-fn failed(why: String) -> (ResultKind, ResultMessage) {
-    (ResultKind::Failed, message_of(result::Kind::Failed(Failed { why, ..Failed::default() })))
-}
+impl EncodedResult {
+    fn new(kind: ResultKind, content: result::Kind) -> Self {
+        let message = ResultMessage { kind: Some(content), ..ResultMessage::default() };
+        Self { kind, message, note: None }
+    }
 
-fn message_of(kind: result::Kind) -> ResultMessage {
-    ResultMessage { kind: Some(kind), ..ResultMessage::default() }
+    fn invalid(error: &WireError) -> Self {
+        let WireError::OldServer(_) = error else {
+            return Self::failed(format!("not an operation: {error}"));
+        };
+        let failed = Failed { why: error.to_string(), code: FailureCode::ServerTooOld.into() };
+        Self::new(ResultKind::Failed, result::Kind::Failed(failed))
+    }
+
+    fn failed(why: String) -> Self {
+        Self::new(ResultKind::Failed, result::Kind::Failed(Failed { why, ..Failed::default() }))
+    }
+
+    fn unreadable(why: String) -> Self {
+        let unreadable = Unreadable { why, ..Unreadable::default() };
+        Self::new(ResultKind::Unreadable, result::Kind::Unreadable(unreadable))
+    }
+
+    /// Replaces a result that does not fit the reply.
+    fn into_alone(self) -> Self {
+        let alone = Self::new(ResultKind::Alone, result::Kind::Alone(Alone::default()));
+        Self { note: self.note.map(Note::unanswered), ..alone }
+    }
+
+    /// The most bytes that this result takes in the reply.
+    fn framed_len(&self) -> usize {
+        FRAME_BYTES + self.message.encoded_len()
+    }
 }

@@ -65,11 +65,14 @@ impl BodyReader {
         if request.body().size_hint().lower() > limit.into() {
             return Err(BodyError::TooLarge);
         }
-        let end = Instant::now() + self.timeout;
-        let length = request.body().size_hint().exact().and_then(|it| u32::try_from(it).ok());
-        let room = self.room(share, length.unwrap_or(limit), end).await?;
+
+        let deadline = Instant::now() + self.timeout;
+        let declared = request.body().size_hint().exact();
+        let length = declared.and_then(|length| u32::try_from(length).ok()).unwrap_or(limit);
+        let room = self.reserve(share, length, deadline).await?;
+
         DefaultBodyLimit::max(limit as usize).apply(&mut request);
-        match timeout_at(end, Bytes::from_request(request, &())).await {
+        match timeout_at(deadline, Bytes::from_request(request, &())).await {
             Ok(Ok(bytes)) => Ok((bytes, room)),
             Ok(Err(BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(
                 _,
@@ -79,20 +82,31 @@ impl BodyReader {
         }
     }
 
-    /// Reserves `length` bytes of the memory quota, waiting until the deadline `end`.
-    pub(super) async fn room(
+    /// Reserves `length` bytes of the memory quota, waiting until `deadline`.
+    pub(super) async fn reserve(
         &self,
         share: Option<&Arc<Semaphore>>,
         length: u32,
-        end: Instant,
+        deadline: Instant,
     ) -> Result<Room, BodyError> {
-        let take = async |room: Option<&Arc<Semaphore>>| {
-            let Some(room) = room else { return Ok(None) };
-            let taken = timeout_at(end, Arc::clone(room).acquire_many_owned(length)).await;
-            // The semaphores are never closed.
-            taken.ok().and_then(Result::ok).map(Some).ok_or(BodyError::NoRoom)
+        let of_caller = match share {
+            Some(share) => Some(acquire(share, length, deadline).await?),
+            None => None,
         };
-        Ok(Room([take(share).await?, take(Some(&self.room)).await?]))
+        let of_listener = acquire(&self.room, length, deadline).await?;
+        Ok(Room([of_caller, Some(of_listener)]))
+    }
+}
+
+async fn acquire(
+    quota: &Arc<Semaphore>,
+    bytes: u32,
+    deadline: Instant,
+) -> Result<OwnedSemaphorePermit, BodyError> {
+    match timeout_at(deadline, Arc::clone(quota).acquire_many_owned(bytes)).await {
+        Ok(Ok(permit)) => Ok(permit),
+        // The semaphores are never closed, so only the timeout can occur.
+        Ok(Err(_)) | Err(_) => Err(BodyError::NoRoom),
     }
 }
 

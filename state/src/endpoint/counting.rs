@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use latchkey_core::time::StoreTime;
+use latchkey_core::wire::state_v1::Observation;
 
 use super::receipts::RECEIPTS_AT_ONCE;
 use super::reports::Call;
@@ -33,85 +34,105 @@ impl Endpoint {
         if call.id.is_empty() || call.is_empty() {
             return self.count_call(call).await;
         }
+
         let needs_store = call.needs_store();
-        let name = self
-            .0
-            .receipts
-            .put(call)
-            .ok_or_else(|| StoreError::Down("too many reports wait for it".to_owned()))?;
+        let Some(name) = self.0.receipts.put(call) else {
+            return Err(StoreError::Down("too many reports wait for it".to_owned()));
+        };
         if !needs_store {
             return Ok(());
         }
+
         // Once the receipt is written, the work must go on even if the gateway hangs up.
         let endpoint = self.clone();
         let counted = tokio::spawn(async move { endpoint.count_once(&[name]).await }).await;
         counted.unwrap_or_else(|error| Err(StoreError::Down(error.to_string())))
     }
 
+    /// Writes the receipts with these `names`, and counts the calls that no server has counted yet.
     async fn count_once(&self, names: &[Name]) -> Result<(), StoreError> {
-        for part in names.chunks(RECEIPTS_AT_ONCE) {
-            let calls = self.0.receipts.take_new(&self.0.driver, part).await;
-            let counted =
-                join_all(calls.into_iter().map(|call| async move { self.count_call(call?).await }))
-                    .await;
-            counted.into_iter().collect::<Result<(), _>>()?;
+        for chunk in names.chunks(RECEIPTS_AT_ONCE) {
+            let calls = self.0.receipts.take_new(&self.0.driver, chunk).await;
+            let counting =
+                calls.into_iter().map(|call| async move { self.count_call(call?).await });
+            for result in join_all(counting).await {
+                result?;
+            }
         }
         Ok(())
     }
 
     async fn count_call(&self, mut call: Call) -> Result<(), StoreError> {
-        let Inner { driver, statistics, observations, receipts, .. } = &*self.0;
-        let now = driver.moment().now;
-        if self.0.notes {
+        let now = self.0.driver.moment().now;
+        if self.0.stores_statistics {
             self.count_in_memory(&mut call, now);
         }
+
+        // The reports have aged while the call waited for its receipt.
         let Call { id, bytes, arrived_at, mut reported, .. } = call;
-        for report in
-            reported.observations.iter_mut().map(|(report, _)| report).chain(&mut reported.refusals)
-        {
-            report.ago_us = report.ago_us.saturating_add(now.since(arrived_at));
+        let waited_us = now.since(arrived_at);
+        let observations = reported.observations.iter_mut().map(|(report, _)| report);
+        for report in observations.chain(&mut reported.refusals) {
+            report.ago_us = report.ago_us.saturating_add(waited_us);
         }
-        let (namespace, refusals) =
-            (reported.namespace.clone(), std::mem::take(&mut reported.refusals));
-        let noted = async {
-            if !reported.observations.is_empty() || !reported.lost.is_empty() {
-                observations.note(driver, statistics, reported).await?;
-            }
-            Refusals::note(driver, &namespace, &refusals).await
-        };
-        let noted = noted.await;
+
+        let namespace = reported.namespace.clone();
+        let refusals = std::mem::take(&mut reported.refusals);
+        let result = self.store_reports(reported, &namespace, &refusals).await;
+
         // The receipt would hide the gateway's next copy, so this server keeps the refused events itself.
-        if noted.is_err() && !id.is_empty() && !refusals.is_empty() {
-            let (id, reported) = (
-                fastrand::u128(..).to_be_bytes().to_vec(),
-                Reported { namespace, refusals, ..Reported::default() },
-            );
-            receipts.put(Call { id, bytes, arrived_at: now, reported, ..Call::default() });
+        if result.is_err() && !id.is_empty() && !refusals.is_empty() {
+            self.0.receipts.put(Call {
+                id: fastrand::u128(..).to_be_bytes().to_vec(),
+                bytes,
+                arrived_at: now,
+                reported: Reported { namespace, refusals, ..Reported::default() },
+                ..Call::default()
+            });
         }
-        noted
+        result
+    }
+
+    /// Stores the requests that ran in observe mode, and then the refused events.
+    async fn store_reports(
+        &self,
+        reported: Reported,
+        namespace: &str,
+        refusals: &[Observation],
+    ) -> Result<(), StoreError> {
+        let Inner { driver, statistics, observations, .. } = &*self.0;
+        if !reported.observations.is_empty() || !reported.lost.is_empty() {
+            observations.note(driver, statistics, reported).await?;
+        }
+        Refusals::note(driver, namespace, refusals).await
     }
 
     fn count_in_memory(&self, call: &mut Call, now: StoreTime) {
-        let (statistics, namespace, now_s) =
-            (&self.0.statistics, &call.reported.namespace, seconds(now));
+        let statistics = &self.0.statistics;
+        let namespace = &call.reported.namespace;
+        let now_s = seconds(now);
+
         statistics.note_waits(now, &call.waited);
         self.note_for_reports(now, &call.waited);
         if !call.reports_results {
             statistics.infer_results(now, &call.waited);
         }
+
         for event in &call.differing_events {
             statistics.note_differing_event(now, [namespace, &event.rule, &event.client]);
         }
+
         if let Some(report) = &mut call.results {
             let began_s = report.at_s;
             report.at_s = report.at_s.max(now_s.saturating_sub(AGE_MAX_S));
             statistics.note_report(report, began_s);
             self.0.client_reports.note_results(now, report);
         }
-        if let Some((node, worker)) = &call.sender {
+
+        if let Some(sender) = &call.sender {
             let requests = call.results.as_ref().map_or(0, Report::guarded_requests);
             statistics.with_sources(now_s, namespace, |sources| {
-                sources.add_call(now_s, node, *worker, requests)
+                sources.add_call(now_s, &sender.node, sender.worker, requests)
             });
         }
     }
@@ -125,7 +146,7 @@ impl Endpoint {
     /// Counts a call with a wrong token. Its gateway can report nothing, so this is the only sign that the gateway's
     /// clients get errors.
     pub(super) fn count_rejected_call(&self) {
-        if self.0.notes {
+        if self.0.stores_statistics {
             let now_s = seconds(self.0.driver.moment().now);
             self.0.statistics.add(now_s, ["", NO_RULE, OTHERS], Statistic::RejectedCalls, 1);
         }

@@ -29,7 +29,7 @@ pub(crate) enum CallError {
     /// The wait for memory, or for the body, timed out.
     TooSlow,
     /// The call's body is incomplete.
-    BrokenOff,
+    Incomplete,
     /// The call's body cannot be decoded.
     Undecodable(String),
     /// The store could not be asked, or did not answer.
@@ -51,7 +51,7 @@ impl From<BodyError> for CallError {
         match error {
             BodyError::NoRoom | BodyError::TooSlow => Self::TooSlow,
             BodyError::TooLarge => Self::TooLarge,
-            BodyError::Incomplete => Self::BrokenOff,
+            BodyError::Incomplete => Self::Incomplete,
         }
     }
 }
@@ -64,7 +64,7 @@ impl CallError {
             Self::WrongMediaType
             | Self::TooLarge
             | Self::TooMany
-            | Self::BrokenOff
+            | Self::Incomplete
             | Self::Undecodable(_) => BatchResult::Invalid,
             Self::TooSlow | Self::Unavailable(_) | Self::StoreLost(_) => BatchResult::Unavailable,
         }
@@ -76,7 +76,7 @@ impl CallError {
             Self::Unauthorised => StatusCode::UNAUTHORIZED,
             Self::WrongMediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::TooLarge | Self::TooMany => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::BrokenOff | Self::Undecodable(_) => StatusCode::BAD_REQUEST,
+            Self::Incomplete | Self::Undecodable(_) => StatusCode::BAD_REQUEST,
             Self::TooSlow | Self::Unavailable(_) | Self::StoreLost(_) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
@@ -104,7 +104,7 @@ impl CallError {
             Self::TooSlow => {
                 format!("The request did not arrive within {} s. Retry.", REQUEST_TIMEOUT.as_secs())
             }
-            Self::BrokenOff => "The body is incomplete.".to_owned(),
+            Self::Incomplete => "The body is incomplete.".to_owned(),
             Self::Undecodable(why) => format!("Invalid BatchRequest: {why}."),
             Self::Unavailable(why) => {
                 format!("The result of the operations is unknown: {why}. Retry.")
@@ -117,6 +117,7 @@ impl CallError {
 impl IntoResponse for CallError {
     fn into_response(self) -> Response {
         let mut response = problem(self.status(), &self.detail());
+
         let header = match self {
             Self::Unauthorised => Some((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
             Self::TooSlow | Self::Unavailable(_) | Self::StoreLost(_) => {
@@ -127,9 +128,10 @@ impl IntoResponse for CallError {
             | Self::WrongMediaType
             | Self::TooLarge
             | Self::TooMany
-            | Self::BrokenOff
+            | Self::Incomplete
             | Self::Undecodable(_) => None,
         };
+
         let headers = response.headers_mut();
         headers.extend(header);
         if matches!(self, Self::Unavailable(_) | Self::StoreLost(_)) {
@@ -139,6 +141,7 @@ impl IntoResponse for CallError {
         if matches!(self, Self::StoreLost(_)) {
             headers.insert(NOT_APPLIED_HEADER, HeaderValue::from_static("true"));
         }
+
         response
     }
 }

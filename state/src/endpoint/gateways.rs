@@ -40,7 +40,12 @@ pub struct Gateways {
     configurations: Mutex<Configurations>,
 }
 
-type WorkerId = (String, Vec<u8>);
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct WorkerId {
+    /// The gateway's name.
+    node: String,
+    worker: Vec<u8>,
+}
 
 #[derive(Debug)]
 struct Worker {
@@ -127,25 +132,26 @@ impl Gateways {
             enforcing_rules: enforcing,
             observing_rules: observing,
         } = gateway;
-        let texts = [node.len(), filter_version.len(), namespace.len()];
-        let ids = [worker.len(), configuration_hash.len()];
-        if texts.iter().any(|len| *len > TEXT_BYTES_MAX)
-            || ids.iter().any(|len| *len > ID_BYTES_MAX)
+
+        let text_lengths = [node.len(), filter_version.len(), namespace.len()];
+        let id_lengths = [worker.len(), configuration_hash.len()];
+        if text_lengths.iter().any(|len| *len > TEXT_BYTES_MAX)
+            || id_lengths.iter().any(|len| *len > ID_BYTES_MAX)
         {
             return;
         }
+
         if !enforcing.is_empty() || !observing.is_empty() {
-            self.configurations.lock().note(
-                &namespace,
-                &configuration_hash,
-                RuleModes { enforcing, observing },
-            );
+            let rules = RuleModes { enforcing, observing };
+            self.configurations.lock().note(&namespace, &configuration_hash, rules);
         }
-        let id = (node, worker);
+
+        let id = WorkerId { node, worker };
         let mut workers = self.workers.lock();
         if workers.len() >= GATEWAYS_MAX && !workers.contains_key(&id) {
-            drop_most_silent(&mut workers);
+            drop_least_recent(&mut workers);
         }
+
         let first_seen = workers.get(&id).map_or(now, |known| known.first_seen);
         workers.insert(
             id,
@@ -166,8 +172,8 @@ impl Gateways {
     #[must_use]
     pub fn timeouts_ms(&self) -> BTreeSet<u32> {
         let workers = self.workers.lock();
-        let live = workers.values().filter(|it| it.last_seen.elapsed() <= GATEWAY_LIVE);
-        live.map(|it| it.timeout_ms).filter(|ms| *ms > 0).collect()
+        let live = workers.values().filter(|worker| worker.last_seen.elapsed() <= GATEWAY_LIVE);
+        live.map(|worker| worker.timeout_ms).filter(|ms| *ms > 0).collect()
     }
 
     /// The namespaces of all known workers.
@@ -186,9 +192,17 @@ impl Gateways {
     }
 
     fn list_at(&self, now: Instant) -> Vec<GatewaySeen> {
-        let seen = |((node, id), worker): (&WorkerId, &Worker)| GatewaySeen {
-            node: node.clone(),
-            worker: hex::encode(id),
+        let mut list: Vec<_> =
+            self.workers.lock().iter().map(|(id, worker)| self.describe(id, worker)).collect();
+        remove_gone(&mut list, now);
+        list.sort_by(|left, right| (&left.node, &left.worker).cmp(&(&right.node, &right.worker)));
+        list
+    }
+
+    fn describe(&self, id: &WorkerId, worker: &Worker) -> GatewaySeen {
+        GatewaySeen {
+            node: id.node.clone(),
+            worker: hex::encode(&id.worker),
             filter_version: worker.filter_version.clone(),
             configuration_hash: hex::encode(&worker.configuration_hash),
             namespace: worker.namespace.clone(),
@@ -197,41 +211,40 @@ impl Gateways {
             executions_in_flight: worker.executions_in_flight,
             last_seen: worker.last_seen,
             first_seen: worker.first_seen,
-        };
-        let mut list: Vec<_> = self.workers.lock().iter().map(seen).collect();
-        leave_out_gone(&mut list, now);
-        list.sort_by(|a, b| (&a.node, &a.worker).cmp(&(&b.node, &b.worker)));
-        list
+        }
     }
 
     /// Counts the workers that are live at `now`, and their executions in flight.
     #[must_use]
     pub fn live(&self, now: Instant) -> LiveGateways {
-        let workers = self.workers.lock();
-        let live = workers
-            .values()
-            .filter(|worker| now.saturating_duration_since(worker.last_seen) <= GATEWAY_LIVE);
-        live.fold(LiveGateways::default(), |sum, worker| LiveGateways {
-            workers: sum.workers + 1,
-            executions_in_flight: sum.executions_in_flight + u64::from(worker.executions_in_flight),
-        })
+        let mut live = LiveGateways::default();
+        for worker in self.workers.lock().values() {
+            if now.saturating_duration_since(worker.last_seen) <= GATEWAY_LIVE {
+                live.workers += 1;
+                live.executions_in_flight += u64::from(worker.executions_in_flight);
+            }
+        }
+        live
     }
 }
 
-fn leave_out_gone(list: &mut Vec<GatewaySeen>, now: Instant) {
+fn remove_gone(list: &mut Vec<GatewaySeen>, now: Instant) {
     let silence = |worker: &GatewaySeen| now.saturating_duration_since(worker.last_seen);
     let gateway = |worker: &GatewaySeen| (worker.namespace.clone(), worker.node.clone());
-    let live: BTreeSet<_> =
+
+    let live_gateways: BTreeSet<_> =
         list.iter().filter(|worker| silence(worker) <= GATEWAY_LIVE).map(gateway).collect();
+
     list.retain(|worker| {
-        let limit = if live.contains(&gateway(worker)) { REPLACED_AFTER } else { GONE_AFTER };
+        let is_replaced = live_gateways.contains(&gateway(worker));
+        let limit = if is_replaced { REPLACED_AFTER } else { GONE_AFTER };
         silence(worker) <= limit
     });
 }
 
-fn drop_most_silent(workers: &mut HashMap<WorkerId, Worker>) {
-    let silent = workers.iter().min_by_key(|(_, worker)| worker.last_seen);
-    if let Some(id) = silent.map(|(id, _)| id.clone()) {
+fn drop_least_recent(workers: &mut HashMap<WorkerId, Worker>) {
+    let least_recent = workers.iter().min_by_key(|(_, worker)| worker.last_seen);
+    if let Some(id) = least_recent.map(|(id, _)| id.clone()) {
         workers.remove(&id);
     }
 }

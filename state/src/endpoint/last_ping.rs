@@ -54,10 +54,12 @@ impl Endpoint {
     /// Takes the result of a ping: the store's time, or why it failed.
     pub fn note_ping(&self, result: Result<StoreTime, String>) {
         let has_failed = result.is_err();
-        let before = self.0.last_ping.result.send_replace(match result {
+        let ping = match result {
             Ok(store_time) => Ping::Answered { store_time, at: Instant::now() },
             Err(why) => Ping::Failed { why },
-        });
+        };
+
+        let before = self.0.last_ping.result.send_replace(ping);
         if has_failed && !matches!(before, Ping::Failed { .. }) {
             self.end_streams(false);
         }
@@ -81,6 +83,7 @@ impl Endpoint {
         if age > REUSED_FOR || round_trip(&self.0.driver) >= FAR_ROUND_TRIP {
             return None;
         }
+
         // Gateways need a lower bound of the store's clock, and the store read its clock before `at`.
         let now = store_time.plus(age.as_micros() as u64);
         Some(Applied { now, results: Vec::new(), standings: Vec::new(), incidents: Vec::new() })
@@ -93,10 +96,12 @@ impl Endpoint {
         if !has_failed || self.0.driver.time_limit().is_none() {
             return Ok(());
         }
+
         let mut results = self.0.last_ping.result.subscribe();
         self.start_extra_ping();
         let wait = EXTRA_PING_WAIT + 2 * round_trip(&self.0.driver);
         let _may_be_late = timeout(wait, results.changed()).await;
+
         let result = results.borrow().clone();
         match result {
             Ping::Failed { why } => Err(CallError::StoreLost(why)),
@@ -107,11 +112,11 @@ impl Endpoint {
     /// Pings the store in the background. The ping goes on when batches stop waiting for it, so a store that is only
     /// slow is soon used again.
     fn start_extra_ping(&self) {
-        let Ok(turn) = Arc::clone(&self.0.last_ping.extra_ping).try_lock_owned() else { return };
+        let Ok(guard) = Arc::clone(&self.0.last_ping.extra_ping).try_lock_owned() else { return };
         let endpoint = self.clone();
         tokio::spawn(async move {
             let pinged = timeout(STORE_TIMEOUT, endpoint.0.driver.ping()).await;
-            drop(turn);
+            drop(guard);
             if let Ok(result) = pinged {
                 endpoint.note_ping(result.map_err(|error| error.to_string()));
             }

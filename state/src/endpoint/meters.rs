@@ -121,10 +121,7 @@ impl Meters {
     /// How many operations of `kind` were answered with `result`. Excludes batches that failed as a whole.
     #[must_use]
     pub fn operations(&self, kind: OperationKind, result: ResultKind) -> u64 {
-        self.operations
-            .get(kind as usize)
-            .and_then(|results| results.get(result as usize))
-            .map_or(0, |count| count.load(Ordering::Relaxed))
+        self.operation_counter(kind, result).map_or(0, |count| count.load(Ordering::Relaxed))
     }
 
     /// How many batches ended with `result`.
@@ -149,16 +146,19 @@ impl Meters {
         if let Some(count) = self.store_times.get(bucket) {
             count.fetch_add(1, Ordering::Relaxed);
         }
+
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         self.store_us.fetch_add(us, Ordering::Relaxed);
     }
 
     pub(super) fn operation(&self, kind: OperationKind, result: ResultKind) {
-        if let Some(count) =
-            self.operations.get(kind as usize).and_then(|results| results.get(result as usize))
-        {
+        if let Some(count) = self.operation_counter(kind, result) {
             count.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    fn operation_counter(&self, kind: OperationKind, result: ResultKind) -> Option<&AtomicU64> {
+        self.operations.get(kind as usize)?.get(result as usize)
     }
 
     pub(super) fn batch(&self, result: BatchResult) {

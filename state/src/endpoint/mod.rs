@@ -15,37 +15,32 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use axum::Router;
-use axum::body::Bytes;
 use axum::extract::{Request, State};
 use axum::http::HeaderValue;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use latchkey_core::data_loss::SeenStamp;
 use latchkey_core::questions::AskedRules;
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::TEXT_BYTES_MAX;
-use latchkey_core::wire::state_v1::Gateway;
 use latchkey_core::wire::stream::{METHOD, SERVICE};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Semaphore, watch};
-use tokio::time::timeout;
+use tokio::sync::watch;
 use tracing::warn;
 
 use crate::budgets::Budgets;
 use crate::reports::client_reports::ClientReports;
 use crate::reports::conflicts::Conflicts;
 use crate::reports::observations::Observations;
-
 use crate::reports::replayed_errors::ReplayedErrors;
-use crate::statistics::{Note, Statistics};
+use crate::statistics::Statistics;
 use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, StoreError};
 
 mod batch;
 mod body;
 mod caller;
+mod calls;
 mod counting;
 mod error;
 mod gateways;
@@ -69,7 +64,6 @@ pub use rule_modes::RuleModes;
 pub use stream::IsCrowded;
 pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 
-use batch::Batch;
 use error::CallError;
 use last_ping::LastPing;
 use receipts::Receipts;
@@ -128,7 +122,7 @@ struct Inner {
     statistics: Statistics,
     receipts: Receipts,
     /// Whether statistics are stored. Metrics do not depend on it.
-    notes: bool,
+    stores_statistics: bool,
     bodies: BodyReader,
     last_ping: LastPing,
     /// Each send on this channel ends the filters' open gRPC streams. `true` also ends streams that open later.
@@ -145,9 +139,9 @@ impl Endpoint {
     }
 
     /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of `tokens`. It stores
-    /// statistics only if `notes` is set.
+    /// statistics only if `stores_statistics` is set.
     #[must_use]
-    pub fn with(driver: Arc<Driver>, tokens: Tokens, notes: bool) -> Self {
+    pub fn with(driver: Arc<Driver>, tokens: Tokens, stores_statistics: bool) -> Self {
         Self(Arc::new(Inner {
             budgets: Budgets::new(Arc::clone(&driver)),
             driver,
@@ -161,7 +155,7 @@ impl Endpoint {
             meters: Meters::default(),
             statistics: Statistics::default(),
             receipts: Receipts::default(),
-            notes,
+            stores_statistics,
             bodies: BodyReader::new(BODIES_BYTES_MAX, REQUEST_TIMEOUT),
             last_ping: LastPing::default(),
             going_away: watch::Sender::new(false),
@@ -185,9 +179,9 @@ impl Endpoint {
     /// The HTTP routes that filters call, to be merged with the server's other routes.
     pub fn router(&self) -> Router {
         Router::new()
-            .route(BATCH_PATH, post(answer))
-            .route(BATCH_PATH_V1, post(answer))
-            .route(OBSERVATIONS_PATH, post(observe))
+            .route(BATCH_PATH, post(post_batch))
+            .route(BATCH_PATH_V1, post(post_batch))
+            .route(OBSERVATIONS_PATH, post(post_reports))
             .route(&format!("/{SERVICE}/{METHOD}"), post(stream::open))
             .with_state(self.clone())
     }
@@ -195,7 +189,7 @@ impl Endpoint {
     /// Asks filters to end their gRPC streams, so that Envoy picks a server again. With `is_last`, also ends all
     /// streams that open later.
     pub fn end_streams(&self, is_last: bool) {
-        self.0.going_away.send_modify(|it| *it |= is_last);
+        self.0.going_away.send_modify(|ends_later_streams| *ends_later_streams |= is_last);
     }
 
     /// The lines of the token file that expire, and when they do.
@@ -308,145 +302,10 @@ impl Endpoint {
     fn tokens(&self) -> Tokens {
         self.0.tokens.read().clone()
     }
-
-    /// The caller's own memory quota for bodies, if the caller is limited to namespaces.
-    fn share(access: Option<&Access>) -> Option<&Arc<Semaphore>> {
-        access.filter(|it| it.is_limited()).map(|it| &it.bodies)
-    }
-
-    async fn read<'a>(
-        &self,
-        request: Request,
-        tokens: &'a Tokens,
-    ) -> Result<(Option<&'a Access>, (Bytes, Room)), CallError> {
-        let (head, body) = request.into_parts();
-        let access = check(&head, tokens, PROTOBUF);
-        let is_gateway = head.headers.get(CONTENT_TYPE).is_some_and(|value| value == PROTOBUF);
-        if is_gateway && matches!(access, Err(CallError::Unauthorised)) {
-            self.count_rejected_call();
-        }
-        let access = access?;
-        let request = Request::from_parts(head, body);
-        Ok((
-            access,
-            self.0.bodies.read_within(Self::share(access), request, REQUEST_BYTES_MAX).await?,
-        ))
-    }
-
-    async fn observe(&self, request: Request) -> Result<Vec<u8>, CallError> {
-        let tokens = self.tokens();
-        let (access, (body, _room)) = self.read(request, &tokens).await?;
-        self.note(body, access).await
-    }
-
-    async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
-        let calls = reports::decode(body, self.0.driver.moment().now)?;
-        let namespaces = || calls.iter().flat_map(|call| call.reported.namespaces());
-        if let Some(forbidden) =
-            access.and_then(|access| namespaces().find(|name| !access.allows(name)))
-        {
-            return Err(CallError::Namespace(forbidden.clone()));
-        }
-        let noted = async {
-            for call in calls {
-                self.take_call(call).await?;
-            }
-            Ok::<_, StoreError>(())
-        };
-        match timeout(STORE_TIMEOUT, noted).await {
-            Ok(Ok(())) => Ok(reports::reply()),
-            Ok(Err(error)) => Err(CallError::Unavailable(error.to_string())),
-            Err(_) => Err(CallError::Unavailable("the store did not respond in time".to_owned())),
-        }
-    }
-
-    /// Takes the stamp (the store's id and last write time) that `gateway` saw last, and returns the stamp that it
-    /// should remember instead.
-    fn exchange_seen_stamp(&self, gateway: &Gateway, access: Option<&Access>) -> Option<SeenStamp> {
-        let only = match access.filter(|it| it.is_limited()) {
-            Some(access) => {
-                Some(access.allows(&gateway.namespace).then(|| gateway.namespace.clone())?)
-            }
-            None => None,
-        };
-        self.0.driver.exchange_seen_stamp(gateway.sighting, only)
-    }
-
-    async fn reply(&self, request: Request) -> Result<Vec<u8>, CallError> {
-        let tokens = self.tokens();
-        let (access, (body, _room)) = self.read(request, &tokens).await?;
-        self.apply(body, access).await
-    }
-
-    fn count(&self, result: &Result<Vec<u8>, CallError>) {
-        self.0
-            .meters
-            .batch(result.as_ref().map_or_else(CallError::result, |_| BatchResult::Answered));
-    }
-
-    async fn apply(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
-        let (batch, gateway) = Batch::decode(body)?;
-        if let Some(access) = access {
-            batch.check(gateway.as_ref(), access)?;
-        }
-        let unguarded = gateway.as_ref().map_or((0, 0), |it| (it.unkeyed, it.state_failures));
-        let reports_results = gateway.as_ref().is_some_and(|gateway| gateway.reports_results);
-        let namespace = gateway.as_ref().map(|it| it.namespace.clone());
-        let namespace = namespace.filter(|it| it.len() <= TEXT_BYTES_MAX);
-        let sighting =
-            gateway.as_ref().and_then(|gateway| self.exchange_seen_stamp(gateway, access));
-        if let Some(gateway) = gateway {
-            self.0.gateways.note(gateway, gateways::now());
-        }
-        self.reject_while_store_is_lost().await?;
-        let (pending, operations) = batch.split(&self.0.asked_rules.read());
-        let heartbeat = operations.is_empty().then(|| self.heartbeat_from_last_ping()).flatten();
-        let (applied, took) = if let Some(heartbeat) = heartbeat {
-            (Ok(Ok(heartbeat)), Duration::ZERO)
-        } else {
-            let started = Instant::now();
-            let applied = timeout(STORE_TIMEOUT, self.0.budgets.apply(operations)).await;
-            let took = started.elapsed();
-            self.0.meters.store_took(took);
-            (applied, took)
-        };
-        match applied {
-            Ok(Ok(mut applied)) => {
-                let now = applied.now;
-                let incidents = std::mem::take(&mut applied.incidents);
-                let (reply, notes) = pending.encode(applied, sighting, &self.0.meters);
-                notes.iter().for_each(Note::log);
-                if self.0.notes {
-                    let namespace = namespace.unwrap_or_default();
-                    self.0.statistics.note(now, took, &notes);
-                    self.note_for_reports(now, &notes);
-                    self.0.statistics.note_unguarded(now, &namespace, unguarded);
-                    if !reports_results {
-                        self.0.statistics.infer_results(now, &notes);
-                        self.0.statistics.infer_results_without_claim(now, &namespace, unguarded);
-                    }
-                    self.note_incidents(now, &incidents);
-                } else {
-                    self.0.statistics.count_for_metrics(&notes, &incidents);
-                }
-                Ok(reply)
-            }
-            Ok(Err(error)) => {
-                if error.is_temporary() {
-                    self.note_failed_batch(&error.to_string());
-                }
-                Err(CallError::Unavailable(error.to_string()))
-            }
-            Err(_) => Err(CallError::Unavailable(format!(
-                "no answer within {} s",
-                STORE_TIMEOUT.as_secs()
-            ))),
-        }
-    }
 }
 
 /// Logs that a gateway was rejected, at most once in [`LOG_INTERVAL`].
-fn log_unknown(certificate: &[String], has_token: bool) {
+fn log_rejected_gateway(certificate: &[String], has_token: bool) {
     static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
     let mut logged = LOGGED.lock();
     if logged.is_none_or(|at| at.elapsed() > LOG_INTERVAL) {
@@ -459,7 +318,7 @@ fn log_unknown(certificate: &[String], has_token: bool) {
 }
 
 /// Checks a request's headers and authenticates its caller. Returns the caller's access, or `None` without tokens.
-fn check<'a>(
+fn authenticate<'a>(
     head: &Parts,
     tokens: &'a Tokens,
     media_type: &str,
@@ -468,34 +327,35 @@ fn check<'a>(
     if headers.contains_key(ORIGIN) {
         return Err(CallError::Browser);
     }
+
     let caller = head.extensions.get::<Arc<Caller>>();
-    let names = caller.map_or(&[][..], |it| it.names());
+    let names = caller.map_or(&[][..], |caller| caller.names());
     let authorization = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
-    let access = tokens.admit(authorization, names, SystemTime::now());
-    if access.is_err() {
-        log_unknown(names, authorization.is_some());
-    }
-    let access = access?;
+    let access = tokens
+        .admit(authorization, names, SystemTime::now())
+        .inspect_err(|_| log_rejected_gateway(names, authorization.is_some()))?;
     if let Some(caller) = caller {
         caller.accept();
     }
+
     if headers.get(CONTENT_TYPE).is_none_or(|value| value != media_type) {
         return Err(CallError::WrongMediaType);
     }
     Ok(access)
 }
 
-async fn answer(State(endpoint): State<Endpoint>, request: Request) -> Response {
-    let result = endpoint.reply(request).await;
-    endpoint.count(&result);
-    match result {
-        Ok(reply) => ([(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF))], reply).into_response(),
-        Err(error) => error.into_response(),
-    }
+async fn post_batch(State(endpoint): State<Endpoint>, request: Request) -> Response {
+    let result = endpoint.serve_batch(request).await;
+    endpoint.meter_batch(&result);
+    to_response(result)
 }
 
-async fn observe(State(endpoint): State<Endpoint>, request: Request) -> Response {
-    match endpoint.observe(request).await {
+async fn post_reports(State(endpoint): State<Endpoint>, request: Request) -> Response {
+    to_response(endpoint.serve_reports(request).await)
+}
+
+fn to_response(result: Result<Vec<u8>, CallError>) -> Response {
+    match result {
         Ok(reply) => ([(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF))], reply).into_response(),
         Err(error) => error.into_response(),
     }

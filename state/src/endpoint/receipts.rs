@@ -35,9 +35,16 @@ pub(super) struct Receipts {
 
 #[derive(Default)]
 struct Waiting {
-    /// Each with the random text of its receipt. After a lost reply, this server recognises its own write by that text.
-    calls: BTreeMap<Name, (String, Call)>,
+    /// The calls, by the name of their receipt.
+    calls: BTreeMap<Name, WaitingCall>,
     bytes: usize,
+}
+
+struct WaitingCall {
+    /// The random text of the call's receipt. After a lost reply, this server recognises its own
+    /// write by that text.
+    receipt: String,
+    call: Call,
 }
 
 impl Receipts {
@@ -45,15 +52,18 @@ impl Receipts {
     pub(super) fn put(&self, call: Call) -> Option<Name> {
         // Servers of 0.6.0 give this name to the receipt of a call's results.
         let name = Name(framed_digest([b"results", call.reported.namespace.as_bytes(), &call.id]));
+
         let mut waiting = self.waiting.lock();
-        if !waiting.calls.contains_key(&name) {
-            if waiting.bytes > BYTES_MAX {
-                self.dropped.count_one();
-                return None;
-            }
-            waiting.bytes += call.bytes + CALL_BYTES;
-            waiting.calls.insert(name, (fastrand::u64(..).to_string(), call));
+        if waiting.calls.contains_key(&name) {
+            return Some(name);
         }
+        if waiting.bytes > BYTES_MAX {
+            self.dropped.count_one();
+            return None;
+        }
+
+        waiting.bytes += call.bytes + CALL_BYTES;
+        waiting.calls.insert(name, WaitingCall { receipt: fastrand::u64(..).to_string(), call });
         Some(name)
     }
 
@@ -69,27 +79,42 @@ impl Receipts {
         names: &[Name],
     ) -> Vec<Result<Call, StoreError>> {
         let kept = Kept::Until(driver.moment().now.plus(RECEIPT_KEPT_US));
-        let receipt =
-            |name: &Name| Some((*name, self.waiting.lock().calls.get(name)?.0.clone(), kept));
-        let receipts: Vec<_> = names.iter().filter_map(receipt).collect();
+        let mut receipts = Vec::new();
+        for name in names {
+            if let Some(receipt) = self.receipt(name) {
+                receipts.push((*name, receipt, kept));
+            }
+        }
         let answers = driver.side_data().add_all(Collection::Statistics, receipts.clone()).await;
+
         let mut calls = Vec::new();
         for ((name, receipt, _), answer) in receipts.iter().zip(answers) {
-            let is_first = answer.map(|stored| stored.is_none_or(|stored| stored == *receipt));
-            calls.extend(
-                is_first
-                    .map(|is_first| self.remove(name, receipt).filter(|_| is_first))
-                    .transpose(),
-            );
+            match answer {
+                Ok(stored) => {
+                    let is_first = stored.is_none_or(|stored| stored == *receipt);
+                    let call = self.remove(name, receipt);
+                    if is_first && let Some(call) = call {
+                        calls.push(Ok(call));
+                    }
+                }
+                Err(error) => calls.push(Err(error)),
+            }
         }
         calls
+    }
+
+    fn receipt(&self, name: &Name) -> Option<String> {
+        Some(self.waiting.lock().calls.get(name)?.receipt.clone())
     }
 
     /// `None` if another task has taken the call.
     fn remove(&self, name: &Name, receipt: &str) -> Option<Call> {
         let mut waiting = self.waiting.lock();
-        waiting.calls.get(name).filter(|(own, _)| own == receipt)?;
-        let (_, call) = waiting.calls.remove(name)?;
+        if waiting.calls.get(name)?.receipt != receipt {
+            return None;
+        }
+
+        let call = waiting.calls.remove(name)?.call;
         waiting.bytes -= call.bytes + CALL_BYTES;
         Some(call)
     }

@@ -71,14 +71,21 @@ pub(super) struct Call {
     pub(super) id: Vec<u8>,
     pub(super) bytes: usize,
     pub(super) arrived_at: StoreTime,
-    /// The gateway's name, and the beginning of its worker's id.
-    pub(super) sender: Option<(String, u32)>,
+    pub(super) sender: Option<Sender>,
     pub(super) reported: Reported,
     pub(super) waited: Vec<Note>,
     pub(super) differing_events: Vec<Observation>,
     pub(super) results: Option<Report>,
     /// False from a filter up to 0.5.0, which does not say what its clients got.
     pub(super) reports_results: bool,
+}
+
+/// The Envoy worker that has sent a call.
+pub(super) struct Sender {
+    /// The gateway's name.
+    pub(super) node: String,
+    /// The first four bytes of the worker's id.
+    pub(super) worker: u32,
 }
 
 impl Call {
@@ -96,7 +103,8 @@ impl Call {
     }
 }
 
-/// One call. A filter of 0.6.0 gives each report of results its own id, so each of these becomes a further call.
+/// Decodes a gateway's reports, usually into one [`Call`]. A filter of 0.6.0 gives each report of
+/// results its own id, so each of these becomes a further call.
 pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError> {
     let bytes = body.len();
     let Envelope {
@@ -115,16 +123,22 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
     if namespace.len().max(node.len()) > TEXT_BYTES_MAX {
         return Err(invalid("the namespace or the gateway's name is too long"));
     }
-    let (waited, differing_events) = (waits(waited, &namespace)?, reports(differing_events)?);
-    let mut calls = result_reports(results, &namespace, now)?;
+
+    let waited = decode_waits(waited, &namespace)?;
+    let differing_events = decode_observations(differing_events)?;
+    let mut calls = decode_result_reports(results, &namespace, now)?;
+    // The last report of results belongs to this call if it has the call's id.
     let results = calls.pop_if(|call| call.id == id).and_then(|call| call.results);
-    let (observations, refusals) = (reports(observations)?, reports(refusals)?);
+
+    let observations = decode_observations(observations)?;
+    let refusals = decode_observations(refusals)?;
     if lost.len() > REPORTS_MAX || lost.keys().any(|rule| rule.len() > TEXT_BYTES_MAX) {
         return Err(CallError::TooMany);
     }
-    let observations = observations.into_iter().map(with_run);
-    let observations = observations.collect::<Result<_, _>>()?;
-    let sender = worker.first_chunk().map(|start| (node, u32::from_be_bytes(*start)));
+    let observations = observations.into_iter().map(with_run).collect::<Result<_, _>>()?;
+
+    let sender =
+        worker.first_chunk().map(|start| Sender { node, worker: u32::from_be_bytes(*start) });
     let reported = Reported { namespace, observations, refusals, lost };
     calls.push(Call {
         id,
@@ -148,34 +162,38 @@ fn with_run(mut observation: Observation) -> Result<(Observation, Option<Observe
     if encoded.len() > RUN_BYTES_MAX {
         return Err(invalid("an observed request is too long"));
     }
-    let mut run =
-        decode_run(Message::decode(encoded.as_slice()).map_err(invalid)?).map_err(invalid)?;
+
+    let message = Message::decode(encoded.as_slice()).map_err(invalid)?;
+    let mut run = decode_run(message).map_err(invalid)?;
     run.claim.apply_masks();
     Ok((observation, Some(run)))
 }
 
 /// Decodes the results of requests that waited at the gateway. Skips those outside `namespace`, for which the caller is
 /// authorised.
-fn waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
+fn decode_waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
     if encoded.len() > REPORTS_MAX {
         return Err(CallError::TooMany);
     }
+
     let mut notes = Vec::new();
     for bytes in encoded {
         let waited = Waited::decode(bytes).map_err(invalid)?;
         let result = waited.result_of_any_version();
-        let claim = decode_one(waited.claim.into()).0.map_err(invalid)?;
-        let note = Note::after_waiting(&claim, result, waited.status.try_into().map_err(invalid)?);
-        notes.extend(
-            note.filter(|it| {
-                it.seen_by_client().is_some_and(|(who, _)| who.namespace == namespace)
-            }),
-        );
+        let (claim, _) = decode_one(waited.claim.into());
+        let claim = claim.map_err(invalid)?;
+        let status = waited.status.try_into().map_err(invalid)?;
+
+        if let Some(note) = Note::after_waiting(&claim, result, status)
+            && note.seen_by_client().is_some_and(|(who, _)| who.namespace == namespace)
+        {
+            notes.push(note);
+        }
     }
     Ok(notes)
 }
 
-fn result_reports(
+fn decode_result_reports(
     encoded: Vec<Bytes>,
     namespace: &str,
     now: StoreTime,
@@ -183,17 +201,21 @@ fn result_reports(
     if encoded.len() > REPORTS_MAX {
         return Err(CallError::TooMany);
     }
-    let (mut calls, mut room) = (Vec::new(), RESULT_COUNTS_MAX);
+
+    let mut calls = Vec::new();
+    let mut counts_left = RESULT_COUNTS_MAX;
     for report in encoded {
         let bytes = report.len();
         let ResultEnvelope { id, ago_us, counts, misses } =
             ResultEnvelope::decode(report).map_err(invalid)?;
-        room = room.checked_sub(counts.len() + misses.len()).ok_or(CallError::TooMany)?;
+        counts_left =
+            counts_left.checked_sub(counts.len() + misses.len()).ok_or(CallError::TooMany)?;
+
         let report = Report {
             namespace: namespace.to_owned(),
             at_s: seconds(StoreTime(now.0.saturating_sub(ago_us))),
-            counts: counts.into_iter().map(result_count).collect::<Result<_, _>>()?,
-            misses: misses.into_iter().map(miss_count).collect::<Result<_, _>>()?,
+            counts: counts.into_iter().map(decode_result_count).collect::<Result<_, _>>()?,
+            misses: misses.into_iter().map(decode_miss_count).collect::<Result<_, _>>()?,
         };
         let reported = Reported { namespace: namespace.to_owned(), ..Reported::default() };
         calls.push(Call {
@@ -208,12 +230,14 @@ fn result_reports(
     Ok(calls)
 }
 
-fn result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
+fn decode_result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
     let wire::ResultCount { rule, client, result, requests, headline, is_fixed_client, conflicts } =
         Message::decode(bytes).map_err(invalid)?;
-    let (requests, result) = (checked(requests, &[&rule, &client])?, RequestResult::named(&result));
+    let requests = checked_count(requests, &[&rule, &client])?;
+    let result = RequestResult::named(&result);
     let conflicts_of_old_filter =
         if result == RequestResult::RequestInProgress { requests } else { 0 };
+
     Ok(ResultCount {
         rule,
         client,
@@ -225,14 +249,14 @@ fn result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
     })
 }
 
-fn miss_count(bytes: Bytes) -> Result<((MissKind, String), u64), CallError> {
+fn decode_miss_count(bytes: Bytes) -> Result<((MissKind, String), u64), CallError> {
     let wire::MissCount { rule, reason, request, may_pay, requests } =
         Message::decode(bytes).map_err(invalid)?;
-    let requests = checked(requests, &[&rule, &reason, &request])?;
+    let requests = checked_count(requests, &[&rule, &reason, &request])?;
     Ok(((MissKind { rule, reason, may_pay }, request), requests))
 }
 
-fn checked(requests: u64, names: &[&str]) -> Result<u64, CallError> {
+fn checked_count(requests: u64, names: &[&str]) -> Result<u64, CallError> {
     if names.iter().any(|name| name.len() > TEXT_BYTES_MAX) {
         return Err(invalid("a text is too long"));
     }
@@ -245,17 +269,19 @@ pub(super) fn reply() -> Vec<u8> {
     ObservationsReply { knows_orders: true, counts_once: true }.encode_to_vec()
 }
 
-fn reports(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallError> {
+fn decode_observations(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallError> {
     if encoded.len() > REPORTS_MAX {
         return Err(CallError::TooMany);
     }
+
     let reports = encoded.into_iter().map(Observation::decode);
     let reports = reports.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
-    if !reports.iter().all(is_short) {
-        return Err(CallError::Undecodable("a text is too long".to_owned()));
+
+    if !reports.iter().all(has_valid_lengths) {
+        return Err(invalid("a text is too long"));
     }
     if !reports.iter().filter_map(|report| report.order.as_ref()).all(is_valid_order) {
-        return Err(CallError::Undecodable("an order is invalid".to_owned()));
+        return Err(invalid("an order is invalid"));
     }
     Ok(reports)
 }
@@ -271,9 +297,16 @@ fn is_valid_order(order: &ObservedOrder) -> bool {
         && order.label.len() <= TEXT_BYTES_MAX
 }
 
-fn is_short(it: &Observation) -> bool {
-    let texts = [&it.rule, &it.client, &it.request, &it.request_id, &it.rejected, &it.event_id];
-    let digests = [&it.name, &it.fingerprint];
+fn has_valid_lengths(report: &Observation) -> bool {
+    let texts = [
+        &report.rule,
+        &report.client,
+        &report.request,
+        &report.request_id,
+        &report.rejected,
+        &report.event_id,
+    ];
+    let digests = [&report.name, &report.fingerprint];
     texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX)
         && digests.iter().all(|digest| digest.len() <= 32)
 }

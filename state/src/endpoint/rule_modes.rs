@@ -22,7 +22,11 @@ pub struct RuleModes {
 }
 
 /// A namespace, and the hash of a configuration in it.
-type Configuration = (String, Vec<u8>);
+#[derive(Debug, PartialEq, Eq)]
+struct Configuration {
+    namespace: String,
+    hash: Vec<u8>,
+}
 
 /// The rules of each filter configuration, shared by all workers that run it. The latest entry comes last.
 #[derive(Debug, Default)]
@@ -37,7 +41,8 @@ impl Configurations {
         {
             return;
         }
-        let configuration = (namespace.to_owned(), hash.to_vec());
+
+        let configuration = Configuration { namespace: namespace.to_owned(), hash: hash.to_vec() };
         self.0.retain(|(other, _)| *other != configuration);
         if self.0.len() >= CONFIGURATIONS_MAX {
             self.0.pop_front();
@@ -47,9 +52,8 @@ impl Configurations {
 
     pub(super) fn get(&self, namespace: &str, hash: &[u8]) -> Option<Arc<RuleModes>> {
         let mut latest_first = self.0.iter().rev();
-        let (_, rules) = latest_first.find(|((its_namespace, its_hash), _)| {
-            its_namespace == namespace && its_hash == hash
-        })?;
+        let (_, rules) =
+            latest_first.find(|(known, _)| known.namespace == namespace && known.hash == hash)?;
         Some(Arc::clone(rules))
     }
 }

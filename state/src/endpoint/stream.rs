@@ -19,7 +19,8 @@ use latchkey_core::wire::stream::{BATCH, GO_AWAY, NOT_APPLIED, OBSERVATIONS, PIN
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::{CallError, Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, check, problem};
+use super::tokens::Access;
+use super::{CallError, Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, authenticate, problem};
 
 const GRPC: &str = "application/grpc";
 
@@ -40,19 +41,27 @@ const GRACE: Duration = Duration::from_secs(1);
 pub struct IsCrowded(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
 /// The gRPC stream over which one Envoy worker sends its calls.
-struct Calls {
+struct CallStream {
     endpoint: Endpoint,
     head: Parts,
     body: BodyDataStream,
     /// Bytes that were received but not consumed yet.
-    rest: Bytes,
+    buffered: Bytes,
     going_away: watch::Receiver<bool>,
     ends_at: Option<Instant>,
 }
 
+/// The beginning of a filter's message.
+struct Header {
+    /// The kind of call, such as [`BATCH`].
+    kind: u8,
+    /// How many bytes of the message follow.
+    length: u32,
+}
+
 pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    if let Err(error) = check(&head, &endpoint.tokens(), GRPC) {
+    if let Err(error) = authenticate(&head, &endpoint.tokens(), GRPC) {
         return error.into_response();
     }
     if head.extensions.get::<IsCrowded>().is_some_and(|IsCrowded(is_crowded)| is_crowded()) {
@@ -63,91 +72,115 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
     if let Err(error) = endpoint.reject_while_store_is_lost().await {
         return error.into_response();
     }
+
     let mut going_away = endpoint.0.going_away.subscribe();
     if *going_away.borrow() {
         going_away.mark_changed();
     }
     let body = body.into_data_stream();
-    let calls = Calls { endpoint, head, body, rest: Bytes::new(), going_away, ends_at: None };
+    let stream =
+        CallStream { endpoint, head, body, buffered: Bytes::new(), going_away, ends_at: None };
+
     // With an async closure, optimised builds fail with a cycle (E0391).
-    let replies = unfold(calls, |mut calls| async move { Some((calls.next().await?, calls)) });
-    let messages = iter([message(200, &[])]).chain(replies).map(Ok::<_, Infallible>);
+    let replies = unfold(stream, |mut stream| async move { Some((stream.next().await?, stream)) });
+    let messages = iter([encode_message(200, &[])]).chain(replies).map(Ok::<_, Infallible>);
     // A stream ends so that Envoy picks a server again. Behind a load balancer, that needs a new connection.
     ([(CONTENT_TYPE, GRPC), (CONNECTION, "close")], Body::from_stream(messages)).into_response()
 }
 
-impl Calls {
+impl CallStream {
     /// The next message for the filter. `None` ends the stream.
     async fn next(&mut self) -> Option<Bytes> {
         let ends_at = self.ends_at.unwrap_or_else(|| Instant::now() + IDLE);
         if Instant::now() >= ends_at {
             return None;
         }
-        while self.rest.is_empty() {
+
+        while self.buffered.is_empty() {
             tokio::select! {
                 biased;
                 _ = self.going_away.changed(), if self.ends_at.is_none() => {
                     self.ends_at = Some(Instant::now() + GRACE);
-                    return Some(message(GO_AWAY, &[]));
+                    return Some(encode_message(GO_AWAY, &[]));
                 }
-                bytes = timeout_at(ends_at, self.body.next()) => self.rest = bytes.ok()??.ok()?,
+                bytes = timeout_at(ends_at, self.body.next()) => self.buffered = bytes.ok()??.ok()?,
             }
         }
-        let until = Instant::now() + REQUEST_TIMEOUT;
-        let [0, a, b, c, d, kind] = *self.read(PREFIX_BYTES + 1, until).await.ok()? else {
-            return None;
-        };
-        let length = u32::from_be_bytes([a, b, c, d]).checked_sub(1)?;
-        let result = self.call(kind, length, until).await;
+
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let Header { kind, length } = self.read_header(deadline).await?;
+        let result = self.serve_call(kind, length, deadline).await;
         if kind == BATCH {
-            self.endpoint.count(&result);
+            self.endpoint.meter_batch(&result);
         }
+
         Some(match result {
-            Ok(reply) => message(200, &reply),
+            Ok(reply) => encode_message(200, &reply),
             Err(error) => {
                 // End the stream, since the rest of the request may be unread. Filters end it after a failure anyway.
                 self.ends_at = Some(Instant::now());
                 let is_not_applied = matches!(error, CallError::StoreLost(_));
                 let status = if is_not_applied { NOT_APPLIED } else { error.status().as_u16() };
-                message(status, error.detail().as_bytes())
+                encode_message(status, error.detail().as_bytes())
             }
         })
     }
 
-    async fn call(&mut self, kind: u8, length: u32, until: Instant) -> Result<Vec<u8>, CallError> {
+    /// `None` if the header is late or incomplete, or the message is compressed or empty.
+    async fn read_header(&mut self, deadline: Instant) -> Option<Header> {
+        let bytes = self.read(PREFIX_BYTES + 1, deadline).await.ok()?;
+        let [0, a, b, c, d, kind] = *bytes else { return None };
+        // The length in gRPC's prefix includes the byte with the kind.
+        let length = u32::from_be_bytes([a, b, c, d]).checked_sub(1)?;
+        Some(Header { kind, length })
+    }
+
+    async fn serve_call(
+        &mut self,
+        kind: u8,
+        length: u32,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, CallError> {
         // The token may have expired or been removed since the last message.
         let tokens = self.endpoint.tokens();
-        let access = check(&self.head, &tokens, GRPC)?;
+        let access = authenticate(&self.head, &tokens, GRPC)?;
         if length > REQUEST_BYTES_MAX {
             return Err(CallError::TooLarge);
         }
-        let _room = self.endpoint.0.bodies.room(Endpoint::share(access), length, until).await?;
-        let body = self.read(length as usize, until).await?;
+
+        let quota = access.and_then(Access::body_quota);
+        let _room = self.endpoint.0.bodies.reserve(quota, length, deadline).await?;
+        let body = self.read(length as usize, deadline).await?;
+
         match kind {
             PING => Ok(Vec::new()),
-            BATCH => self.endpoint.apply(body, access).await,
-            OBSERVATIONS => self.endpoint.note(body, access).await,
+            BATCH => self.endpoint.apply_batch(body, access).await,
+            OBSERVATIONS => self.endpoint.accept_reports(body, access).await,
             _ => Err(CallError::Undecodable(format!("unknown kind {kind}"))),
         }
     }
 
-    async fn read(&mut self, length: usize, until: Instant) -> Result<Bytes, CallError> {
-        if length <= self.rest.len() {
-            return Ok(self.rest.split_to(length));
+    async fn read(&mut self, length: usize, deadline: Instant) -> Result<Bytes, CallError> {
+        if length <= self.buffered.len() {
+            return Ok(self.buffered.split_to(length));
         }
+
         let mut bytes = Vec::with_capacity(length);
         loop {
-            bytes.extend_from_slice(&self.rest.split_to(self.rest.len().min(length - bytes.len())));
+            let available = self.buffered.len().min(length - bytes.len());
+            bytes.extend_from_slice(&self.buffered.split_to(available));
             if bytes.len() == length {
                 return Ok(bytes.into());
             }
-            let more = timeout_at(until, self.body.next()).await.map_err(|_| CallError::TooSlow)?;
-            self.rest = more.and_then(Result::ok).ok_or(CallError::BrokenOff)?;
+
+            let more =
+                timeout_at(deadline, self.body.next()).await.map_err(|_| CallError::TooSlow)?;
+            self.buffered = more.and_then(Result::ok).ok_or(CallError::Incomplete)?;
         }
     }
 }
 
-fn message(status: u16, body: &[u8]) -> Bytes {
+fn encode_message(status: u16, body: &[u8]) -> Bytes {
     // The length fits in a `u32`, because replies have at most a few MiB.
     let length = u32::try_from(body.len() + 2).unwrap_or(u32::MAX);
     [&[0][..], &length.to_be_bytes(), &status.to_be_bytes(), body].concat().into()

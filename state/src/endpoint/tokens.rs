@@ -36,7 +36,7 @@ pub(super) struct Access {
     /// Whether a rejection of this token or certificate has already been logged.
     logged: AtomicBool,
     /// This caller's memory quota for request bodies, in bytes.
-    pub(super) bodies: Arc<Semaphore>,
+    bodies: Arc<Semaphore>,
 }
 
 #[derive(Clone)]
@@ -78,14 +78,7 @@ pub enum TokenError {
 impl Tokens {
     /// The sum of the first two bytes of each entry's digest, so that the order of the lines does not count.
     pub(super) fn checksum(&self) -> Option<u16> {
-        let of_access = |access: &Access| {
-            let [high, low, ..] = match &access.proof {
-                Proof::Token(token) => *token,
-                Proof::Certificate(name) => digest(name.as_bytes()),
-            };
-            u16::from_be_bytes([high, low])
-        };
-        self.0.iter().map(of_access).reduce(u16::wrapping_add)
+        self.0.iter().map(|access| access.proof.checksum()).reduce(u16::wrapping_add)
     }
 
     /// Every caller is accepted.
@@ -101,8 +94,9 @@ impl Tokens {
     pub fn parse(text: &str) -> Result<Self, TokenError> {
         let mut all = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
-            all.extend(read_line(line, text)?);
+            all.extend(parse_line(line, text)?);
         }
+
         match all.len() {
             0 => Err(TokenError::None),
             1..=TOKENS_MAX => Ok(Self(all.into())),
@@ -119,12 +113,12 @@ impl Tokens {
     /// Whether gateways are known by their certificates.
     #[must_use]
     pub fn need_certificates(&self) -> bool {
-        self.0.iter().any(|it| matches!(it.proof, Proof::Certificate(_)))
+        self.0.iter().any(|access| matches!(access.proof, Proof::Certificate(_)))
     }
 
     /// The numbers of the token file's lines that have an expiry date, and when they expire.
     pub(super) fn expiries(&self) -> Vec<(usize, SystemTime)> {
-        self.0.iter().filter_map(|it| Some((it.line, it.expires?))).collect()
+        self.0.iter().filter_map(|access| Some((access.line, access.expires?))).collect()
     }
 
     /// Authenticates a caller at `now` by its `Authorization` header or its certificate's `names`, and returns its
@@ -140,12 +134,14 @@ impl Tokens {
         if self.is_none() {
             return Ok(None);
         }
+
         let presented = authorization.and_then(bearer).map(digest);
-        let (mut by_token, mut by_certificate) = (None, None);
+        let mut by_token = None;
+        let mut by_certificate = None;
         for access in self.0.iter() {
             match &access.proof {
-                Proof::Token(good) => {
-                    if presented.is_some_and(|it| good.ct_eq(&it).into()) {
+                Proof::Token(expected) => {
+                    if presented.is_some_and(|presented| expected.ct_eq(&presented).into()) {
                         by_token = Some(access);
                     }
                 }
@@ -153,6 +149,7 @@ impl Tokens {
                 Proof::Certificate(_) => {}
             }
         }
+
         let access = by_token.or(by_certificate).ok_or(Denied)?;
         if access.expires.is_some_and(|end| end <= now) {
             access.log_once("it has expired");
@@ -177,11 +174,16 @@ impl std::fmt::Debug for Tokens {
 impl Access {
     /// Whether the token or certificate allows keys in this namespace.
     pub(super) fn allows(&self, namespace: &str) -> bool {
-        !self.is_limited() || self.namespaces.iter().any(|it| it == namespace)
+        !self.is_limited() || self.namespaces.iter().any(|allowed| allowed == namespace)
     }
 
     pub(super) const fn is_limited(&self) -> bool {
         !self.namespaces.is_empty()
+    }
+
+    /// The caller's own memory quota for bodies, if the caller is limited to namespaces.
+    pub(super) fn body_quota(&self) -> Option<&Arc<Semaphore>> {
+        self.is_limited().then_some(&self.bodies)
     }
 
     /// Logs why this token or certificate was rejected, but only the first time.
@@ -189,6 +191,18 @@ impl Access {
         if !self.logged.swap(true, Ordering::Relaxed) {
             warn!(line = self.line, why, "refused a gateway of the token file");
         }
+    }
+}
+
+// === impl Proof ===
+
+impl Proof {
+    fn checksum(&self) -> u16 {
+        let [high, low, ..] = match self {
+            Self::Token(token) => *token,
+            Self::Certificate(name) => digest(name.as_bytes()),
+        };
+        u16::from_be_bytes([high, low])
     }
 }
 
@@ -201,26 +215,25 @@ impl std::fmt::Debug for Proof {
     }
 }
 
-fn read_line(line: usize, text: &str) -> Result<Vec<Access>, TokenError> {
-    let (mut proofs, mut namespaces, mut expires) = (Vec::new(), Vec::new(), None);
+fn parse_line(line: usize, text: &str) -> Result<Vec<Access>, TokenError> {
+    let mut proofs = Vec::new();
+    let mut namespaces = Vec::new();
+    let mut expires = None;
     for word in text.split_ascii_whitespace() {
-        match setting(word) {
-            None => proofs.push(token(line, word)?),
+        match split_setting(word) {
+            None => proofs.push(parse_token(line, word)?),
             Some(("certificate", name)) => proofs.push(Proof::Certificate(name.to_owned())),
             Some(("namespace", names)) => {
                 namespaces.extend(names.split(',').map(str::to_owned));
             }
-            Some(("expires", date)) => {
-                let start = humantime::parse_rfc3339(&format!("{date}T00:00:00Z"));
-                expires =
-                    Some(start.map_err(|_| TokenError::Date(line))? + Duration::from_secs(DAY_S));
-            }
+            Some(("expires", date)) => expires = Some(end_of_day(line, date)?),
             Some(_) => return Err(TokenError::Unknown(line)),
         }
     }
     if proofs.is_empty() && !text.trim().is_empty() {
         return Err(TokenError::Nothing(line));
     }
+
     let access = |proof| Access {
         proof,
         namespaces: namespaces.clone(),
@@ -232,14 +245,20 @@ fn read_line(line: usize, text: &str) -> Result<Vec<Access>, TokenError> {
     Ok(proofs.into_iter().map(access).collect())
 }
 
+fn end_of_day(line: usize, date: &str) -> Result<SystemTime, TokenError> {
+    let start = humantime::parse_rfc3339(&format!("{date}T00:00:00Z"))
+        .map_err(|_| TokenError::Date(line))?;
+    Ok(start + Duration::from_secs(DAY_S))
+}
+
 /// Splits a `name=value` setting. A Base64 token is not mistaken for a setting, because it has `=` only at its end.
-fn setting(word: &str) -> Option<(&str, &str)> {
+fn split_setting(word: &str) -> Option<(&str, &str)> {
     let (name, value) = word.split_once('=')?;
     let is_name = name.bytes().all(|byte| byte.is_ascii_lowercase());
     (is_name && !value.trim_matches('=').is_empty()).then_some((name, value))
 }
 
-fn token(line: usize, word: &str) -> Result<Proof, TokenError> {
+fn parse_token(line: usize, word: &str) -> Result<Proof, TokenError> {
     if !word.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(TokenError::Unsendable(line));
     }
