@@ -37,17 +37,18 @@ struct Period {
 }
 
 impl Allowances {
-    /// Whether `subject`, such as a key or a client, fits in the quota `share`. Each period admits the first `most`
+    /// Whether `subject`, such as a key or a client, fits in the quota `share`. Each period admits the first `limit`
     /// distinct subjects.
     pub(crate) fn admit(
         &self,
         share: Share<'_>,
         subject: &[u8],
-        most: u32,
+        limit: u32,
         now: StoreTime,
     ) -> bool {
-        let (share_hash, subject_hash) =
-            (self.hasher.hash_one(share), self.hasher.hash_one(subject));
+        let share_hash = self.hasher.hash_one(share);
+        let subject_hash = self.hasher.hash_one(subject);
+
         let mut periods = self.periods.lock();
         if periods.get(&share_hash).is_none_or(|period| period.ends_at < now) {
             periods.retain(|_, period| period.ends_at >= now);
@@ -55,21 +56,23 @@ impl Allowances {
                 return false;
             }
         }
+
         let period = periods.entry(share_hash).or_insert_with(|| Period {
             ends_at: now.plus(share.lifetime_us),
             subjects: HashSet::new(),
         });
-        if period.subjects.len() < most as usize {
+        if period.subjects.len() < limit as usize {
             period.subjects.insert(subject_hash);
         }
         period.subjects.contains(&subject_hash)
     }
 
-    /// Whether `subject`, a key or a client, gets no place in the quota `share`, because `most` others fill it.
-    pub(crate) fn excludes(&self, share: Share<'_>, subject: &[u8], most: u32) -> bool {
-        self.periods.lock().get(&self.hasher.hash_one(share)).is_some_and(|period| {
-            period.subjects.len() >= most as usize
-                && !period.subjects.contains(&self.hasher.hash_one(subject))
-        })
+    /// Whether `subject`, a key or a client, gets no place in the quota `share`, because `limit` others fill it.
+    pub(crate) fn excludes(&self, share: Share<'_>, subject: &[u8], limit: u32) -> bool {
+        let periods = self.periods.lock();
+        let Some(period) = periods.get(&self.hasher.hash_one(share)) else { return false };
+
+        let is_full = period.subjects.len() >= limit as usize;
+        is_full && !period.subjects.contains(&self.hasher.hash_one(subject))
     }
 }

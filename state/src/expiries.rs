@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
-use latchkey_core::time::{HOUR_US, MINUTE_US};
+use latchkey_core::time::{HOUR_US, MINUTE_US, StoreTime};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tracing::warn;
@@ -58,6 +58,7 @@ impl Expiry {
         if !record.has_expired(moment.now, moment.is_clock_in_doubt) || !record.is_undecided() {
             return None;
         }
+
         let subject = &record.subject;
         Some(Self {
             identity: Identity(name.0).to_hex(),
@@ -82,6 +83,17 @@ impl Expiry {
         Name(digest.finalize().into())
     }
 
+    /// Whether the expiry was found at least `age_us` ago, and no server has just reserved it.
+    fn can_be_taken(&self, age_us: u64, now: StoreTime) -> bool {
+        let is_old_enough = self.noted_at_us.abs_diff(now.0) >= age_us;
+        let is_taken = self.taken_at_us.is_some_and(|at_us| at_us.abs_diff(now.0) < TAKEN_US);
+        is_old_enough && !is_taken
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        serde_json::from_str(text).ok()
+    }
+
     fn text(&self) -> String {
         // Serialising strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
@@ -97,8 +109,8 @@ impl Expiry {
             upstream_key,
             request_id,
             identity,
-            "a key has expired undecided, so its next retry runs as a new request. Ask the upstream whether \
-             the request went through"
+            "a key has expired undecided, so its next retry runs as a new request. Ask the \
+             upstream whether the request went through"
         );
     }
 }
@@ -125,8 +137,10 @@ impl ExpiryNotes {
         if by_name.is_empty() {
             return Ok(());
         }
+
         let notes = by_name.iter().map(|(name, expiry)| (*name, expiry.text(), Kept::Listed));
         let answers = self.side_data.add_all(Collection::Expired, notes.collect()).await;
+
         let mut result = Ok(());
         for (expiry, answer) in by_name.values().zip(answers) {
             match answer {
@@ -154,18 +168,17 @@ impl ExpiryNotes {
     pub async fn take_of_age(&self, age_us: u64, limit: usize) -> Result<Vec<Expiry>, StoreError> {
         let listed = self.side_data.store.list(Collection::Expired, None, limit).await?;
         let names: Vec<_> = listed.into_iter().map(|(name, _)| name).collect();
+
         let take = |_, text: Option<&str>, moment: Moment| {
-            let expiry = text.and_then(|text| serde_json::from_str::<Expiry>(text).ok());
-            let Some(mut expiry) = expiry else { return (None, None) };
-            if expiry.noted_at_us.abs_diff(moment.now.0) < age_us {
-                return (None, None);
+            if let Some(mut expiry) = text.and_then(Expiry::parse)
+                && expiry.can_be_taken(age_us, moment.now)
+            {
+                expiry.taken_at_us = Some(moment.now.0);
+                return (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry));
             }
-            if expiry.taken_at_us.is_some_and(|at_us| at_us.abs_diff(moment.now.0) < TAKEN_US) {
-                return (None, None);
-            }
-            expiry.taken_at_us = Some(moment.now.0);
-            (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry))
+            (None, None)
         };
+
         let mut taken = Vec::new();
         for answer in self.side_data.update_all(Collection::Expired, &names, take).await {
             match answer {
@@ -184,7 +197,8 @@ impl ExpiryNotes {
     pub async fn finish(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
         let names: Vec<_> = expiries.iter().map(Expiry::name).collect();
         let finish = |_, _: Option<&str>, moment: Moment| {
-            (Some(Text::Put(String::new(), Kept::Until(moment.now.plus(REPORTED_US)))), ())
+            let kept = Kept::Until(moment.now.plus(REPORTED_US));
+            (Some(Text::Put(String::new(), kept)), ())
         };
         self.side_data.update_all(Collection::Expired, &names, finish).await.into_iter().collect()
     }

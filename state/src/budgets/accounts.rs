@@ -12,7 +12,7 @@ use crate::tables::side_data::{SideData, Text, busy};
 use crate::{Collection, Kept, Name, StoreError, Value};
 
 /// How many accounts of retry budgets are cached. An uncached account costs one more round trip to the store.
-const KNOWN_MAX: usize = 4096;
+const CACHED_MAX: usize = 4096;
 
 /// The accounts of all retry budgets.
 ///
@@ -25,21 +25,21 @@ pub struct Accounts {
     side_data: SideData,
     waiting: Mutex<Vec<WaitingPosting>>,
     /// The retry budgets' accounts as this server last wrote them. The task that calls the store holds the lock.
-    known: tokio::sync::Mutex<HashMap<Name, Value>>,
+    cache: tokio::sync::Mutex<HashMap<Name, Value>>,
 }
 
 #[derive(Debug)]
 struct WaitingPosting {
     account: AccountId,
     posting: Posting,
-    answer: oneshot::Sender<Result<Posted, StoreError>>,
+    sender: oneshot::Sender<Result<Posted, StoreError>>,
 }
 
 impl Accounts {
     /// The retry budgets' accounts in the store of `side_data`. A server needs only one such value.
     #[must_use]
     pub fn new(side_data: SideData) -> Self {
-        Self { side_data, waiting: Mutex::default(), known: tokio::sync::Mutex::default() }
+        Self { side_data, waiting: Mutex::default(), cache: tokio::sync::Mutex::default() }
     }
 
     /// Applies deposits, withdrawals and refunds to retry budgets, and returns the results in their order. A missing
@@ -48,49 +48,64 @@ impl Accounts {
         &self,
         postings: Vec<(AccountId, Posting)>,
     ) -> Vec<Result<Posted, StoreError>> {
-        let mut answers = Vec::with_capacity(postings.len());
-        {
-            // Queue under one lock, so that these updates of retry budgets all end up in the same batch.
-            let mut waiting = self.waiting.lock();
-            for (account, posting) in postings {
-                let (answer, receiver) = oneshot::channel();
-                waiting.push(WaitingPosting { account, posting, answer });
-                answers.push(receiver);
-            }
-        }
-        let mut known = self.known.lock().await;
+        let mut receivers = self.enqueue(postings);
+
+        let mut cache = self.cache.lock().await;
         // An earlier caller's batch may already have written these updates to the store.
-        if answers.first().is_some_and(oneshot::Receiver::is_empty) {
-            self.post_all_waiting(&mut known).await;
+        if receivers.first().is_some_and(oneshot::Receiver::is_empty) {
+            self.post_all_waiting(&mut cache).await;
         }
-        answers.iter_mut().map(|answer| answer.try_recv().unwrap_or_else(|_| Err(busy()))).collect()
+
+        receivers
+            .iter_mut()
+            .map(|receiver| receiver.try_recv().unwrap_or_else(|_| Err(busy())))
+            .collect()
+    }
+
+    /// Queues `postings`, and returns a receiver for the result of each.
+    fn enqueue(
+        &self,
+        postings: Vec<(AccountId, Posting)>,
+    ) -> Vec<oneshot::Receiver<Result<Posted, StoreError>>> {
+        let mut receivers = Vec::with_capacity(postings.len());
+        // Queue under one lock, so that these updates of retry budgets all end up in the same batch.
+        let mut waiting = self.waiting.lock();
+        for (account, posting) in postings {
+            let (sender, receiver) = oneshot::channel();
+            waiting.push(WaitingPosting { account, posting, sender });
+            receivers.push(receiver);
+        }
+        receivers
     }
 
     /// Writes each retry budget's account once, with all of its queued updates.
-    async fn post_all_waiting(&self, known: &mut HashMap<Name, Value>) {
-        if known.len() > KNOWN_MAX {
-            known.clear();
+    async fn post_all_waiting(&self, cache: &mut HashMap<Name, Value>) {
+        if cache.len() > CACHED_MAX {
+            cache.clear();
         }
+
         let all_waiting = std::mem::take(&mut *self.waiting.lock());
         let mut by_account = BTreeMap::<AccountId, Vec<WaitingPosting>>::new();
         for waiting in all_waiting {
-            let has_given_up = waiting.answer.is_closed();
+            let has_given_up = waiting.sender.is_closed();
             if !has_given_up {
                 by_account.entry(waiting.account.clone()).or_default().push(waiting);
             }
         }
+
         let names: Vec<_> = by_account.keys().map(|id| Name(id.digest())).collect();
         let accounts: Vec<_> = by_account.into_iter().collect();
-        let decide = |at: usize, text: Option<&str>, moment: Moment| {
-            let (id, postings) = &accounts[at];
+        let decide = |index: usize, text: Option<&str>, moment: Moment| {
+            let (id, postings) = &accounts[index];
             post_to_account(id, text, postings, moment.now)
         };
         let results =
-            self.side_data.update_known(Collection::Accounts, &names, known, decide).await;
+            self.side_data.update_known(Collection::Accounts, &names, cache, decide).await;
+
         for ((_, postings), result) in accounts.into_iter().zip(results) {
-            for (nth, waiting) in postings.into_iter().enumerate() {
-                let posted = result.as_ref().map(|posted| posted[nth]).map_err(Clone::clone);
-                let _may_be_gone = waiting.answer.send(posted);
+            for (index, waiting) in postings.into_iter().enumerate() {
+                let posted = result.as_ref().map(|posted| posted[index]).map_err(Clone::clone);
+                let _may_be_gone = waiting.sender.send(posted);
             }
         }
     }
@@ -115,16 +130,17 @@ fn post_to_account(
     now: StoreTime,
 ) -> (Option<Text>, Vec<Posted>) {
     let mut account = parse(text);
-    let mut answers = Vec::with_capacity(postings.len());
+    let mut results = Vec::with_capacity(postings.len());
     let mut has_changed = false;
     for WaitingPosting { posting, .. } in postings {
         let posted = account.post(posting, now);
         // A denied retry token causes no write, unless the same update also credits first executions to the budget.
         has_changed |= posted == Posted::Done || posting.firsts > 0;
-        answers.push(posted);
+        results.push(posted);
     }
+
     let kept = Kept::Until(account.expires_at(id.window_s));
-    (has_changed.then(|| Text::Put(account.to_string(), kept)), answers)
+    (has_changed.then(|| Text::Put(account.to_string(), kept)), results)
 }
 
 /// Parses a retry budget's account. A damaged account counts as empty, and is accurate again after one window.

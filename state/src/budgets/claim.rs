@@ -7,6 +7,8 @@ use latchkey_core::time::StoreTime;
 
 /// A claim that has a retry budget.
 pub(super) struct BudgetedClaim {
+    /// The index of the claim in its batch, and of its result.
+    pub(super) index: usize,
     pub(super) identity: Identity,
     pub(super) void_after: StoreTime,
     claim: Claim,
@@ -16,12 +18,17 @@ pub(super) struct BudgetedClaim {
 
 impl BudgetedClaim {
     /// `None` unless `operation` is a claim that has a retry budget.
-    pub(super) fn of(operation: &Operation) -> Option<Self> {
+    pub(super) fn of(index: usize, operation: &Operation) -> Option<Self> {
         let Event::Filter { void_after, event: FilterEvent::Claim(claim) } = &operation.event
         else {
             return None;
         };
-        (claim.budget != Budget::default()).then(|| Self {
+        if claim.budget == Budget::default() {
+            return None;
+        }
+
+        Some(Self {
+            index,
             identity: operation.identity,
             void_after: *void_after,
             claim: claim.clone(),
@@ -47,15 +54,15 @@ impl BudgetedClaim {
 
     /// The claim with its budget, so a re-execution still needs a retry token.
     pub(super) fn with_budget(&self) -> Operation {
-        self.under(self.claim.budget)
+        self.to_operation(self.claim.budget)
     }
 
     /// The claim without its budget, to send after its retry tokens are withdrawn.
     pub(super) fn without_budget(&self) -> Operation {
-        self.under(Budget::default())
+        self.to_operation(Budget::default())
     }
 
-    fn under(&self, budget: Budget) -> Operation {
+    fn to_operation(&self, budget: Budget) -> Operation {
         let claim = Claim { budget, ..self.claim.clone() };
         let event = Event::Filter { void_after: self.void_after, event: FilterEvent::Claim(claim) };
         Operation { identity: self.identity, event }

@@ -25,11 +25,17 @@ const CHUNK: usize = 200;
 
 /// The limits of each retry budget in use, and when this server wrote them to the store.
 #[derive(Debug, Default)]
-pub(super) struct Known {
-    written: Mutex<BTreeMap<AccountId, (Limits, StoreTime)>>,
+pub(super) struct KnownBudgets {
+    written: Mutex<BTreeMap<AccountId, WrittenLimits>>,
     unwritten: Mutex<BTreeMap<AccountId, Limits>>,
     /// Counts the uses of retry budgets that were not recorded, because the list of budgets was full.
     pub(super) dropped: DropCounter,
+}
+
+#[derive(Debug)]
+struct WrittenLimits {
+    limits: Limits,
+    at: StoreTime,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -43,7 +49,7 @@ struct StoredBudget {
     used_at_us: u64,
 }
 
-impl Known {
+impl KnownBudgets {
     pub(super) fn note<'a>(
         &self,
         accounts: impl Iterator<Item = (&'a AccountId, Limits)>,
@@ -52,30 +58,32 @@ impl Known {
         let mut written = self.written.lock();
         let mut unwritten = self.unwritten.lock();
         for (id, limits) in accounts {
-            let is_current = |(known, at): &(Limits, StoreTime)| {
-                *known == limits && now.since(*at) < BUDGET_REWRITTEN_US
-            };
             // Reserve extra room for the budgets of rules: rules are few, but each user of an app can be a client.
-            let has_room = written.len() < KNOWN_MAX * if id.client.is_some() { 1 } else { 2 };
-            if written.get(id).map_or(has_room, |entry| !is_current(entry)) {
-                written.insert(id.clone(), (limits, now));
-                unwritten.insert(id.clone(), limits);
-            } else if !written.contains_key(id) {
-                self.dropped.count_one();
+            let capacity = if id.client.is_some() { KNOWN_MAX } else { 2 * KNOWN_MAX };
+            match written.get(id) {
+                Some(known) if known.is_current(limits, now) => {}
+                None if written.len() >= capacity => self.dropped.count_one(),
+                Some(_) | None => {
+                    written.insert(id.clone(), WrittenLimits { limits, at: now });
+                    unwritten.insert(id.clone(), limits);
+                }
             }
         }
     }
 
     pub(super) async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
         let now = driver.moment().now;
-        self.written.lock().retain(|_, (_, at)| now.since(*at) < STATISTICS_KEPT_US);
+        self.written.lock().retain(|_, written| now.since(written.at) < STATISTICS_KEPT_US);
+
         let due: Vec<_> = self.unwritten.lock().extract_if(.., |_, _| true).take(CHUNK).collect();
         let names: Vec<_> = due.iter().map(|(id, _)| Name(id.digest())).collect();
-        let put = |place: usize, _, moment: Moment| {
-            let (id, limits) = due[place].clone();
-            (Some(RowChange::Put(StoredBudget::new(id, limits, moment.now), Kept::Listed)), ())
+        let put = |index: usize, _, moment: Moment| {
+            let (id, limits) = due[index].clone();
+            let row = StoredBudget::new(id, limits, moment.now);
+            (Some(RowChange::Put(row, Kept::Listed)), ())
         };
         let answers = table(driver).update_all(&names, put).await;
+
         let result = answers.into_iter().collect::<Result<(), _>>();
         if result.as_ref().is_err_and(StoreError::is_temporary) {
             self.unwritten.lock().extend(due);
@@ -96,8 +104,15 @@ impl Known {
             let id = AccountId { namespace, rule, client, window_s };
             all.insert(id, Limits { ratio_permille, min_per_s, window_s });
         }
+
         all.extend(unwritten);
         Ok(all)
+    }
+}
+
+impl WrittenLimits {
+    fn is_current(&self, limits: Limits, now: StoreTime) -> bool {
+        self.limits == limits && now.since(self.at) < BUDGET_REWRITTEN_US
     }
 }
 

@@ -33,13 +33,14 @@ pub struct Raises(BTreeMap<String, Raise>);
 
 /// A server's cache of the increases of retry budgets. Retries never wait for a refresh.
 #[derive(Debug, Default)]
-pub(super) struct LastRaises(Mutex<Last>);
+pub(super) struct RaiseCache(Mutex<Cached>);
 
 #[derive(Debug, Default)]
-struct Last {
+struct Cached {
     raises: Raises,
     read_at_us: u64,
-    is_needed: bool,
+    /// Whether a retry has used the cache since it was last read from the store.
+    was_used: bool,
 }
 
 impl Raises {
@@ -57,6 +58,20 @@ impl Raises {
     pub fn applied(&self, id: &AccountId, limits: Limits, now: StoreTime) -> Limits {
         limits.raised(self.of(id, now).map_or(0, |raise| raise.per_s))
     }
+
+    /// Sets a rule's increase. Drops those that have ended, and one more if there is no room.
+    fn insert(&mut self, key: String, raise: Raise, now: StoreTime) {
+        self.0.retain(|_, other| other.until_us > now.0);
+        if self.0.len() >= RULES_MAX && !self.0.contains_key(&key) {
+            self.0.pop_first();
+        }
+        self.0.insert(key, raise);
+    }
+
+    /// When the last increase ends.
+    fn ends_at(&self) -> StoreTime {
+        StoreTime(self.0.values().map(|raise| raise.until_us).max().unwrap_or(0))
+    }
 }
 
 fn table(driver: &Driver) -> Table<Raises> {
@@ -68,46 +83,48 @@ fn key(namespace: &str, rule: &str) -> String {
     format!("{namespace}\n{rule}")
 }
 
-impl LastRaises {
+impl RaiseCache {
     pub(super) fn applied(&self, id: &AccountId, limits: Limits, now: StoreTime) -> Limits {
-        let mut last = self.0.lock();
-        last.is_needed = true;
-        last.raises.applied(id, limits, now)
+        let mut cached = self.0.lock();
+        cached.was_used = true;
+        cached.raises.applied(id, limits, now)
     }
 
     /// Reloads the budget increases if their cache is stale and a retry has used it since the last read.
     pub(super) async fn refresh(&self, driver: &Driver) -> Result<(), StoreError> {
-        let is_due = |last: &Last| driver.moment().now.0.abs_diff(last.read_at_us) >= FRESH_US;
-        if Some(self.0.lock()).is_some_and(|last| last.is_needed && is_due(&last)) {
+        if self.needs_refresh(driver) {
             self.read(driver).await?;
         }
         Ok(())
     }
 
+    fn needs_refresh(&self, driver: &Driver) -> bool {
+        let cached = self.0.lock();
+        cached.was_used && driver.moment().now.0.abs_diff(cached.read_at_us) >= FRESH_US
+    }
+
     pub(super) async fn read(&self, driver: &Driver) -> Result<Raises, StoreError> {
         let raises = table(driver).get(NAME).await?.unwrap_or_default();
         let read_at_us = driver.moment().now.0;
-        *self.0.lock() = Last { raises: raises.clone(), read_at_us, is_needed: false };
+        *self.0.lock() = Cached { raises: raises.clone(), read_at_us, was_used: false };
         Ok(raises)
     }
 
     pub(super) async fn set(
         &self,
         driver: &Driver,
-        (namespace, rule): (&str, &str),
+        namespace: &str,
+        rule: &str,
         raise: Raise,
     ) -> Result<(), StoreError> {
-        let set = |stored: Option<Raises>, moment: Moment| {
-            let Raises(mut all) = stored.unwrap_or_default();
-            all.retain(|_, raise| raise.until_us > moment.now.0);
-            if all.len() >= RULES_MAX && !all.contains_key(&key(namespace, rule)) {
-                all.pop_first();
-            }
-            all.insert(key(namespace, rule), raise);
-            let until = StoreTime(all.values().map(|raise| raise.until_us).max().unwrap_or(0));
-            (Some(RowChange::Put(Raises(all), Kept::Until(until))), ())
+        let update = |stored: Option<Raises>, moment: Moment| {
+            let mut raises = stored.unwrap_or_default();
+            raises.insert(key(namespace, rule), raise, moment.now);
+            let kept = Kept::Until(raises.ends_at());
+            (Some(RowChange::Put(raises, kept)), ())
         };
-        table(driver).update(NAME, set).await?;
+        table(driver).update(NAME, update).await?;
+
         self.read(driver).await.map(drop)
     }
 }

@@ -7,7 +7,7 @@ use crate::{Collection, Entry, Kept, Name, Store, StoreError, Value};
 
 /// The error message for a store that a copy or a restore has only partly filled.
 const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
-                              `latchkey store` command again";
+                          `latchkey store` command again";
 
 /// Reads the stamps (id and last write time) of `store`, which reveal data loss. Writes nothing.
 pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<StoreStamp>, StoreError> {
@@ -18,7 +18,7 @@ pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<StoreStamp>, Stor
 /// Why nobody may use the store that has this stamp.
 pub(crate) fn refusal(stamp: &StoreStamp) -> Option<StoreError> {
     match &stamp.moved_to {
-        Some(place) => Some(StoreError::moved(place)),
+        Some(address) => Some(StoreError::moved(address)),
         None => stamp.incomplete.then(|| StoreError::Unfit(INCOMPLETE.to_owned())),
     }
 }
@@ -29,7 +29,8 @@ pub(crate) fn stamp_in(value: &Value) -> Option<StoreStamp> {
 
 /// The entry that holds `stamp` (the store's id and last write time) in the shard `part`.
 pub(crate) fn stamp_entry(part: usize, stamp: &StoreStamp) -> Entry {
-    let (name, value) = (Name::first_in(part), side_data::value(&text(stamp)));
+    let name = Name::first_in(part);
+    let value = side_data::value(&text(stamp));
     Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }
 }
 

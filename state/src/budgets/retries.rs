@@ -1,0 +1,179 @@
+//! Withdraws retry tokens for the retries of a batch, sends their claims again, and refunds the
+//! tokens that were not used.
+
+use std::collections::{BTreeMap, btree_map};
+
+use latchkey_core::budget::{AccountId, Entry, Posted, Posting};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Reply, Verdict};
+
+use super::Budgets;
+use super::claim::BudgetedClaim;
+use crate::{Applied, StoreError};
+
+/// The result of withdrawing retry tokens for claims, each on another key.
+#[derive(Default)]
+struct Withdrawals {
+    /// The claims that got a token from each of their accounts.
+    granted: Vec<BudgetedClaim>,
+    denied: BTreeMap<Identity, Denial>,
+}
+
+/// The result for a claim that did not get all of its retry tokens.
+struct Denial {
+    /// The index of the claim in its batch.
+    index: usize,
+    result: Result<Reply, StoreError>,
+}
+
+impl Budgets {
+    /// Withdraws retry tokens for the claims that need them, sends these claims again, and puts their replies into
+    /// `applied`.
+    pub(super) async fn grant_retries(&self, retries: Vec<BudgetedClaim>, applied: &mut Applied) {
+        // Only one claim of a key can be granted, so only the first takes a retry token.
+        let mut first_per_key = BTreeMap::new();
+        let mut further_claims = Vec::new();
+        for claim in retries {
+            match first_per_key.entry(claim.identity) {
+                btree_map::Entry::Vacant(entry) => {
+                    entry.insert(claim);
+                }
+                btree_map::Entry::Occupied(_) => further_claims.push(claim),
+            }
+        }
+        let Withdrawals { granted, denied } =
+            self.withdraw(first_per_key.into_values().collect()).await;
+
+        // If a key's first claim is denied, its further claims get the same result.
+        let mut without_token = Vec::new();
+        for claim in further_claims {
+            match denied.get(&claim.identity) {
+                Some(denial) => set_result(applied, claim.index, denial.result.clone()),
+                None => without_token.push(claim),
+            }
+        }
+        for denial in denied.into_values() {
+            set_result(applied, denial.index, denial.result);
+        }
+
+        let results = self.claim_again(&granted, &without_token, applied).await;
+
+        // Refund the tokens of refused claims. After an error, the claim may have been granted.
+        let mut refunds = Vec::new();
+        for (claim, result) in granted.iter().zip(&results) {
+            if let Ok(reply) = result
+                && !matches!(reply, Reply::Claimed(_))
+            {
+                refunds.extend(claim.accounts().map(|(_, id, limits)| (id, limits)));
+            }
+        }
+
+        for (claim, result) in granted.iter().chain(&without_token).zip(results) {
+            set_result(applied, claim.index, result);
+        }
+        self.refund(refunds).await;
+    }
+
+    /// Withdraws a retry token from each account of `claims`. A claim that gets only some of its
+    /// tokens is denied, and these tokens are refunded.
+    async fn withdraw(&self, claims: Vec<BudgetedClaim>) -> Withdrawals {
+        let postings = self.prepare_withdrawals(&claims);
+        let mut posted = self.accounts.post(postings).await.into_iter();
+
+        let mut withdrawals = Withdrawals::default();
+        let mut refunds = Vec::new();
+        for claim in claims {
+            let mut withdrawn = Vec::new();
+            let mut over_budget = None;
+            let mut store_error = None;
+            for (scope, id, limits) in claim.accounts() {
+                match posted.next().unwrap_or_else(|| Err(no_result())) {
+                    Ok(Posted::Done) => withdrawn.push((id, limits)),
+                    Ok(Posted::Denied(denied)) => {
+                        let window_s = limits.window_s;
+                        over_budget = Some(Verdict::OverBudget { scope, denied, window_s });
+                    }
+                    Err(error) => store_error = Some(error),
+                }
+            }
+
+            let result = if let Some(error) = store_error {
+                Err(error)
+            } else if let Some(verdict) = over_budget {
+                Ok(Reply::NotClaimed(verdict))
+            } else {
+                withdrawals.granted.push(claim);
+                continue;
+            };
+            withdrawals.denied.insert(claim.identity, Denial { index: claim.index, result });
+            refunds.extend(withdrawn);
+        }
+
+        self.refund(refunds).await;
+        withdrawals
+    }
+
+    /// One posting for each account of each claim, in their order. A posting takes its account's
+    /// pending deposit along, and its limits include an operator's increase.
+    fn prepare_withdrawals(&self, claims: &[BudgetedClaim]) -> Vec<(AccountId, Posting)> {
+        let mut postings = Vec::new();
+        for (_, id, limits) in claims.iter().flat_map(BudgetedClaim::accounts) {
+            let firsts = self.pending().remove(&id).map_or(0, |deposit| deposit.firsts);
+            postings.push((id, Posting { limits, firsts, entry: Entry::Withdraw }));
+        }
+
+        let now = self.driver.moment().now;
+        self.known.note(postings.iter().map(|(id, posting)| (id, posting.limits)), now);
+
+        for (id, posting) in &mut postings {
+            posting.limits = self.raises.applied(id, posting.limits, now);
+        }
+        postings
+    }
+
+    /// Sends the claims again: first those with a retry token, then the other claims for the same keys.
+    /// Returns their results in that order, and puts their standings and incidents into `applied`.
+    async fn claim_again(
+        &self,
+        with_token: &[BudgetedClaim],
+        without_token: &[BudgetedClaim],
+        applied: &mut Applied,
+    ) -> Vec<Result<Reply, StoreError>> {
+        let count = with_token.len() + without_token.len();
+        if count == 0 {
+            return Vec::new();
+        }
+
+        let mut operations = Vec::with_capacity(count);
+        operations.extend(with_token.iter().map(BudgetedClaim::without_budget));
+        operations.extend(without_token.iter().map(BudgetedClaim::with_budget));
+        let Applied { mut results, standings, incidents, .. } =
+            match self.driver.apply(operations).await {
+                Ok(applied_again) => applied_again,
+                Err(error) => return vec![Err(error); count],
+            };
+
+        applied.incidents.extend(incidents);
+        for (claim, standing) in with_token.iter().chain(without_token).zip(standings) {
+            applied.standings[claim.index] = standing;
+        }
+
+        for result in &mut results {
+            // Answer "retry later": another claim in the batch took this key's retry token, and did not use it.
+            if matches!(result, Ok(Reply::NeedsRetryToken(_))) {
+                *result = Ok(Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
+            }
+        }
+        results
+    }
+}
+
+fn set_result(applied: &mut Applied, index: usize, result: Result<Reply, StoreError>) {
+    if let Some(slot) = applied.results.get_mut(index) {
+        *slot = result;
+    }
+}
+
+fn no_result() -> StoreError {
+    StoreError::Down("the store gave no result".to_owned())
+}
