@@ -57,8 +57,9 @@ impl StoreError {
     #[must_use]
     pub fn moved(address: &str) -> Self {
         Self::Unfit(format!(
-            "it has moved to {address}. Use that store, or move it back with `latchkey store copy --move`. If it \
-             is lost, run `latchkey store restore` with a backup and an empty --store, and then `latchkey init`"
+            "it has moved to {address}. Use that store, or move it back with \
+             `latchkey store copy --move`. If it is lost, run `latchkey store restore` with a \
+             backup and an empty --store, and then `latchkey init`"
         ))
     }
 
@@ -69,8 +70,8 @@ impl StoreError {
 
     /// The error of a store that has to be migrated first.
     pub(crate) fn needs_migration() -> Self {
-        let why = "it has the first format of Latchkey. Stop the old servers, and start `latchkey serve` with the \
-                   gateways' secret in LATCHKEY_SECRET. That migrates it";
+        let why = "it has the first format of Latchkey. Stop the old servers, and start \
+                   `latchkey serve` with the gateways' secret in LATCHKEY_SECRET. That migrates it";
         Self::Unfit(why.to_owned())
     }
 

@@ -16,6 +16,7 @@ pub fn create(file: &Path, folder_mode: u32) -> io::Result<()> {
     if let Ok(target) = file.read_link() {
         return create(&file.with_file_name(target), folder_mode);
     }
+
     let file = std::path::absolute(file)?;
     let missing: Vec<_> = file.ancestors().take_while(|path| !path.exists()).collect();
     for path in missing.into_iter().rev() {

@@ -1,6 +1,7 @@
 //! A store in memory. Tests compare SQLite, Postgres and Redis with it.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included};
 
 use async_trait::async_trait;
 use latchkey_core::record::counter::Counts;
@@ -36,7 +37,7 @@ impl MemoryStore {
     /// How many entries `collection` has, also expired ones.
     #[must_use]
     pub fn entry_count(&self, collection: Collection) -> usize {
-        self.inner.lock().entries.keys().filter(|(of, _)| *of == collection).count()
+        self.inner.lock().entries.keys().filter(|(stored_in, _)| *stored_in == collection).count()
     }
 }
 
@@ -46,15 +47,21 @@ impl Inner {
         if now > void_after {
             return Swapped::Void;
         }
-        let name = (collection, name);
-        let present = self.entries.get(&name).map(|(value, _)| value);
+
+        let key = (collection, name);
+        let present = self.entries.get(&key).map(|(value, _)| value);
         if present.map(|value| value.version) != expected {
             return Swapped::Changed(present.cloned());
         }
+
         match change {
             Change::Nothing | Change::Read => {}
-            Change::Put(value, kept) => drop(self.entries.insert(name, (value, kept))),
-            Change::Delete => drop(self.entries.remove(&name)),
+            Change::Put(value, kept) => {
+                self.entries.insert(key, (value, kept));
+            }
+            Change::Delete => {
+                self.entries.remove(&key);
+            }
         }
         self.counts.add_all(&counts);
         Swapped::Done
@@ -81,12 +88,14 @@ impl Store for MemoryStore {
         let now = self.clock.now();
         let swapped: Vec<_> =
             writes.into_iter().map(|write| inner.swap(collection, write, now)).collect();
+
         let mut added = Vec::with_capacity(additions.len());
         for addition in additions {
-            let is_made = swapped[addition.write] == Swapped::Done
+            let is_added = swapped[addition.write] == Swapped::Done
                 && inner.swap(addition.collection, addition.to_write(), now) == Swapped::Done;
-            added.push(is_made);
+            added.push(is_added);
         }
+
         let results = swapped.into_iter().map(|result| Ok(SwapResult { now, result })).collect();
         Answers { results, added }
     }
@@ -97,13 +106,21 @@ impl Store for MemoryStore {
         after: Option<Name>,
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        use std::ops::Bound::{Excluded, Included};
-        let from = after
-            .map_or(Included((collection, Name([0; 32]))), |after| Excluded((collection, after)));
-        let to = Included((collection, Name([u8::MAX; 32])));
+        let start = match after {
+            Some(after) => Excluded((collection, after)),
+            None => Included((collection, Name([0; 32]))),
+        };
+        let end = Included((collection, Name([u8::MAX; 32])));
+
         let inner = self.inner.lock();
-        let listed = inner.entries.range((from, to)).filter(|(_, (_, kept))| *kept == Kept::Listed);
-        Ok(listed.take(limit).map(|((_, name), (value, _))| (*name, value.clone())).collect())
+        let page = inner
+            .entries
+            .range((start, end))
+            .filter(|(_, (_, kept))| *kept == Kept::Listed)
+            .take(limit)
+            .map(|((_, name), (value, _))| (*name, value.clone()))
+            .collect();
+        Ok(page)
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
@@ -113,12 +130,21 @@ impl Store for MemoryStore {
     async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
         let now = self.clock.now();
         let mut inner = self.inner.lock();
-        let over = |kept: Kept| matches!(kept, Kept::Until(end) if now > end.plus(KEPT_LONGER_US));
-        let expired = inner.entries.iter().filter(|(_, (_, kept))| over(*kept));
-        let expired: Vec<_> = expired.take(limit).map(|(name, _)| *name).collect();
-        for name in &expired {
-            inner.entries.remove(name);
+
+        let expired: Vec<_> = inner
+            .entries
+            .iter()
+            .filter(|(_, (_, kept))| may_be_dropped(*kept, now))
+            .take(limit)
+            .map(|(key, _)| *key)
+            .collect();
+        for key in &expired {
+            inner.entries.remove(key);
         }
         Ok(expired.len())
     }
+}
+
+fn may_be_dropped(kept: Kept, now: StoreTime) -> bool {
+    matches!(kept, Kept::Until(end) if now > end.plus(KEPT_LONGER_US))
 }

@@ -49,6 +49,9 @@ pub const KEPT_LONGER_US: u64 = MINUTE_US;
 pub trait Store: Debug + Send + Sync + 'static {
     /// Applies each of `writes` as an atomic compare-and-swap, independently of the others, and answers in their order.
     /// `writes` must not repeat a name.
+    ///
+    /// This method has no default, because the default of [`Self::swap_and_add`] calls it. With two
+    /// defaults, a store that implements neither method would compile, and recurse forever.
     async fn swap(
         &self,
         collection: Collection,
@@ -67,7 +70,7 @@ pub trait Store: Debug + Send + Sync + 'static {
         additions: &[Addition],
     ) -> Answers {
         let results = self.swap(collection, writes).await;
-        Answers { results, added: vec![false; additions.len()] }
+        Answers::without_additions(results, additions)
     }
 
     /// Up to `limit` entries without an expiry ([`Kept::Listed`]) after `after`, by name. A page is short only if it is
@@ -93,9 +96,11 @@ pub trait Store: Debug + Send + Sync + 'static {
         names: Vec<Name>,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
         let checks = names.iter().map(|name| Write::check(*name, None)).collect();
+        let results = self.swap(collection, checks).await;
+
         let mut found = Vec::new();
-        for (name, answer) in names.into_iter().zip(self.swap(collection, checks).await) {
-            if let Swapped::Changed(Some(value)) = answer?.result {
+        for (name, result) in names.into_iter().zip(results) {
+            if let Swapped::Changed(Some(value)) = result?.result {
                 found.push((name, value));
             }
         }
@@ -324,9 +329,10 @@ pub enum Swapped {
 
 impl Collection {
     /// The first collection (table) that matches the predicate. Fails with `Unreadable` if there is none.
-    pub(crate) fn find(is_it: impl Fn(&Self) -> bool) -> Result<Self, StoreError> {
-        let newer = || StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned());
-        Self::ALL.into_iter().find(is_it).ok_or_else(newer)
+    pub(crate) fn find(predicate: impl Fn(&Self) -> bool) -> Result<Self, StoreError> {
+        Self::ALL.into_iter().find(predicate).ok_or_else(|| {
+            StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned())
+        })
     }
 }
 
@@ -396,6 +402,23 @@ impl Addition {
     }
 }
 
+// === impl Answers ===
+
+impl Answers {
+    /// The answers of a store that has skipped all `additions`.
+    pub(crate) fn without_additions(
+        results: Vec<Result<SwapResult, StoreError>>,
+        additions: &[Addition],
+    ) -> Self {
+        Self { results, added: vec![false; additions.len()] }
+    }
+
+    /// The answers to a request that has failed as a whole: each write gets `error`.
+    pub(crate) fn failed(error: StoreError, write_count: usize, additions: &[Addition]) -> Self {
+        Self::without_additions(vec![Err(error); write_count], additions)
+    }
+}
+
 // === impl Write ===
 
 impl Write {
@@ -431,7 +454,12 @@ impl Write {
     /// costs Postgres a dead row, so use it only where a reply to a gateway depends on the answer.
     #[must_use]
     pub fn check(name: Name, expected: Option<Version>) -> Self {
-        let (void_after, counts) = (StoreTime(u64::MAX), Counts::default());
-        Self { name, expected, change: Change::Nothing, void_after, counts }
+        Self {
+            name,
+            expected,
+            change: Change::Nothing,
+            void_after: StoreTime(u64::MAX),
+            counts: Counts::default(),
+        }
     }
 }

@@ -87,11 +87,13 @@ fn run(
 ) {
     let started = Instant::now();
     let mut position = Position { checked_id: 0, last_id: None };
+
     while stopped.recv_timeout(STEP) == Err(RecvTimeoutError::Timeout) {
         let progress = {
             let _log_is_in_use = step_lock.lock();
             step(connection, &mut position)
         };
+
         match progress {
             Ok(Progress::Continues) => {}
             Ok(Progress::Finished) => {
@@ -100,7 +102,7 @@ fn run(
                 return;
             }
             Ok(Progress::Damaged(what)) => {
-                damage.note(what);
+                damage.record(what);
                 return;
             }
             Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) => {}
@@ -128,6 +130,7 @@ fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Pr
         })?,
     };
     position.last_id = Some(last_id);
+
     // Select `value` too, so that SQLite reads all of its pages and notices damage there.
     let mut select = connection.prepare_cached(
         "SELECT id, collection, name, ends_at_us, value,
@@ -136,6 +139,7 @@ fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Pr
          FROM entries WHERE id > ?1 ORDER BY id",
     )?;
     let mut rows = select.query([position.checked_id])?;
+
     while let Some(row) = rows.next()? {
         let id: i64 = row.get(0)?;
         let has_valid_fields: bool = row.get(5)?;
@@ -148,6 +152,7 @@ fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Pr
         if !is_indexed(connection, row)? {
             return Ok(Progress::Damaged("an entry is missing from an index"));
         }
+
         position.checked_id = id;
         if id > last_id {
             break;
@@ -165,6 +170,7 @@ fn is_indexed(connection: &Connection, entry: &Row<'_>) -> rusqlite::Result<bool
     let collection: i64 = entry.get(1)?;
     let name: Vec<u8> = entry.get(2)?;
     let ends_at_us: Option<i64> = entry.get(3)?;
+
     let read_id = |row: &Row<'_>| row.get::<_, i64>(0);
     let by_name = connection
         .prepare_cached("SELECT id FROM entries WHERE collection = ?1 AND name = ?2")?
@@ -178,9 +184,11 @@ fn is_indexed(connection: &Connection, entry: &Row<'_>) -> rusqlite::Result<bool
             .query_row(params![collection, name], read_id),
         Some(end) => connection
             .prepare_cached(
-                "SELECT id FROM entries INDEXED BY entries_ending WHERE ends_at_us = ?1 AND id = ?2",
+                "SELECT id FROM entries INDEXED BY entries_ending WHERE ends_at_us = ?1 \
+                 AND id = ?2",
             )?
             .query_row(params![end, id], read_id),
     };
+
     Ok(by_name.optional()? == Some(id) && by_end.optional()? == Some(id))
 }

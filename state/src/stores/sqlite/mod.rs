@@ -8,6 +8,7 @@
 
 mod background_check;
 mod damage;
+mod overwrites;
 mod rows;
 pub(crate) mod schema;
 mod trust;
@@ -75,6 +76,7 @@ impl SqliteStore {
                 return Err(StoreError::Unfit(why).into());
             }
         };
+
         let is_absent = match path.metadata() {
             Ok(file) => file.len() == 0,
             Err(error) => error.kind() == std::io::ErrorKind::NotFound,
@@ -82,12 +84,14 @@ impl SqliteStore {
         if is_absent && url.must_exist {
             return Err(StoreError::Absent.into());
         }
+
         schema::make_private(path)?;
         schema::warn_if_remote(path);
         let trust = Trust::inherit(path);
-        let mut writing = schema::open(path, synchronous)?;
-        schema::create(&mut writing, path)?;
-        Ok(Self::start(writing, schema::open(path, synchronous)?, path, trust)?)
+        let mut write_connection = schema::open(path, synchronous)?;
+        schema::create(&mut write_connection, path)?;
+        let read_connection = schema::open(path, synchronous)?;
+        Ok(Self::start(write_connection, read_connection, path, trust)?)
     }
 
     /// Opens a store or a backup, which may be on a read-only disk, without changing it. Writes fail.
@@ -95,21 +99,23 @@ impl SqliteStore {
     /// # Errors
     /// [`StoreError::Unfit`] if the file is not a store of this version.
     pub fn open_to_read(path: &Path) -> Result<Self, StoreError> {
-        Self::start(schema::open_to_read(path)?, schema::open_to_read(path)?, path, None)
+        let write_connection = schema::open_to_read(path)?;
+        let read_connection = schema::open_to_read(path)?;
+        Self::start(write_connection, read_connection, path, None)
     }
 
     fn start(
-        writing: Connection,
-        reading: Connection,
+        write_connection: Connection,
+        read_connection: Connection,
         path: &Path,
         trust: Option<Trust>,
     ) -> Result<Self, StoreError> {
         let damage = Damage::new(path);
         let step_lock = StepLock::default();
-        let writer = Writer::start(writing, damage.clone(), step_lock.clone())?;
+        let writer = Writer::start(write_connection, damage.clone(), step_lock.clone())?;
         Ok(Self {
             background_check: OnceLock::new(),
-            reader: Arc::new(Mutex::new(reading)),
+            reader: Arc::new(Mutex::new(read_connection)),
             writer,
             trust: trust.map(OnceLock::from).unwrap_or_default(),
             damage,
@@ -150,10 +156,11 @@ impl SqliteStore {
     ) -> Result<T, StoreError> {
         // Lock before spawning, so that a queued read occupies no thread.
         let reader = Arc::clone(&self.reader).lock_owned().await;
-        let reading = tokio::task::spawn_blocking(move || read(&reader));
-        let read = reading.await.map_err(|error| StoreError::Down(error.to_string()))?;
-        self.damage.none()?;
-        read.map_err(|error| self.damage.explain(&error))
+        let task = tokio::task::spawn_blocking(move || read(&reader));
+        let result = task.await.map_err(|error| StoreError::Down(error.to_string()))?;
+
+        self.damage.ensure_none()?;
+        result.map_err(|error| self.damage.explain(&error))
     }
 }
 
@@ -173,17 +180,12 @@ impl Store for SqliteStore {
         writes: Vec<Write>,
         additions: &[Addition],
     ) -> Answers {
-        let count = writes.len();
-        match self
+        let write_count = writes.len();
+        let result = self
             .writer
-            .ask(|answer| Job::Swap(collection, writes, additions.to_vec(), answer))
-            .await
-        {
-            Ok(answers) => answers,
-            Err(error) => {
-                Answers { results: vec![Err(error); count], added: vec![false; additions.len()] }
-            }
-        }
+            .submit(|reply| Job::Swap { collection, writes, additions: additions.to_vec(), reply })
+            .await;
+        result.unwrap_or_else(|error| Answers::failed(error, write_count, additions))
     }
 
     async fn list(
@@ -192,7 +194,7 @@ impl Store for SqliteStore {
         after: Option<Name>,
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        let list = move |connection: &Connection| {
+        self.read(move |connection| {
             // For the first page, start after the empty name, which sorts before all others.
             let after = after.as_ref().map_or(&[][..], |after| &after.0);
             let mut select = connection.prepare_cached(
@@ -200,10 +202,13 @@ impl Store for SqliteStore {
                  WHERE collection = ?1 AND name > ?2 AND ends_at_us IS NULL
                  ORDER BY name LIMIT ?3",
             )?;
-            let entry = |row: &Row<'_>| Ok((Name(row.get(0)?), value(row, 1)?));
-            select.query_map(params![collection as u8, after, limit], entry)?.collect()
-        };
-        self.read(list).await
+            select
+                .query_map(params![collection as u8, after, limit], |row| {
+                    Ok((Name(row.get(0)?), value_at(row, 1)?))
+                })?
+                .collect()
+        })
+        .await
     }
 
     async fn look_up(
@@ -211,91 +216,66 @@ impl Store for SqliteStore {
         collection: Collection,
         names: Vec<Name>,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        let look_up = move |connection: &Connection| {
+        self.read(move |connection| {
             // Use one transaction, so that all lookups together lock the SQLite file only once.
             let transaction = connection.unchecked_transaction()?;
             let mut select = transaction.prepare_cached(
                 "SELECT version, value FROM entries WHERE collection = ?1 AND name = ?2",
             )?;
+
             let mut found = Vec::new();
             for name in names {
-                let row = select.query_row(params![collection as u8, name.0], |row| value(row, 0));
-                found.extend(row.optional()?.map(|value| (name, value)));
+                let value = select
+                    .query_row(params![collection as u8, name.0], |row| value_at(row, 0))
+                    .optional()?;
+                if let Some(value) = value {
+                    found.push((name, value));
+                }
             }
             Ok(found)
-        };
-        self.read(look_up).await
+        })
+        .await
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
-        let read = |connection: &Connection| {
-            let mut counts = Counts::default();
-            let mut select = connection.prepare_cached("SELECT n FROM counts WHERE name = ?1")?;
-            for counter in Counter::ALL {
-                let n = select.query_row([counter.name()], |row| row.get(0)).optional()?;
-                counts.add(counter, n.unwrap_or(0));
-            }
-            Ok(counts)
-        };
-        self.read(read).await
+        self.read(read_counts).await
     }
 
     async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
-        self.writer.ask(|answer| Job::DropExpired(limit, answer)).await
+        self.writer.submit(|reply| Job::DropExpired { limit, reply }).await
     }
 
     async fn space(&self) -> Result<Space, StoreError> {
-        let measure = |connection: &Connection| {
-            let select = "SELECT page_count, freelist_count, page_size
-                          FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
-            let (pages, free_pages, page_bytes): (u64, u64, u64) =
-                connection.query_row(select, [], |row| row.try_into())?;
-            let (used, reusable) = (pages * page_bytes, free_pages * page_bytes);
-            let file_limit = SpaceLimit {
-                free: schema::PAGES_MAX.saturating_sub(pages) * page_bytes + reusable,
-                capacity: schema::PAGES_MAX * page_bytes,
-            };
-            let disk = connection.path().and_then(|path| rustix::fs::statvfs(path).ok());
-            let disk_limit = disk.map(|disk| SpaceLimit {
-                free: (disk.f_bavail * disk.f_frsize).saturating_add(reusable),
-                capacity: disk.f_blocks * disk.f_frsize,
-            });
-            let limit = disk_limit.map(|disk_limit| disk_limit.min(file_limit));
-            Ok(Space { used, limit })
-        };
-        self.read(measure).await
+        self.read(measure_space).await
     }
 }
 
 #[async_trait]
 impl Inventory for SqliteStore {
     async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError> {
-        let scan = move |connection: &Connection| {
-            let mut select = connection.prepare_cached(
-                "SELECT id, collection, name, ends_at_us, version, value FROM entries
+        let rows: Vec<ScannedRow> = self
+            .read(move |connection| {
+                let mut select = connection.prepare_cached(
+                    "SELECT id, collection, name, ends_at_us, version, value FROM entries
                  WHERE id > ?1 ORDER BY id LIMIT ?2",
-            )?;
-            let entry = |row: &Row<'_>| {
-                let (kind, end): (u8, Option<u64>) = (row.get(1)?, row.get(3)?);
-                let (name, value) = (Name(row.get(2)?), value(row, 4)?);
-                let kept = end.map(StoreTime).map_or(Kept::Listed, Kept::Until);
-                let collection = Collection::find(|it| *it as u8 == kind);
-                Ok((
-                    row.get(0)?,
-                    collection.map(|collection| Entry { collection, name, value, kept }),
-                ))
-            };
-            select.query_map(params![from.number, limit], entry)?.collect()
+                )?;
+                select.query_map(params![from.number, limit], ScannedRow::parse)?.collect()
+            })
+            .await?;
+
+        let next = match rows.last() {
+            Some(last) if rows.len() == limit => {
+                Some(Cursor { number: last.id, ..Cursor::default() })
+            }
+            Some(_) | None => None,
         };
-        let rows: Vec<(u64, _)> = self.read(scan).await?;
-        let last = rows.last().filter(|_| rows.len() == limit);
-        let next = last.map(|(id, _)| Cursor { number: *id, ..Cursor::default() });
-        Ok((rows.into_iter().map(|(_, entry)| entry).collect::<Result<_, _>>()?, next))
+        let entries = rows.into_iter().map(|row| row.entry).collect::<Result<_, _>>()?;
+        Ok((entries, next))
     }
 
     async fn verify(&self, thorough: bool) -> Result<(), StoreError> {
         let damage = self.damage.clone();
-        self.read(move |connection| damage.search(connection, thorough)).await
+        self.read(move |connection| damage.check_integrity(connection, thorough)).await
     }
 
     async fn verify_to_serve(&self) -> Result<(), StoreError> {
@@ -308,6 +288,7 @@ impl Inventory for SqliteStore {
             );
             return self.start_background_check();
         }
+
         if is_large {
             tracing::warn!(
                 bytes,
@@ -318,6 +299,7 @@ impl Inventory for SqliteStore {
         let thorough = Trust::is_revoked(&self.path);
         self.verify(thorough).await?;
         self.remember_check();
+
         if is_large && !thorough {
             // Check the indexes in the background, because SQLite's quick check has not compared them with the table.
             self.start_background_check()?;
@@ -326,8 +308,62 @@ impl Inventory for SqliteStore {
     }
 }
 
-/// The value in the columns from `at` on: its version and its bytes.
-fn value(row: &Row<'_>, at: usize) -> rusqlite::Result<Value> {
-    let version: i64 = row.get(at)?;
-    Ok(Value { version: Version(version.cast_unsigned()), bytes: row.get(at + 1)? })
+/// A row that [`Inventory::scan`] has read.
+struct ScannedRow {
+    id: u64,
+    /// An error if this version does not know the row's collection.
+    entry: Result<Entry, StoreError>,
+}
+
+impl ScannedRow {
+    fn parse(row: &Row<'_>) -> rusqlite::Result<Self> {
+        let collection_number: u8 = row.get(1)?;
+        let ends_at_us: Option<u64> = row.get(3)?;
+        let name = Name(row.get(2)?);
+        let value = value_at(row, 4)?;
+
+        let kept = ends_at_us.map(StoreTime).map_or(Kept::Listed, Kept::Until);
+        let entry = Collection::find(|collection| *collection as u8 == collection_number)
+            .map(|collection| Entry { collection, name, value, kept });
+        Ok(Self { id: row.get(0)?, entry })
+    }
+}
+
+fn read_counts(connection: &Connection) -> rusqlite::Result<Counts> {
+    let mut counts = Counts::default();
+    let mut select = connection.prepare_cached("SELECT n FROM counts WHERE name = ?1")?;
+    for counter in Counter::ALL {
+        let total = select.query_row([counter.name()], |row| row.get(0)).optional()?;
+        counts.add(counter, total.unwrap_or(0));
+    }
+    Ok(counts)
+}
+
+/// The file's size, and how far it can grow until the disk is full or SQLite has no pages left.
+fn measure_space(connection: &Connection) -> rusqlite::Result<Space> {
+    let select = "SELECT page_count, freelist_count, page_size
+                          FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+    let (pages, free_pages, page_bytes): (u64, u64, u64) =
+        connection.query_row(select, [], |row| row.try_into())?;
+    let used = pages * page_bytes;
+    let reusable = free_pages * page_bytes;
+
+    let file_limit = SpaceLimit {
+        free: schema::PAGES_MAX.saturating_sub(pages) * page_bytes + reusable,
+        capacity: schema::PAGES_MAX * page_bytes,
+    };
+    let disk = connection.path().and_then(|path| rustix::fs::statvfs(path).ok());
+    let disk_limit = disk.map(|disk| SpaceLimit {
+        free: (disk.f_bavail * disk.f_frsize).saturating_add(reusable),
+        capacity: disk.f_blocks * disk.f_frsize,
+    });
+
+    let limit = disk_limit.map(|disk_limit| disk_limit.min(file_limit));
+    Ok(Space { used, limit })
+}
+
+/// Reads a value whose version is in `column`, and whose bytes are in the next column.
+fn value_at(row: &Row<'_>, column: usize) -> rusqlite::Result<Value> {
+    let version: i64 = row.get(column)?;
+    Ok(Value { version: Version(version.cast_unsigned()), bytes: row.get(column + 1)? })
 }

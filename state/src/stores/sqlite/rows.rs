@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, OptionalExtension as _, params};
 
-use super::value;
+use super::value_at;
 use crate::{Collection, Entry, Kept, Name, Value, Version};
 
 /// The table of entries, within the writer's transaction.
@@ -38,13 +38,15 @@ impl Rows<'_> {
     pub(super) fn value(&self, found: FoundRow) -> rusqlite::Result<Value> {
         self.connection
             .prepare_cached("SELECT version, value FROM entries WHERE id = ?1")?
-            .query_row([found.id], |row| value(row, 0))
+            .query_row([found.id], |row| value_at(row, 0))
     }
 
     /// Writes `entry`, in place of its `present` row. The row keeps its id, because scans go by ids.
     pub(super) fn put(&self, present: Option<FoundRow>, entry: &Entry) -> rusqlite::Result<()> {
         let Some(row) = present else { return self.insert(None, entry) };
-        let (version, ends_at_us) = (entry.value.version.0.cast_signed(), end_us(entry.kept));
+        let version = entry.value.version.0.cast_signed();
+        let ends_at_us = end_us(entry.kept);
+
         if row.ends_at_us == ends_at_us {
             // Leave out `ends_at_us`: SQLite rewrites the index of each column that an update names,
             // even if its value stays.

@@ -37,7 +37,7 @@ pub(super) const PAGES_MAX: u64 = 0xffff_fffe;
 /// default of 1,000 would be reached after 50 payments.
 const LOG_PAGES: u64 = 4_000;
 
-const RIGHTS: &str = "This user has to be able to write to the file and to its folder";
+const PERMISSIONS_ADVICE: &str = "This user has to be able to write to the file and to its folder";
 
 /// `entries` is a rowid table, because its rows may hold a response each: a look-up walks the small index of names and
 /// not the large rows. `Store::list` returns the entries without an expiry time.
@@ -53,7 +53,8 @@ pub(crate) const SCHEMA: &str = "
     ) STRICT;
     CREATE INDEX entries_listed ON entries (collection, name) WHERE ends_at_us IS NULL;
     CREATE INDEX entries_ending ON entries (ends_at_us) WHERE ends_at_us IS NOT NULL;
-    CREATE TABLE IF NOT EXISTS counts (name TEXT PRIMARY KEY, n INTEGER NOT NULL) STRICT, WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS counts (name TEXT PRIMARY KEY, n INTEGER NOT NULL) \
+        STRICT, WITHOUT ROWID;
 ";
 
 /// Why a file cannot be opened.
@@ -81,35 +82,41 @@ impl OpenFileError {
 
 /// A connection to the file at `path`.
 pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFileError> {
-    let unavailable = |error| explain(path, &error);
+    let store_error = |error| explain(path, &error);
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+
     // Put `./` before a relative path, because SQLite would read a name that begins with `file:` as a URI.
     let connection =
-        Connection::open_with_flags(Path::new(".").join(path), flags).map_err(unavailable)?;
+        Connection::open_with_flags(Path::new(".").join(path), flags).map_err(store_error)?;
     // SQLite silently opens a write-protected file as read-only.
-    if connection.is_readonly("main").map_err(unavailable)? {
-        return Err(StoreError::Unfit(format!("it is read-only. {RIGHTS}")).into());
+    if connection.is_readonly("main").map_err(store_error)? {
+        return Err(StoreError::Unfit(format!("it is read-only. {PERMISSIONS_ADVICE}")).into());
     }
-    keep_log(&connection, true).map_err(unavailable)?;
-    connection.busy_timeout(BUSY_TIMEOUT).map_err(unavailable)?;
+    keep_log(&connection, true).map_err(store_error)?;
+    connection.busy_timeout(BUSY_TIMEOUT).map_err(store_error)?;
+
     // Check the schema before the first write, in case the file belongs to another program.
-    let is_new = is_empty(&*connection.unchecked_transaction().map_err(unavailable)?, path)?;
+    let is_new = {
+        let transaction = connection.unchecked_transaction().map_err(store_error)?;
+        is_empty(&transaction, path)?
+    };
     if is_new {
         // Set the page size first: enabling the WAL writes the first page, which fixes the size.
-        connection.pragma_update(None, "page_size", PAGE_BYTES).map_err(unavailable)?;
+        connection.pragma_update(None, "page_size", PAGE_BYTES).map_err(store_error)?;
     }
-    if start_log(&connection).map_err(unavailable)? != "wal" {
+    if start_log(&connection).map_err(store_error)? != "wal" {
         return Err(StoreError::Unfit(format!(
             "{} cannot have a write-ahead log. Put it on a local file system",
             path.display()
         ))
         .into());
     }
-    connection.pragma_update(None, "synchronous", synchronous).map_err(unavailable)?;
+
+    connection.pragma_update(None, "synchronous", synchronous).map_err(store_error)?;
     // What was deleted must not stay in the file.
-    connection.pragma_update(None, "secure_delete", "on").map_err(unavailable)?;
-    if has_small_pages(&connection).map_err(unavailable)? {
-        connection.pragma_update(None, "wal_autocheckpoint", LOG_PAGES).map_err(unavailable)?;
+    connection.pragma_update(None, "secure_delete", "on").map_err(store_error)?;
+    if has_small_pages(&connection).map_err(store_error)? {
+        connection.pragma_update(None, "wal_autocheckpoint", LOG_PAGES).map_err(store_error)?;
     }
     Ok(connection)
 }
@@ -140,6 +147,7 @@ pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
     let missing =
         || StoreError::Unfit("the file is missing or unreadable. Check its path".to_owned());
     let path = &path.canonicalize().map_err(|_| missing())?;
+
     // Open as `immutable`, so that SQLite need not create files next to the database. But not if the database has a
     // WAL, because it may then be in use.
     let has_log = Path::new(&format!("{}-wal", path.display())).exists();
@@ -147,10 +155,11 @@ pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
     let uri = format!("file:{file}?immutable={}", !has_log);
     let connection = Connection::open_with_flags(uri, flags).map_err(|_| missing())?;
-    match is_empty(&connection, path).map_err(OpenFileError::into_store_error)? {
-        true => Err(StoreError::Unfit(format!("{} is empty", path.display()))),
-        false => Ok(connection),
+
+    if is_empty(&connection, path).map_err(OpenFileError::into_store_error)? {
+        return Err(StoreError::Unfit(format!("{} is empty", path.display())));
     }
+    Ok(connection)
 }
 
 /// With `keep`, SQLite does not checkpoint on close. If a backup was copied over the database file, a
@@ -169,34 +178,38 @@ pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
 
 /// Creates the schema in a new file, or says why the file cannot be used.
 pub(super) fn create(connection: &mut Connection, path: &Path) -> Result<(), OpenFileError> {
-    let unavailable = |error| explain(path, &error);
+    let store_error = |error| explain(path, &error);
     // Take the write lock immediately, so that two servers that start at once create one schema.
     let transaction = connection
         .transaction_with_behavior(TransactionBehavior::Immediate)
-        .map_err(unavailable)?;
+        .map_err(store_error)?;
     if !is_empty(&transaction, path)? {
         return Ok(());
     }
-    transaction.execute_batch(SCHEMA).map_err(unavailable)?;
-    transaction.pragma_update(None, "application_id", APPLICATION_ID).map_err(unavailable)?;
-    transaction.pragma_update(None, "user_version", SCHEMA_VERSION).map_err(unavailable)?;
-    transaction.commit().map_err(unavailable)?;
+
+    transaction.execute_batch(SCHEMA).map_err(store_error)?;
+    transaction.pragma_update(None, "application_id", APPLICATION_ID).map_err(store_error)?;
+    transaction.pragma_update(None, "user_version", SCHEMA_VERSION).map_err(store_error)?;
+    transaction.commit().map_err(store_error)?;
     Ok(())
 }
 
 /// Whether the file has no schema. Fails if its schema is not Latchkey's.
 fn is_empty(connection: &Connection, path: &Path) -> Result<bool, OpenFileError> {
-    let number = |select| {
+    let query_number = |select| {
         connection
             .query_row(select, [], |row| row.get::<_, i32>(0))
             .map_err(|error| explain(path, &error))
     };
-    let tables = number("SELECT count(*) FROM sqlite_schema")?;
-    match (number("PRAGMA application_id")?, number("PRAGMA user_version")?) {
+    let tables = query_number("SELECT count(*) FROM sqlite_schema")?;
+    let application_id = query_number("PRAGMA application_id")?;
+    let version = query_number("PRAGMA user_version")?;
+
+    match (application_id, version) {
         (APPLICATION_ID, SCHEMA_VERSION) => Ok(false),
         (APPLICATION_ID, FIRST_VERSION) => Err(OpenFileError::NeedsMigration),
         (0, 0) if tables == 0 => Ok(true),
-        (APPLICATION_ID, version) => Err(StoreError::Unfit(format!(
+        (APPLICATION_ID, _) => Err(StoreError::Unfit(format!(
             "{} was written by another version of Latchkey (schema {version}, not \
              {SCHEMA_VERSION}). Use that version. With a new file, all retries would run again",
             path.display()
@@ -216,7 +229,7 @@ pub(crate) fn make_private(path: &Path) -> Result<(), StoreError> {
     // Closing a file drops all locks of this process on it. The next reader would then delete the WAL ("How To Corrupt
     // An SQLite Database File", 2.2). So only SQLite may open an existing database file.
     crate::stores::files::create(path, 0o700).map_err(|error| {
-        StoreError::Down(format!("cannot create {}: {error}. {RIGHTS}", path.display()))
+        StoreError::Down(format!("cannot create {}: {error}. {PERMISSIONS_ADVICE}", path.display()))
     })
 }
 
@@ -228,7 +241,7 @@ fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {
             path.display()
         )),
         Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly) => {
-            StoreError::Unfit(format!("{error}. {RIGHTS}"))
+            StoreError::Unfit(format!("{error}. {PERMISSIONS_ADVICE}"))
         }
         _ => Damage::new(path).explain(error),
     }
@@ -237,18 +250,20 @@ fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {
 /// Warns if the file is on a network file system. A write-ahead log needs shared memory (sqlite.org/wal.html), but
 /// SQLite does not notice that servers on two machines have none. One server alone works.
 pub(super) fn warn_if_remote(path: &Path) {
-    if let Some(kind) = rustix::fs::statfs(path).ok().and_then(|it| remote(it.f_type as u32)) {
+    if let Ok(file_system) = rustix::fs::statfs(path)
+        && let Some(kind) = network_file_system(file_system.f_type as u32)
+    {
         tracing::warn!(
             kind,
-            "the SQLite file may be on a network. Servers on two machines would run a request twice, \
-             and damage the file. Use a local disk, Postgres or Redis"
+            "the SQLite file may be on a network. Servers on two machines would run a request \
+             twice, and damage the file. Use a local disk, Postgres or Redis"
         );
     }
 }
 
 /// The name of a network file system, by its number in `linux/magic.h`.
-const fn remote(file_system: u32) -> Option<&'static str> {
-    match file_system {
+const fn network_file_system(magic: u32) -> Option<&'static str> {
+    match magic {
         0x6969 => Some("NFS"),
         0x517b | 0xff53_4d42 | 0xfe53_4d42 => Some("SMB"),
         0x00c3_6400 => Some("Ceph"),
@@ -262,7 +277,10 @@ const fn remote(file_system: u32) -> Option<&'static str> {
 mod tests {
     #[test]
     fn network_file_systems_are_detected() {
-        assert_eq!(super::remote(rustix::fs::NFS_SUPER_MAGIC as u32), Some("NFS"));
-        assert_eq!(super::remote(rustix::fs::statfs("/proc").unwrap().f_type as u32), None);
+        assert_eq!(super::network_file_system(rustix::fs::NFS_SUPER_MAGIC as u32), Some("NFS"));
+        assert_eq!(
+            super::network_file_system(rustix::fs::statfs("/proc").unwrap().f_type as u32),
+            None
+        );
     }
 }

@@ -9,7 +9,8 @@ use rusqlite::{Connection, Transaction, TransactionBehavior, params};
 use tokio::sync::{mpsc, oneshot};
 
 use super::background_check::StepLock;
-use super::damage::{Damage, Overwrites};
+use super::damage::Damage;
+use super::overwrites::OverwriteDetector;
 use super::rows::Rows;
 use super::schema::{empty_log, has_small_pages, keep_log};
 use crate::stores::KEPT_LONGER_US;
@@ -21,25 +22,33 @@ const QUEUE_JOBS_MAX: usize = 1024;
 
 /// The most jobs in one transaction: enough for all that queue up during one fsync, and few enough to keep the WAL
 /// small.
-const ROUND_JOBS_MAX: usize = 128;
+const TRANSACTION_JOBS_MAX: usize = 128;
 
 /// How long a reader may block the WAL checkpoint before the server warns.
-const READER_PATIENCE: Duration = Duration::from_secs(8);
+const READER_WARNING_DELAY: Duration = Duration::from_secs(8);
 
 /// How often the same trouble is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A caller that waits for a result.
-type Waiting<T> = oneshot::Sender<Result<T, StoreError>>;
+/// The channel to a caller that waits for a job's result.
+type Reply<T> = oneshot::Sender<Result<T, StoreError>>;
 
 /// A job for the SQLite writer thread.
 pub(super) enum Job {
-    Swap(Collection, Vec<Write>, Vec<Addition>, Waiting<Answers>),
-    DropExpired(usize, Waiting<usize>),
+    Swap {
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: Vec<Addition>,
+        reply: Reply<Answers>,
+    },
+    DropExpired {
+        limit: usize,
+        reply: Reply<usize>,
+    },
 }
 
 /// The result of a job of the SQLite writer thread. It is valid only once the transaction is committed.
-enum Done {
+enum JobResult {
     Swap { swapped: Vec<Swapped>, added: Vec<bool> },
     DropExpired(usize),
 }
@@ -52,15 +61,15 @@ pub(super) struct Writer {
 }
 
 /// The state of the writer thread.
-struct Writing {
+struct WriterThread {
     connection: Connection,
     has_small_pages: bool,
     damage: Damage,
-    overwrites: Overwrites,
+    overwrites: OverwriteDetector,
     step_lock: StepLock,
     /// When to warn if a reader still blocks the WAL checkpoint.
-    reader_due: Option<Instant>,
-    failure_logged: Option<Instant>,
+    reader_warning_due: Option<Instant>,
+    failure_logged_at: Option<Instant>,
 }
 
 // === impl Writer ===
@@ -71,46 +80,37 @@ impl Writer {
         damage: Damage,
         step_lock: StepLock,
     ) -> Result<Self, StoreError> {
-        let overwrites = Overwrites::new(&connection, &damage);
+        let overwrites = OverwriteDetector::new(&connection, &damage);
         let has_small_pages =
             has_small_pages(&connection).map_err(|error| damage.explain(&error))?;
-        let mut writing = Writing {
+        let state = WriterThread {
             connection,
             has_small_pages,
             damage,
             overwrites,
             step_lock,
-            reader_due: None,
-            failure_logged: None,
+            reader_warning_due: None,
+            failure_logged_at: None,
         };
-        let (jobs, mut waiting) = mpsc::channel(QUEUE_JOBS_MAX);
+
+        let (jobs, queue) = mpsc::channel(QUEUE_JOBS_MAX);
         let thread = std::thread::Builder::new()
             .name("sqlite-writer".to_owned())
-            .spawn(move || {
-                let mut round = Vec::new();
-                while waiting.blocking_recv_many(&mut round, ROUND_JOBS_MAX) > 0 {
-                    writing.run(std::mem::take(&mut round));
-                }
-                writing.overwrites.before_write(&writing.connection, &writing.damage);
-                if writing.overwrites.is_checking() {
-                    writing.damage.suspect();
-                }
-                let _kept = keep_log(&writing.connection, writing.damage.none().is_err());
-            })
+            .spawn(move || state.run(queue))
             .map_err(|error| StoreError::Down(format!("no thread to write: {error}")))?;
         Ok(Self { jobs: Some(jobs), thread: Some(thread) })
     }
 
     /// Runs a job, and returns its result once it is on the disk.
-    pub(super) async fn ask<T>(
+    pub(super) async fn submit<T>(
         &self,
-        job: impl FnOnce(Waiting<T>) -> Job,
+        make_job: impl FnOnce(Reply<T>) -> Job,
     ) -> Result<T, StoreError> {
         let gone = || StoreError::Down("SQLite: the writing thread has ended".to_owned());
-        let (answer, answered) = oneshot::channel();
+        let (reply, result) = oneshot::channel();
         let jobs = self.jobs.as_ref().ok_or_else(gone)?;
-        jobs.send(job(answer)).await.map_err(|_| gone())?;
-        answered.await.map_err(|_| gone())?
+        jobs.send(make_job(reply)).await.map_err(|_| gone())?;
+        result.await.map_err(|_| gone())?
     }
 }
 
@@ -126,30 +126,71 @@ impl Drop for Writer {
     }
 }
 
-// === impl Writing ===
+// === impl WriterThread ===
 
-impl Writing {
-    /// Does `jobs` in one transaction, and then answers those who wait. If anything fails, nothing is done.
-    fn run(&mut self, mut jobs: Vec<Job>) {
+impl WriterThread {
+    /// Runs jobs until the `queue` is closed and empty.
+    fn run(mut self, mut queue: mpsc::Receiver<Job>) {
+        let mut batch = Vec::new();
+        while queue.blocking_recv_many(&mut batch, TRANSACTION_JOBS_MAX) > 0 {
+            self.run_batch(std::mem::take(&mut batch));
+        }
+
+        // Closing the connection checkpoints the WAL, which is a write too.
         self.overwrites.before_write(&self.connection, &self.damage);
-        let done = self.damage.none().and_then(|()| {
-            write(&mut self.connection, self.has_small_pages, &mut jobs)
-                .map_err(|error| self.damage.explain(&error))
-        });
-        if done.iter().flatten().any(|result| matches!(result, Done::DropExpired(_))) {
+        if self.overwrites.is_checking() {
+            self.damage.suspect();
+        }
+        let is_damaged = self.damage.ensure_none().is_err();
+        let _kept = keep_log(&self.connection, is_damaged);
+    }
+
+    /// Runs `jobs` in one transaction, and then replies to their callers. If anything fails,
+    /// nothing is written.
+    fn run_batch(&mut self, mut jobs: Vec<Job>) {
+        self.overwrites.before_write(&self.connection, &self.damage);
+        let committed = self
+            .damage
+            .ensure_none()
+            .and_then(|()| self.commit(&mut jobs).map_err(|error| self.damage.explain(&error)));
+        if let Ok(results) = &committed
+            && results.iter().any(|result| matches!(result, JobResult::DropExpired(_)))
+        {
             self.empty_log();
         }
         self.overwrites.after_write(&self.damage);
-        match done {
-            Ok(results) => answer(jobs, results),
+
+        match committed {
+            Ok(results) => send_replies(jobs, results),
             Err(error) => {
-                if self.failure_logged.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
-                    self.failure_logged = Some(Instant::now());
+                if self.failure_logged_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
+                    self.failure_logged_at = Some(Instant::now());
                     tracing::warn!(%error, "transaction rolled back");
                 }
-                jobs.into_iter().for_each(|job| job.fail(&error));
+                for job in jobs {
+                    job.fail(&error);
+                }
             }
         }
+    }
+
+    /// Runs `jobs` in one transaction, and commits it.
+    fn commit(&mut self, jobs: &mut [Job]) -> rusqlite::Result<Vec<JobResult>> {
+        // Take the write lock up front, so that no other server can write between our reads and our writes.
+        let transaction =
+            self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+        let now = wall_time();
+        let rows = Rows { connection: &transaction, has_small_pages: self.has_small_pages };
+
+        let mut counts = Counts::default();
+        let mut results = Vec::with_capacity(jobs.len());
+        for job in jobs {
+            results.push(job.run(&rows, now, &mut counts)?);
+        }
+
+        add_counts(&transaction, &counts)?;
+        transaction.commit()?;
+        Ok(results)
     }
 
     fn empty_log(&mut self) {
@@ -158,11 +199,13 @@ impl Writing {
             let _check_waits = self.step_lock.lock();
             empty_log(&self.connection)
         };
+
         match is_blocked {
-            Ok(false) => self.reader_due = None,
+            Ok(false) => self.reader_warning_due = None,
             Ok(true) => {
-                if now >= *self.reader_due.get_or_insert(now + READER_PATIENCE) {
-                    self.reader_due = Some(now + WARNING_INTERVAL);
+                let due = *self.reader_warning_due.get_or_insert(now + READER_WARNING_DELAY);
+                if now >= due {
+                    self.reader_warning_due = Some(now + WARNING_INTERVAL);
                     tracing::warn!(
                         "another program keeps a transaction open in the SQLite file, so its -wal \
                          file grows until the disk is full. Close that program: `fuser` finds it"
@@ -174,36 +217,24 @@ impl Writing {
     }
 }
 
-fn answer(jobs: Vec<Job>, results: Vec<Done>) {
+fn send_replies(jobs: Vec<Job>, results: Vec<JobResult>) {
     // The commit can take long, so read the clock again. The results are still valid at this time.
     let now = wall_time();
+
     for (job, result) in jobs.into_iter().zip(results) {
         // Callers that do not wait any more need no answer.
         match (job, result) {
-            (Job::Swap(.., waiting), Done::Swap { swapped, added }) => {
-                let results = swapped.into_iter().map(|result| Ok(SwapResult { now, result }));
-                drop(waiting.send(Ok(Answers { results: results.collect(), added })));
+            (Job::Swap { reply, .. }, JobResult::Swap { swapped, added }) => {
+                let results =
+                    swapped.into_iter().map(|result| Ok(SwapResult { now, result })).collect();
+                let _ = reply.send(Ok(Answers { results, added }));
             }
-            (Job::DropExpired(_, waiting), Done::DropExpired(n)) => drop(waiting.send(Ok(n))),
-            (Job::Swap(..) | Job::DropExpired(..), _) => {}
+            (Job::DropExpired { reply, .. }, JobResult::DropExpired(dropped)) => {
+                let _ = reply.send(Ok(dropped));
+            }
+            (Job::Swap { .. } | Job::DropExpired { .. }, _) => {}
         }
     }
-}
-
-fn write(
-    connection: &mut Connection,
-    has_small_pages: bool,
-    jobs: &mut [Job],
-) -> rusqlite::Result<Vec<Done>> {
-    // Take the write lock up front, so that no other server can write between our reads and our writes.
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    let (now, mut counts) = (wall_time(), Counts::default());
-    let rows = Rows { connection: &transaction, has_small_pages };
-    let done = jobs.iter_mut().map(|job| job.run(&rows, now, &mut counts));
-    let done = done.collect::<Result<_, _>>()?;
-    count(&transaction, &counts)?;
-    transaction.commit()?;
-    Ok(done)
 }
 
 // === impl Job ===
@@ -214,32 +245,35 @@ impl Job {
         rows: &Rows<'_>,
         now: StoreTime,
         counts: &mut Counts,
-    ) -> rusqlite::Result<Done> {
+    ) -> rusqlite::Result<JobResult> {
         match self {
-            Self::Swap(collection, writes, additions, _) => {
-                let writes = std::mem::take(writes).into_iter();
-                let results = writes.map(|write| swap(rows, *collection, write, now, counts));
-                let swapped = results.collect::<Result<Vec<_>, _>>()?;
+            Self::Swap { collection, writes, additions, .. } => {
+                let mut swapped = Vec::with_capacity(writes.len());
+                for write in std::mem::take(writes) {
+                    swapped.push(swap(rows, *collection, write, now, counts)?);
+                }
+
                 let mut added = Vec::with_capacity(additions.len());
                 for addition in &*additions {
-                    let is_made = swapped[addition.write] == Swapped::Done
+                    let is_added = swapped[addition.write] == Swapped::Done
                         && swap(rows, addition.collection, addition.to_write(), now, counts)?
                             == Swapped::Done;
-                    added.push(is_made);
+                    added.push(is_added);
                 }
-                Ok(Done::Swap { swapped, added })
+
+                Ok(JobResult::Swap { swapped, added })
             }
-            Self::DropExpired(limit, _) => {
+            Self::DropExpired { limit, .. } => {
                 let ended_us = now.0.saturating_sub(KEPT_LONGER_US);
-                Ok(Done::DropExpired(rows.delete_ended(ended_us, *limit)?))
+                Ok(JobResult::DropExpired(rows.delete_ended(ended_us, *limit)?))
             }
         }
     }
 
     fn fail(self, error: &StoreError) {
         match self {
-            Self::Swap(.., waiting) => drop(waiting.send(Err(error.clone()))),
-            Self::DropExpired(_, waiting) => drop(waiting.send(Err(error.clone()))),
+            Self::Swap { reply, .. } => drop(reply.send(Err(error.clone()))),
+            Self::DropExpired { reply, .. } => drop(reply.send(Err(error.clone()))),
         }
     }
 }
@@ -251,28 +285,32 @@ fn swap(
     now: StoreTime,
     counts: &mut Counts,
 ) -> rusqlite::Result<Swapped> {
-    let Write { name, expected, change, void_after, counts: counted } = write;
+    let Write { name, expected, change, void_after, counts: increments } = write;
     if now > void_after {
         return Ok(Swapped::Void);
     }
+
     let present = rows.find(collection, name)?;
-    match (present, change) {
-        (None, _) if expected.is_some() => return Ok(Swapped::Changed(None)),
-        (Some(row), _) if Some(row.version) != expected => {
-            return Ok(Swapped::Changed(Some(rows.value(row)?)));
-        }
-        (_, Change::Nothing | Change::Read) | (None, Change::Delete) => {}
-        (Some(row), Change::Delete) => rows.delete(row)?,
-        (present, Change::Put(value, kept)) => {
-            rows.put(present, &Entry { collection, name, value, kept })?;
+    if present.map(|row| row.version) != expected {
+        let value = present.map(|row| rows.value(row)).transpose()?;
+        return Ok(Swapped::Changed(value));
+    }
+
+    match change {
+        Change::Nothing | Change::Read => {}
+        Change::Put(value, kept) => rows.put(present, &Entry { collection, name, value, kept })?,
+        Change::Delete => {
+            if let Some(row) = present {
+                rows.delete(row)?;
+            }
         }
     }
-    counts.add_all(&counted);
+    counts.add_all(&increments);
     Ok(Swapped::Done)
 }
 
 /// Adds the counter increments of a transaction's writes to the table `counts`.
-fn count(transaction: &Transaction<'_>, counts: &Counts) -> rusqlite::Result<()> {
+fn add_counts(transaction: &Transaction<'_>, counts: &Counts) -> rusqlite::Result<()> {
     for counter in Counter::ALL.into_iter().filter(|counter| counts.get(*counter) > 0) {
         transaction
             .prepare_cached(
