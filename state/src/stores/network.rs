@@ -11,6 +11,7 @@ use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
 
 use super::risks::{Risks, StoreRisk};
+use crate::StoreError;
 
 /// How often the store's host name is resolved.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,7 +23,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 const FAILURES_MIN: u64 = 3;
 
 /// The advice in timeout errors.
-pub(crate) const IF_FAR: &str =
+pub(crate) const TIMEOUT_ADVICE: &str =
     "If it is far away, increase `state.timeout_ms`, or `timeout_ms` in its URL";
 
 /// How long a request to the store may take.
@@ -45,8 +46,8 @@ impl TimeLimit {
     /// The current timeout for requests to the store.
     #[must_use]
     pub fn get(&self) -> Duration {
-        let followed = store_timeout_ms(self.gateways_ms.load(Ordering::Relaxed).into());
-        Duration::from_millis(self.in_url_ms.unwrap_or(followed))
+        let derived_ms = store_timeout_ms(self.gateways_ms.load(Ordering::Relaxed).into());
+        Duration::from_millis(self.in_url_ms.unwrap_or(derived_ms))
     }
 }
 
@@ -74,62 +75,75 @@ pub(crate) fn keep_renewing<F>(
     renew: impl Fn(bool) -> Option<F> + Send + 'static,
 ) -> Arc<Risks>
 where
-    F: Future<Output = Result<(), crate::StoreError>> + Send,
+    F: Future<Output = Result<(), StoreError>> + Send + 'static,
 {
     let risks = Arc::new(Risks::default());
-    let found_risks = Arc::clone(&risks);
-    tokio::spawn(async move {
-        let (mut known, mut last, mut failures) = (resolve(&hosts).await, Instant::now(), 0_u64);
-        loop {
-            sleep(LOOKUP_INTERVAL).await;
-            let found =
-                timeout(RENEWAL_INTERVAL, resolve(&hosts)).await.ok().filter(|it| !it.is_empty());
-            let found = found.unwrap_or_else(|| known.clone());
-            let Some(renewal) = renew(!known.is_empty() && found.is_disjoint(&known)) else {
-                return;
-            };
-            if found == known && last.elapsed() < RENEWAL_INTERVAL {
-                continue;
-            }
-            match renewal.await {
-                Ok(()) => {
-                    (known, failures) = (found, 0);
-                    found_risks.set("renewal", Vec::new());
-                }
-                Err(error) => {
-                    failures += 1;
-                    if failures >= FAILURES_MIN {
-                        found_risks
-                            .set("renewal", vec![StoreRisk::CannotReconnect(error.to_string())]);
-                    }
-                    if failures == FAILURES_MIN {
-                        tracing::warn!(%error, "cannot renew connections to the store. If it has moved, stop the old one");
-                    }
-                }
-            }
-            last = Instant::now();
-        }
-    });
+    tokio::spawn(renewal_loop(hosts, renew, Arc::clone(&risks)));
     risks
 }
 
+async fn renewal_loop<F>(hosts: Vec<Address>, renew: impl Fn(bool) -> Option<F>, risks: Arc<Risks>)
+where
+    F: Future<Output = Result<(), StoreError>>,
+{
+    let mut known_addresses = resolve(&hosts).await;
+    let mut last_attempt = Instant::now();
+    let mut failures = 0_u64;
+
+    loop {
+        sleep(LOOKUP_INTERVAL).await;
+        let addresses = match timeout(RENEWAL_INTERVAL, resolve(&hosts)).await {
+            Ok(addresses) if !addresses.is_empty() => addresses,
+            Ok(_) | Err(_) => known_addresses.clone(),
+        };
+
+        // Call `renew` even if no renewal is due, to notice that the store was closed. Its future
+        // does nothing until it is awaited.
+        let has_moved = !known_addresses.is_empty() && addresses.is_disjoint(&known_addresses);
+        let Some(renewal) = renew(has_moved) else { return };
+        if addresses == known_addresses && last_attempt.elapsed() < RENEWAL_INTERVAL {
+            continue;
+        }
+
+        match renewal.await {
+            Ok(()) => {
+                known_addresses = addresses;
+                failures = 0;
+                risks.set("renewal", Vec::new());
+            }
+            Err(error) => {
+                failures += 1;
+                if failures >= FAILURES_MIN {
+                    risks.set("renewal", vec![StoreRisk::CannotReconnect(error.to_string())]);
+                }
+                if failures == FAILURES_MIN {
+                    tracing::warn!(
+                        %error,
+                        "cannot renew connections to the store. If it has moved, stop the old one"
+                    );
+                }
+            }
+        }
+        last_attempt = Instant::now();
+    }
+}
+
+/// The socket addresses and canonical paths of `hosts`. Skips hosts that cannot be resolved.
 async fn resolve(hosts: &[Address]) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
+    let mut resolved = BTreeSet::new();
     for host in hosts {
         match host {
             Address::Tcp(host, port) => {
-                found.extend(
-                    lookup_host((&**host, *port))
-                        .await
-                        .into_iter()
-                        .flatten()
-                        .map(|it| it.to_string()),
-                );
+                if let Ok(addresses) = lookup_host((host.as_str(), *port)).await {
+                    resolved.extend(addresses.map(|address| address.to_string()));
+                }
             }
             Address::Unix(path) => {
-                found.extend(path.canonicalize().map(|it| it.display().to_string()))
+                if let Ok(path) = path.canonicalize() {
+                    resolved.insert(path.display().to_string());
+                }
             }
         }
     }
-    found
+    resolved
 }

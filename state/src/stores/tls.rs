@@ -20,9 +20,13 @@ pub fn provider() -> Arc<CryptoProvider> {
 /// # Errors
 /// If it has no certificate, or an invalid one.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let read = read.map_err(|error| error.to_string())?;
-    if read.is_empty() { Err("it contains no PEM certificate".to_owned()) } else { Ok(read) }
+    let certificates = CertificateDer::pem_slice_iter(pem)
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|error| error.to_string())?;
+    if certificates.is_empty() {
+        return Err("it contains no PEM certificate".to_owned());
+    }
+    Ok(certificates)
 }
 
 /// The private key in a PEM file.
@@ -30,8 +34,9 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
 /// # Errors
 /// If the key is missing or invalid.
 pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    let key = PrivateKeyDer::pem_slice_iter(pem).next();
-    let key = key.ok_or_else(|| "it contains no PEM private key".to_owned())?;
+    let Some(key) = PrivateKeyDer::pem_slice_iter(pem).next() else {
+        return Err("it contains no PEM private key".to_owned());
+    };
     key.map_err(|error| error.to_string())
 }
 

@@ -33,7 +33,7 @@ pub(super) fn config(url: &StoreUrl, aliases: &[&str]) -> Result<ClientConfig, S
     let mut verifier = Verifier::trusting_nobody();
     if let Some(pem) = &files.ca {
         verifier.roots = authorities(pem).map_err(unusable("ca"))?;
-        verifier.private = certificates(pem).map_err(unusable("ca"))?;
+        verifier.private_authorities = certificates(pem).map_err(unusable("ca"))?;
         // Anybody can get a certificate from a public CA, so only a CA file can turn off hostname verification.
         verifier.checks_name = url.option("sslmode") != Some("verify-ca");
     } else {
@@ -70,24 +70,26 @@ fn unusable(option: &'static str) -> impl Fn(String) -> StoreError {
 /// What to do, if `error` means that we refused the store's certificate.
 pub(super) fn advice(error: &std::io::Error) -> Option<&'static str> {
     let Error::InvalidCertificate(why) = error.get_ref()?.downcast_ref()? else { return None };
+
     let advice = if matches!(
         why,
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
     ) {
-        "Put a name that the certificate has into the URL. If it has none, as on Cloud SQL, name the \
-         instance's own authority with the option `ca`, and add `sslmode=verify-ca`"
+        "Put a name that the certificate has into the URL. If it has none, as on Cloud SQL, name \
+         the instance's own authority with the option `ca`, and add `sslmode=verify-ca`"
     } else if matches!(why, CertificateError::UnknownIssuer | CertificateError::BadSignature)
-        || is(why, &webpki::Error::CaUsedAsEndEntity)
+        || is_webpki_error(why, &webpki::Error::CaUsedAsEndEntity)
     {
-        "Name the file of its authority with the option `ca`. For a self-signed certificate, name \
-         that certificate. Any other certificate needs `CA:FALSE`"
+        "Name the file of its authority with the option `ca`. For a self-signed certificate, \
+         name that certificate. Any other certificate needs `CA:FALSE`"
     } else if matches!(
         why,
         CertificateError::UnsupportedSignatureAlgorithmContext { .. }
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. }
     ) {
-        "Issue the certificates with RSA, with Ed25519, or with P-256 or P-384 and SHA-256 or SHA-384"
-    } else if is(why, &webpki::Error::UnsupportedCertVersion) {
+        "Issue the certificates with RSA, with Ed25519, or with P-256 or P-384 and SHA-256 \
+         or SHA-384"
+    } else if is_webpki_error(why, &webpki::Error::UnsupportedCertVersion) {
         "The certificate has version 1 of X.509. Issue it again with a `subjectAltName`"
     } else {
         "Check this machine's clock, or issue the store's certificate again"
@@ -95,7 +97,7 @@ pub(super) fn advice(error: &std::io::Error) -> Option<&'static str> {
     Some(advice)
 }
 
-fn is(error: &CertificateError, expected: &webpki::Error) -> bool {
+fn is_webpki_error(error: &CertificateError, expected: &webpki::Error) -> bool {
     matches!(error, CertificateError::Other(other) if other.0.downcast_ref() == Some(expected))
 }
 
@@ -105,7 +107,7 @@ fn is(error: &CertificateError, expected: &webpki::Error) -> bool {
 struct Verifier {
     roots: RootCertStore,
     /// The certificates in the file `ca`. Empty if `roots` are the system's.
-    private: Vec<CertificateDer<'static>>,
+    private_authorities: Vec<CertificateDer<'static>>,
     checks_name: bool,
     aliases: Vec<ServerName<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
@@ -115,7 +117,7 @@ impl Verifier {
     fn trusting_nobody() -> Self {
         Self {
             roots: RootCertStore::empty(),
-            private: Vec::new(),
+            private_authorities: Vec::new(),
             checks_name: true,
             aliases: Vec::new(),
             algorithms: provider().signature_verification_algorithms,
@@ -125,12 +127,14 @@ impl Verifier {
     /// Whether a [legacy name](has_legacy_name), such as a certificate's common name, may match the host. rustls does
     /// not check such names against name constraints, so they need a private CA and a chain without constraints.
     fn allows_legacy_names(&self, intermediates: &[CertificateDer<'_>]) -> bool {
-        let is_unlimited = |authority: &CertificateDer<'_>| {
-            Certificate::from_der(authority)
-                .is_ok_and(|it| matches!(it.tbs_certificate.get::<NameConstraints>(), Ok(None)))
-        };
-        !self.private.is_empty() && self.private.iter().chain(intermediates).all(is_unlimited)
+        !self.private_authorities.is_empty()
+            && self.private_authorities.iter().chain(intermediates).all(has_no_name_constraints)
     }
+}
+
+fn has_no_name_constraints(authority: &CertificateDer<'_>) -> bool {
+    let Ok(certificate) = Certificate::from_der(authority) else { return false };
+    matches!(certificate.tbs_certificate.get::<NameConstraints>(), Ok(None))
 }
 
 impl ServerCertVerifier for Verifier {
@@ -143,20 +147,20 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let parsed = ParsedCertificate::try_from(certificate)?;
-        let (roots, algorithms) = (&self.roots, self.algorithms.all);
-        match verify_server_cert_signed_by_trust_anchor(
+        let verified_chain = verify_server_cert_signed_by_trust_anchor(
             &parsed,
-            roots,
+            &self.roots,
             intermediates,
             now,
-            algorithms,
-        ) {
+            self.algorithms.all,
+        );
+        match verified_chain {
             // Accept a self-signed certificate that is in the CA file, although `openssl req -x509` marks it as an
             // authority. webpki has checked its dates before it objects to that.
             Err(Error::InvalidCertificate(why))
-                if is(&why, &webpki::Error::CaUsedAsEndEntity)
-                    && self.private.contains(certificate) => {}
-            chain => chain?,
+                if is_webpki_error(&why, &webpki::Error::CaUsedAsEndEntity)
+                    && self.private_authorities.contains(certificate) => {}
+            other => other?,
         }
 
         let has_name = |name: &ServerName<'_>| {
@@ -201,21 +205,31 @@ fn has_legacy_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> b
     };
     let Ok(extension) = fields.get::<SubjectAltName>() else { return false };
     let alternatives = extension.map(|(_critical, names)| names.0).unwrap_or_default();
-    let (text, is_address) = (host.to_str(), matches!(host, ServerName::IpAddress(_)));
+    let text = host.to_str();
+    let is_address = matches!(host, ServerName::IpAddress(_));
+
     let mut has_alternative = false;
     for name in &alternatives {
-        if let GeneralName::DnsName(name) = name {
-            if is_address && name.as_str() == text {
-                return true;
-            }
-            has_alternative |= !is_address;
+        if let GeneralName::DnsName(name) = name
+            && is_address
+            && name.as_str() == text
+        {
+            return true;
         }
-        has_alternative |= is_address && matches!(name, GeneralName::IpAddress(_));
+        has_alternative |= if is_address {
+            matches!(name, GeneralName::IpAddress(_))
+        } else {
+            matches!(name, GeneralName::DnsName(_))
+        };
+    }
+    if has_alternative {
+        return false;
     }
 
     let mut attributes = fields.subject.0.iter().flat_map(|part| part.0.iter());
-    let common_name = attributes.find(|attribute| attribute.oid == COMMON_NAME);
-    let Some(common_name) = common_name.filter(|_| !has_alternative) else { return false };
+    let Some(common_name) = attributes.find(|attribute| attribute.oid == COMMON_NAME) else {
+        return false;
+    };
     let common_name = common_name.value.value();
     match (common_name.strip_prefix(b"*."), text.split_once('.')) {
         (Some(domain), Some((_, parent))) if !is_address => {

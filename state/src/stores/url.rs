@@ -95,26 +95,22 @@ impl StoreUrl {
     }
 
     fn only_address(mut self) -> Self {
-        self.options.retain(|name, value| {
-            ADDRESS_OPTIONS
-                .iter()
-                .any(|(known, default)| *known == name.as_str() && *default != value.as_str())
-        });
+        self.options.retain(|name, value| is_part_of_address(name, value));
         Self { user: None, password: None, ..self }
     }
 
     /// The whole URL but its password, for a command that a message prints.
     #[must_use]
     pub fn without_password(&self) -> String {
-        let mut text = match &self.user {
-            _ if self.file().is_some() => format!("sqlite:{self}"),
-            Some(user) => self.to_string().replacen(
-                "//",
-                &format!("//{}@", utf8_percent_encode(user, ESCAPED)),
-                1,
-            ),
-            None => self.to_string(),
+        let mut text = if self.file().is_some() {
+            format!("sqlite:{self}")
+        } else if let Some(user) = &self.user {
+            let with_user = format!("//{}@", utf8_percent_encode(user, ESCAPED));
+            self.to_string().replacen("//", &with_user, 1)
+        } else {
+            self.to_string()
         };
+
         // No store takes a password as an option, but this URL may not have been opened yet.
         let options = self
             .options
@@ -169,14 +165,17 @@ impl StoreUrl {
     /// # Errors
     /// If the URL has an unknown option.
     pub fn allow(&self, known: &[&str]) -> Result<(), StoreError> {
-        let all = || COMMON.iter().chain(known);
-        match self.options.keys().find(|name| !all().any(|known| known == name)) {
-            None => Ok(()),
-            Some(name) => {
-                let known = all().copied().collect::<Vec<_>>().join(", ");
-                Err(StoreError::Unfit(format!("unknown option `{name}`. Use {known}")))
-            }
-        }
+        let allowed = || COMMON.iter().chain(known);
+        let unknown = self.options.keys().find(|name| !allowed().any(|option| option == name));
+        let Some(name) = unknown else { return Ok(()) };
+
+        let known = allowed().copied().collect::<Vec<_>>().join(", ");
+        Err(StoreError::Unfit(format!("unknown option `{name}`. Use {known}")))
+    }
+
+    /// The error that rejects this URL.
+    pub(super) fn invalid(&self, why: &str) -> StoreError {
+        StoreError::Unfit(format!("invalid URL {self}: {why}"))
     }
 
     /// Warns about each of `options` that the URL has, since it has no effect for this `reason`.
@@ -191,17 +190,18 @@ impl StoreUrl {
     /// # Errors
     /// If a file cannot be read.
     pub fn login(&self) -> Result<Login, StoreError> {
-        let secret = |option: &str, given: &Option<String>| match self.option(option) {
-            None => Ok(given.clone()),
-            Some(path) => read(path).and_then(|bytes| {
-                let text = String::from_utf8(bytes).map_err(|_| not_usable(path, "not text"))?;
-                Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()))
-            }),
-        };
         Ok(Login {
-            user: secret("user_file", &self.user)?,
-            password: secret("password_file", &self.password)?,
+            user: self.read_secret("user_file")?.or_else(|| self.user.clone()),
+            password: self.read_secret("password_file")?.or_else(|| self.password.clone()),
         })
+    }
+
+    /// Reads the file that `option` names, and trims line breaks from its end. `None` if the URL
+    /// lacks the option.
+    fn read_secret(&self, option: &str) -> Result<Option<String>, StoreError> {
+        let Some(path) = self.option(option) else { return Ok(None) };
+        let text = String::from_utf8(read(path)?).map_err(|_| cannot_read(path, "not text"))?;
+        Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()))
     }
 
     /// The certificates for TLS.
@@ -209,28 +209,44 @@ impl StoreUrl {
     /// # Errors
     /// If a file cannot be read, or only one of `cert` and `key` is there.
     pub fn certificates(&self) -> Result<Certificates, StoreError> {
-        let either = |ours: &str, libpqs: &str| match (self.option(ours), self.option(libpqs)) {
-            (Some(_), Some(_)) => Err(StoreError::Unfit(format!(
-                "use only one of the options `{ours}` and `{libpqs}`"
-            ))),
-            (ours, libpqs) => Ok(ours.or(libpqs)),
-        };
-        let ca =
-            either("ca", "sslrootcert")?.filter(|_| self.option("sslrootcert") != Some("system"));
-        let own = match (either("cert", "sslcert")?, either("key", "sslkey")?) {
-            (Some(cert), Some(key)) => Some((read(cert)?, read(key)?)),
+        let mut ca_path = self.option_or_alias("ca", "sslrootcert")?;
+        if self.option("sslrootcert") == Some("system") {
+            ca_path = None;
+        }
+
+        let cert_path = self.option_or_alias("cert", "sslcert")?;
+        let key_path = self.option_or_alias("key", "sslkey")?;
+        let own = match (cert_path, key_path) {
+            (Some(cert_path), Some(key_path)) => Some((read(cert_path)?, read(key_path)?)),
             (None, None) => None,
             _ => return Err(StoreError::Unfit("use the options `cert` and `key` together".into())),
         };
-        Ok(Certificates { ca: ca.map(read).transpose()?, own })
+
+        let ca = ca_path.map(read).transpose()?;
+        Ok(Certificates { ca, own })
+    }
+
+    /// The value of the option `name`, which libpq calls `alias`. Fails if the URL has both.
+    fn option_or_alias(&self, name: &str, alias: &str) -> Result<Option<&str>, StoreError> {
+        match (self.option(name), self.option(alias)) {
+            (Some(_), Some(_)) => Err(StoreError::Unfit(format!(
+                "use only one of the options `{name}` and `{alias}`"
+            ))),
+            (value, alias_value) => Ok(value.or(alias_value)),
+        }
     }
 }
 
-fn read(path: &str) -> Result<Vec<u8>, StoreError> {
-    std::fs::read(path).map_err(|error| not_usable(path, &error.to_string()))
+/// Whether the option is one of [`ADDRESS_OPTIONS`], and differs from its default.
+fn is_part_of_address(name: &str, value: &str) -> bool {
+    ADDRESS_OPTIONS.iter().any(|(option, default)| *option == name && *default != value)
 }
 
-fn not_usable(path: &str, why: &str) -> StoreError {
+fn read(path: &str) -> Result<Vec<u8>, StoreError> {
+    std::fs::read(path).map_err(|error| cannot_read(path, &error.to_string()))
+}
+
+fn cannot_read(path: &str, why: &str) -> StoreError {
     StoreError::Unfit(format!("cannot read {}: {why}", Path::new(path).display()))
 }
 
@@ -238,53 +254,63 @@ impl FromStr for StoreUrl {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let decode = |text: &str| {
-            let decoded = percent_decode_str(text).decode_utf8();
-            decoded.map(|text| text.into_owned()).map_err(|_| "it is not UTF-8")
-        };
         let (scheme, rest) = text.split_once(':').ok_or("it has no scheme")?;
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         // An unescaped `?` in a password makes its rest look like a query, which later errors would leak.
         if scheme != "sqlite" && query.split('&').any(ends_a_login) {
             return Err("it has an `@` after a `?`. In a password, write `?` as `%3F`");
         }
-        let options = query.split('&').filter(|option| !option.is_empty()).map(|option| {
-            let (name, value) = option.split_once('=').ok_or("an option has no value")?;
-            Ok((decode(name)?, decode(value)?))
-        });
-        let options = options.collect::<Result<_, Self::Err>>()?;
+        let options = parse_options(query)?;
+
         let scheme = scheme.to_owned();
         if scheme == "sqlite" {
             // A file path is not percent-decoded.
             return Ok(Self { scheme, path: rest.to_owned(), options, ..Self::default() });
         }
+
         let rest = rest.strip_prefix("//").ok_or("it has no `//` after the scheme")?;
         // A password may hold a slash or an `@`, so the last `@` counts.
-        let (login, rest) =
-            rest.rsplit_once('@').map_or((None, rest), |(it, rest)| (Some(it), rest));
+        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         // Messages show the hosts and the path, so a connection string of another format must not end up there.
         if rest.to_ascii_lowercase().contains("password=") {
             return Err("it has `password=` before any `?`. Use the option `password_file`");
         }
+
+        let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        let user = decode(user)?;
+        let password = decode(password)?;
+
         let (hosts, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let (user, password) = match login.map(|it| it.split_once(':').unwrap_or((it, ""))) {
-            None => (None, None),
-            Some((user, password)) => (Some(decode(user)?), Some(decode(password)?)),
-        };
+        let hosts = hosts
+            .split(',')
+            .filter(|host| !host.is_empty())
+            .map(parse_host)
+            .collect::<Result<_, _>>()?;
+
         Ok(Self {
             scheme,
-            hosts: hosts
-                .split(',')
-                .filter(|it| !it.is_empty())
-                .map(host)
-                .collect::<Result<_, _>>()?,
+            hosts,
             path: decode(path)?,
-            user: user.filter(|it| !it.is_empty()),
-            password: password.filter(|it| !it.is_empty()),
+            user: (!user.is_empty()).then_some(user),
+            password: (!password.is_empty()).then_some(password),
             options,
             must_exist: false,
         })
     }
+}
+
+fn decode(text: &str) -> Result<String, &'static str> {
+    let decoded = percent_decode_str(text).decode_utf8().map_err(|_| "it is not UTF-8")?;
+    Ok(decoded.into_owned())
+}
+
+fn parse_options(query: &str) -> Result<BTreeMap<String, String>, &'static str> {
+    let mut options = BTreeMap::new();
+    for option in query.split('&').filter(|option| !option.is_empty()) {
+        let (name, value) = option.split_once('=').ok_or("an option has no value")?;
+        options.insert(decode(name)?, decode(value)?);
+    }
+    Ok(options)
 }
 
 /// Whether this query option has an `@` outside a file path, and so may be the end of `user:password@`.
@@ -294,11 +320,17 @@ fn ends_a_login(option: &str) -> bool {
 }
 
 /// A host and its port. An IPv6 address is in brackets.
-fn host(text: &str) -> Result<(String, Option<u16>), &'static str> {
-    let (host, port) = match text.strip_prefix('[').and_then(|it| it.split_once(']')) {
-        Some((host, port)) => (host, port.strip_prefix(':')),
-        None => text.rsplit_once(':').map_or((text, None), |(host, port)| (host, Some(port))),
+fn parse_host(text: &str) -> Result<(String, Option<u16>), &'static str> {
+    let (host, port) = if let Some(bracketed) = text.strip_prefix('[')
+        && let Some((host, rest)) = bracketed.split_once(']')
+    {
+        (host, rest.strip_prefix(':'))
+    } else if let Some((host, port)) = text.rsplit_once(':') {
+        (host, Some(port))
+    } else {
+        (text, None)
     };
+
     let port = port.map(str::parse).transpose().map_err(|_| "a port is not a number")?;
     Ok((host.to_owned(), port))
 }
@@ -309,15 +341,17 @@ impl fmt::Display for StoreUrl {
         if self.scheme == "sqlite" {
             return write!(f, "{}", PathBuf::from(&self.path).display());
         }
+
         write!(f, "{}://", self.scheme)?;
-        for (at, (host, port)) in self.hosts.iter().enumerate() {
-            let comma = if at == 0 { "" } else { "," };
+        for (index, (host, port)) in self.hosts.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
             let (open, close) = if host.contains(':') { ("[", "]") } else { ("", "") };
             write!(f, "{comma}{open}{host}{close}")?;
             if let Some(port) = port {
                 write!(f, ":{port}")?;
             }
         }
+
         let slash = if self.path.is_empty() { "" } else { "/" };
         write!(f, "{slash}{}", self.path)
     }

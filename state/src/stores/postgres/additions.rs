@@ -21,19 +21,31 @@ pub(super) struct SwapAndAdd {
     pub(super) additions: Option<Script>,
 }
 
+pub(super) struct SwapAndAddRow {
+    /// The result row of the procedure `swap`.
+    pub(super) swap: Row,
+    /// The versions of the extra entries that were inserted.
+    pub(super) added_versions: Vec<i64>,
+}
+
 impl Request for SwapAndAdd {
-    /// The result row of the procedure `swap`, and the versions of the extra entries that were inserted.
-    type Row = (Row, Vec<i64>);
+    type Row = SwapAndAddRow;
 
     async fn run(&self, client: &Client) -> Result<Vec<Self::Row>, Error> {
         let adding = async { self.additions.as_ref()?.run(client).await.ok() };
         // The client sends requests in the order in which their futures are first polled.
         let (swapped, added) = join(self.swap.run(client), adding).await;
+
         // If inserting the batch's extra store entries failed, report them as skipped. The caller then writes
         // them separately.
         let added = added.unwrap_or_default();
         let versions: Vec<_> = added.iter().filter_map(|row| row.get(0)?.parse().ok()).collect();
-        Ok(swapped?.into_iter().map(|row| (row, versions.clone())).collect())
+
+        let rows = swapped?
+            .into_iter()
+            .map(|swap| SwapAndAddRow { swap, added_versions: versions.clone() })
+            .collect();
+        Ok(rows)
     }
 }
 
@@ -47,13 +59,13 @@ pub(super) fn script(
     additions: &[Addition],
 ) -> Option<Script> {
     let mut rows = Vec::new();
-    for (place, addition) in additions.iter().enumerate() {
+    for (index, addition) in additions.iter().enumerate() {
         let Some(Write { name, change: Change::Put(written, _), .. }) = writes.get(addition.write)
         else {
             continue;
         };
         rows.push(format!(
-            "({place}, '{}', {}, {}, '{}', {}, {}, '{}')",
+            "({index}, '{}', {}, {}, '{}', {}, {}, '{}')",
             hex::encode(&name.0),
             written.version.0.cast_signed(),
             addition.collection as i16,
@@ -66,16 +78,22 @@ pub(super) fn script(
     if rows.is_empty() {
         return None;
     }
-    let (rows, lock_timeout_ms, collection) =
-        (rows.join(","), lock_timeout.as_millis(), collection as i16);
+
+    let rows = rows.join(",");
+    let lock_timeout_ms = lock_timeout.as_millis();
+    let collection = collection as i16;
     // Use the same settings as the procedure `swap`, and the same lock order, which prevents deadlocks.
     Some(Script(format!(
         "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
-         SET LOCAL lock_timeout = {lock_timeout_ms}; SET LOCAL enable_seqscan = off; SET LOCAL jit = off;
-         SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off';
+         SET LOCAL lock_timeout = {lock_timeout_ms}; SET LOCAL enable_seqscan = off; \
+             SET LOCAL jit = off;
+         SELECT set_config('synchronous_commit', 'on', true) \
+             WHERE current_setting('synchronous_commit') = 'off';
          INSERT INTO {schema}.entries (version, until, collection, name, value)
-         SELECT new.version, new.until, new.collection, decode(new.name, 'hex'), decode(new.value, 'hex')
-         FROM (VALUES {rows}) AS new (place, written_name, written_version, collection, name, version, until, value)
+         SELECT new.version, new.until, new.collection, \
+             decode(new.name, 'hex'), decode(new.value, 'hex')
+         FROM (VALUES {rows}) AS new \
+             (place, written_name, written_version, collection, name, version, until, value)
          WHERE new.written_version = (
              SELECT version FROM {schema}.entries
              WHERE collection = {collection} AND name = decode(new.written_name, 'hex')

@@ -1,6 +1,6 @@
 //! The arguments and results of the stored procedure `swap`, which runs a batch of compare-and-swaps.
 
-use latchkey_core::record::counter::Counter;
+use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
@@ -11,33 +11,51 @@ use crate::{Change, Collection, Kept, StoreError, SwapResult, Swapped, Value, Ve
 /// Each counter is sharded over this many rows, because a row stays locked until its commit reaches the standby.
 const COUNTER_ROWS: u8 = 64;
 
-/// The writes in flight, sorted by name.
-pub(super) struct Batch(Vec<Sent>);
+/// The version that stands for a row that does not exist.
+pub(super) const NO_ROW: i64 = 0;
 
-/// One write that was sent to Postgres. Version 0 stands for a row that does not exist.
-struct Sent {
+/// The writes in flight, sorted by name.
+pub(super) struct Batch(Vec<SentWrite>);
+
+/// One write that was sent to Postgres.
+struct SentWrite {
     /// This write's index in the caller's batch, before sorting.
-    place: usize,
-    deadline: i64,
-    expected: i64,
-    new: i64,
+    index: usize,
+    deadline_us: i64,
+    expected_version: i64,
+    new_version: i64,
+}
+
+/// The counter increments of a batch, as three arrays with one element for each increment.
+#[derive(Default)]
+struct Increments {
+    /// The position, from 1, of the write that must succeed for the increment to apply.
+    positions: Vec<i32>,
+    counters: Vec<String>,
+    amounts: Vec<i64>,
 }
 
 // === impl Batch ===
 
 impl Batch {
+    /// Returns the batch, and the parameters with which to call the procedure.
     pub(super) fn new(collection: Collection, writes: Vec<Write>) -> (Self, Vec<Parameter>) {
+        // All batches lock their rows in the order of their names, which prevents deadlocks.
         let mut writes: Vec<_> = writes.into_iter().enumerate().collect();
         writes.sort_unstable_by_key(|(_, write)| write.name);
+
         let mut sent = Vec::with_capacity(writes.len());
-        let (mut names, mut values, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut counted, mut counters, mut amounts) = (Vec::new(), Vec::new(), Vec::new());
-        let row = fastrand::u8(..COUNTER_ROWS);
-        for (nth, (place, write)) in (1_i32..).zip(writes) {
-            let expected = write.expected.map_or(0, |version| version.0.cast_signed());
-            let (new, value, end) = match write.change {
-                Change::Nothing | Change::Read => (expected, Vec::new(), None),
-                Change::Delete => (0, Vec::new(), None),
+        let mut names = Vec::new();
+        let mut values = Vec::new();
+        let mut ends = Vec::new();
+        let mut increments = Increments::default();
+        let counter_row = fastrand::u8(..COUNTER_ROWS);
+
+        for (position, (index, write)) in (1_i32..).zip(writes) {
+            let expected_version = write.expected.map_or(NO_ROW, |version| version.0.cast_signed());
+            let (new_version, value, end) = match write.change {
+                Change::Nothing | Change::Read => (expected_version, Vec::new(), None),
+                Change::Delete => (NO_ROW, Vec::new(), None),
                 Change::Put(value, kept) => {
                     let end = match kept {
                         Kept::Listed => None,
@@ -46,61 +64,79 @@ impl Batch {
                     (value.version.0.cast_signed(), value.bytes, end)
                 }
             };
-            sent.push(Sent { place, deadline: signed(write.void_after), expected, new });
+            let deadline_us = signed(write.void_after);
+
+            sent.push(SentWrite { index, deadline_us, expected_version, new_version });
             names.push(write.name.0.to_vec());
             values.push(value);
             ends.push(end);
-            for counter in Counter::ALL.into_iter().filter(|it| write.counts.get(*it) > 0) {
-                counted.push(nth);
-                counters.push(format!("{}#{row}", counter.name()));
-                amounts.push(write.counts.get(counter).cast_signed());
-            }
+            increments.add(position, &write.counts, counter_row);
         }
-        let versions = |of: fn(&Sent) -> i64| {
-            parameter(sent.iter().map(of).collect::<Vec<_>>(), Type::INT8_ARRAY)
-        };
+
         let parameters = vec![
             parameter(collection as i16, Type::INT2),
             parameter(names, Type::BYTEA_ARRAY),
-            versions(|sent| sent.deadline),
-            versions(|sent| sent.expected),
-            versions(|sent| sent.new),
+            bigint_array(&sent, |write| write.deadline_us),
+            bigint_array(&sent, |write| write.expected_version),
+            bigint_array(&sent, |write| write.new_version),
             parameter(values, Type::BYTEA_ARRAY),
             parameter(ends, Type::INT8_ARRAY),
-            parameter(counted, Type::INT4_ARRAY),
-            parameter(counters, Type::TEXT_ARRAY),
-            parameter(amounts, Type::INT8_ARRAY),
+            parameter(increments.positions, Type::INT4_ARRAY),
+            parameter(increments.counters, Type::TEXT_ARRAY),
+            parameter(increments.amounts, Type::INT8_ARRAY),
         ];
         (Self(sent), parameters)
     }
 
     /// Reads each write's result from the stored procedure's `row`, in the caller's order.
-    pub(super) fn answers(self, row: &Row) -> Vec<Result<SwapResult, StoreError>> {
-        let (began, ended): (i64, i64) = (row.get(0), row.get(1));
-        let (versions, contents): (Vec<i64>, Vec<Option<Vec<u8>>>) = (row.get(2), row.get(3));
-        let mut answers: Vec<_> = self
-            .0
-            .into_iter()
-            .zip(versions.into_iter().zip(contents))
-            .map(|(sent, (version, content))| {
-                let (now, result) = if sent.deadline < began {
-                    (began, Swapped::Void)
-                } else if version != sent.expected {
-                    let version = Version(version.cast_unsigned());
-                    (began, Swapped::Changed(content.map(|bytes| Value { version, bytes })))
-                } else if sent.new == sent.expected {
-                    // Report the batch's start time: a write that only compares versions holds no lock, so the
-                    // row may have changed before the batch ended.
-                    (began, Swapped::Done)
-                } else {
-                    (ended, Swapped::Done)
-                };
-                (sent.place, Ok(SwapResult { now: StoreTime(now.cast_unsigned()), result }))
-            })
-            .collect();
-        answers.sort_unstable_by_key(|(place, _)| *place);
-        answers.into_iter().map(|(_, answer)| answer).collect()
+    pub(super) fn results(self, row: &Row) -> Vec<Result<SwapResult, StoreError>> {
+        let began_us: i64 = row.get(0);
+        let ended_us: i64 = row.get(1);
+        let versions: Vec<i64> = row.get(2);
+        let contents: Vec<Option<Vec<u8>>> = row.get(3);
+
+        let mut results = Vec::with_capacity(self.0.len());
+        for ((write, version), content) in self.0.into_iter().zip(versions).zip(contents) {
+            let (now_us, result) = if write.deadline_us < began_us {
+                (began_us, Swapped::Void)
+            } else if version != write.expected_version {
+                let version = Version(version.cast_unsigned());
+                (began_us, Swapped::Changed(content.map(|bytes| Value { version, bytes })))
+            } else if write.new_version == write.expected_version {
+                // Report the batch's start time: a write that only compares versions holds no lock, so the
+                // row may have changed before the batch ended.
+                (began_us, Swapped::Done)
+            } else {
+                (ended_us, Swapped::Done)
+            };
+            let now = StoreTime(now_us.cast_unsigned());
+            results.push((write.index, SwapResult { now, result }));
+        }
+
+        results.sort_unstable_by_key(|(index, _)| *index);
+        results.into_iter().map(|(_, result)| Ok(result)).collect()
     }
+}
+
+// === impl Increments ===
+
+impl Increments {
+    /// Adds the `counts` of the write at `position`. They go to this `row` of each counter.
+    fn add(&mut self, position: i32, counts: &Counts, row: u8) {
+        for counter in Counter::ALL {
+            let amount = counts.get(counter);
+            if amount > 0 {
+                self.positions.push(position);
+                self.counters.push(format!("{}#{row}", counter.name()));
+                self.amounts.push(amount.cast_signed());
+            }
+        }
+    }
+}
+
+/// An array parameter with one `field` of each of the `writes`.
+fn bigint_array(writes: &[SentWrite], field: fn(&SentWrite) -> i64) -> Parameter {
+    parameter(writes.iter().map(field).collect::<Vec<_>>(), Type::INT8_ARRAY)
 }
 
 pub(super) fn signed(time: StoreTime) -> i64 {

@@ -12,13 +12,14 @@ use super::settings::Settings;
 use crate::StoreError;
 
 /// How long a dropped connection may take to close. Without a limit, it could wait forever.
-const GOODBYE: Duration = Duration::from_millis(100);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 pub(super) struct Connection {
     pub(super) client: Client,
     /// The highest known WAL timeline when the connection was opened. A failover raises the timeline.
     pub(super) timeline: u32,
     tls: MakeRustlsConnect,
+    /// Dropping this sender stops the connection's I/O task, after [`CLOSE_TIMEOUT`].
     _alive: oneshot::Sender<()>,
 }
 
@@ -32,17 +33,21 @@ impl Connection {
         let (config, tls) = settings.current(hosts, kind)?;
         let (client, connection) =
             config.connect(tls.clone()).await.map_err(|error| cannot_connect(&error))?;
+
         let (alive, dropped) = oneshot::channel();
         let closed = async {
             let _dropped = dropped.await;
-            tokio::time::sleep(GOODBYE).await;
+            tokio::time::sleep(CLOSE_TIMEOUT).await;
         };
         tokio::spawn(async move {
             tokio::select! {
-                Err(error) = connection => tracing::warn!("lost a connection to Postgres: {}", reason(&error)),
+                Err(error) = connection => {
+                    tracing::warn!("lost a connection to Postgres: {}", reason(&error));
+                }
                 () = closed => {}
             }
         });
+
         Ok(Self { client, timeline: 0, tls, _alive: alive })
     }
 

@@ -5,23 +5,24 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error, Row};
 
 use super::connection::Connection;
-use super::error::{locked, reason, stalled, unavailable};
-use super::pool::{Place, Pool, Weight};
+use super::error::{ensure_not_stalled, lock_error, reason, unavailable};
+use super::pool::{Pool, Slot, Weight};
 use super::primary::Primary;
 use super::request::{Parameter, Request, Statement};
 use super::settings::Settings;
 use super::{durability, schema};
 use crate::StoreError;
-use crate::stores::network::{IF_FAR, TimeLimit, keep_renewing};
+use crate::stores::network::{TIMEOUT_ADVICE, TimeLimit, keep_renewing};
 use crate::stores::risks::{Risks, StoreRisk};
 
 /// After connecting has failed, requests fail fast for this long.
-const PAUSE: Duration = Duration::from_millis(100);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long connecting may take. It continues after the request that needs it has failed.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,24 +45,32 @@ struct Inner {
     settings: Arc<Settings>,
     primary: Arc<Primary>,
     /// Queues the requests that wait for a slot in the pool, first in, first out.
-    line: tokio::sync::Mutex<()>,
-    changed: Notify,
+    queue: tokio::sync::Mutex<()>,
+    /// Wakes the first request in the queue when a slot may have become free.
+    pool_changed: Notify,
     /// Limits large writes to half of the connections.
-    large: Arc<Semaphore>,
+    large_writes: Arc<Semaphore>,
     /// Limits slow scans to a quarter of the connections.
-    slow: Arc<Semaphore>,
+    slow_scans: Arc<Semaphore>,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
     pool: Pool,
+    /// How many connections are being opened in the background.
     connecting: usize,
-    failed: Option<(Instant, StoreError)>,
-    locked: Option<(Instant, StoreError)>,
+    connect_failure: Option<Failure>,
+    lock_failure: Option<Failure>,
     damaged: Option<StoreError>,
     /// Whether Postgres may still be running timed-out requests whose connections we have closed.
     has_abandoned: bool,
+}
+
+/// An error that later requests report too, for a while.
+struct Failure {
+    at: Instant,
+    error: StoreError,
 }
 
 // === impl Connections ===
@@ -71,22 +80,8 @@ impl Connections {
     pub(super) async fn open(settings: Settings) -> Result<(Self, Arc<Risks>), StoreError> {
         let settings = Arc::new(settings);
         let primary = Primary::follow(&settings).await;
-        let open = async {
-            let client = primary.connect(&settings).await?;
-            schema::prepare(&client.client, &settings.schema, settings.url.must_exist).await?;
-            let inner = Arc::new(Inner {
-                runtime: Handle::current(),
-                settings: Arc::clone(&settings),
-                primary: Arc::clone(&primary),
-                line: tokio::sync::Mutex::default(),
-                changed: Notify::new(),
-                large: Arc::new(Semaphore::new(settings.connections.div_ceil(2))),
-                slow: Arc::new(Semaphore::new(settings.connections.div_ceil(4))),
-                state: Mutex::default(),
-            });
-            inner.add(client).await.map(|()| inner)
-        };
-        let inner = within(CONNECT_TIMEOUT, open).await?;
+        let inner = within(CONNECT_TIMEOUT, Inner::open(&settings, &primary)).await?;
+
         let weak = Arc::downgrade(&inner);
         let risks = keep_renewing(settings.hosts(), move |has_moved| {
             Some(weak.upgrade()?.renew(has_moved))
@@ -127,79 +122,119 @@ impl Connections {
         self.send(Statement { text: statement, parameters }, Weight::Query).await
     }
 
+    /// Sends `request` once, when the pool has a slot for it. The time limit includes that wait.
     pub(super) async fn send<R: Request>(
         &self,
         request: R,
         weight: Weight,
     ) -> Result<Vec<R::Row>, StoreError> {
         let limit = self.0.limit(weight);
-        let place = async {
-            let permit = match weight {
-                Weight::Large => Arc::clone(&self.0.large).acquire_owned().await.ok(),
-                Weight::Slow => Arc::clone(&self.0.slow).acquire_owned().await.ok(),
-                Weight::Swap | Weight::Query => None,
-            };
-            (permit, self.0.place(weight).await)
+        timeout(limit, self.queue_and_run(request, weight, limit))
+            .await
+            .unwrap_or_else(|_| Err(self.0.timeout_error(limit)))
+    }
+
+    /// Waits for a slot, and runs `request` in it. Never returns if the wait takes most of `limit`.
+    async fn queue_and_run<R: Request>(
+        &self,
+        request: R,
+        weight: Weight,
+        limit: Duration,
+    ) -> Result<Vec<R::Row>, StoreError> {
+        let admission = async {
+            let permit = self.0.acquire_permit(weight).await;
+            (permit, self.0.acquire_slot(weight).await)
         };
-        let answer = async {
-            // Shed load: a request that is sent just before its deadline would only delay the others.
-            let Ok((permit, place)) = tokio::time::timeout(limit * 3 / 4, place).await else {
-                return std::future::pending().await;
-            };
-            let (inner, place) = (Arc::clone(&self.0), place?);
-            // The task outlives a caller that times out: the slot stays taken until Postgres answers.
-            let running = self.0.runtime.spawn(async move {
-                let rows = inner.request(&place, &request, weight).await;
-                drop((place, permit));
-                inner.changed.notify_waiters();
-                rows
-            });
-            running.await.unwrap_or_else(|error| Err(StoreError::Down(error.to_string())))
+        // Shed load: a request that is sent just before its deadline would only delay the others.
+        let Ok((permit, slot)) = timeout(limit * 3 / 4, admission).await else {
+            return std::future::pending().await;
         };
-        tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| {
-            let locked =
-                self.0.state().locked.clone().filter(|(at, _)| at.elapsed() < LOCK_REMEMBERED);
-            Err(locked.map_or_else(|| late(limit), |(_, error)| error))
-        })
+        let slot = slot?;
+
+        // The task outlives a caller that times out: the slot stays taken until Postgres answers.
+        let inner = Arc::clone(&self.0);
+        let task = self.0.runtime.spawn(async move {
+            let rows = inner.run(&slot, &request, weight).await;
+            drop(slot);
+            drop(permit);
+            inner.pool_changed.notify_waiters();
+            rows
+        });
+        task.await.unwrap_or_else(|error| Err(StoreError::Down(error.to_string())))
     }
 }
 
 // === impl Inner ===
 
 impl Inner {
+    /// Opens the first connection, and prepares the schema over it.
+    async fn open(
+        settings: &Arc<Settings>,
+        primary: &Arc<Primary>,
+    ) -> Result<Arc<Self>, StoreError> {
+        let connection = primary.connect(settings).await?;
+        schema::prepare(&connection.client, &settings.schema, settings.url.must_exist).await?;
+
+        let inner = Arc::new(Self {
+            runtime: Handle::current(),
+            settings: Arc::clone(settings),
+            primary: Arc::clone(primary),
+            queue: tokio::sync::Mutex::default(),
+            pool_changed: Notify::new(),
+            large_writes: Arc::new(Semaphore::new(settings.connections.div_ceil(2))),
+            slow_scans: Arc::new(Semaphore::new(settings.connections.div_ceil(4))),
+            state: Mutex::default(),
+        });
+        inner.add(connection).await?;
+        Ok(inner)
+    }
+
     fn limit(&self, weight: Weight) -> Duration {
         let limit = self.settings.timeout.get();
         if weight == Weight::Slow { limit.max(SLOW_SCAN_LIMIT) } else { limit }
     }
 
-    async fn request<R: Request>(
+    /// The error for a request that has timed out: a recent lock timeout, if there was one.
+    fn timeout_error(&self, limit: Duration) -> StoreError {
+        match &self.state().lock_failure {
+            Some(failure) if failure.at.elapsed() < LOCK_REMEMBERED => failure.error.clone(),
+            Some(_) | None => late(limit),
+        }
+    }
+
+    async fn run<R: Request>(
         &self,
-        place: &Place,
+        slot: &Slot,
         request: &R,
         weight: Weight,
     ) -> Result<Vec<R::Row>, StoreError> {
-        let (client, began, limit) = (place.connection(), Instant::now(), self.limit(weight));
+        let connection = slot.connection();
+        let began = Instant::now();
+        let limit = self.limit(weight);
+
         let exchange = async {
-            match request.run(&client.client).await {
+            match request.run(&connection.client).await {
                 Ok(rows) => Ok(rows),
-                Err(error) => Err(self.explain(&client.client, &error).await),
+                Err(error) => Err(self.explain(&connection.client, &error).await),
             }
         };
-        let Ok(rows) = tokio::time::timeout(limit + GRACE, exchange).await else {
+        let Ok(rows) = timeout(limit + GRACE, exchange).await else {
             // The other connections use the same network path, so replace them too.
             self.state().pool.close_older(began);
             self.state().has_abandoned = true;
+
             // Cancel a query: a Postgres session that waits for a lock does not notice that its client is gone.
             // Compare-and-swaps have a lock timeout, and if cancelled would not wait for a synchronous standby.
-            if matches!(weight, Weight::Query | Weight::Slow) && place.is_alone() {
-                let _may_be_gone = tokio::time::timeout(GRACE, client.cancel()).await;
+            if matches!(weight, Weight::Query | Weight::Slow) && slot.is_alone() {
+                let _may_be_gone = timeout(GRACE, connection.cancel()).await;
             }
             return Err(late(limit));
         };
+
         match rows {
-            Ok(_) => self.state().pool.answered(began.elapsed()),
+            Ok(_) => self.state().pool.record_latency(began.elapsed()),
             // After a failover, this connection may point at a replica.
-            Err(_) => self.state().pool.close(place),
+            Err(_) => self.state().pool.close(slot),
         }
         rows
     }
@@ -207,59 +242,82 @@ impl Inner {
     async fn explain(&self, client: &Client, error: &Error) -> StoreError {
         match error.code() {
             Some(&SqlState::LOCK_NOT_AVAILABLE) => {
-                let error = locked(client, &self.settings.schema).await;
-                self.state().locked.insert((Instant::now(), error)).1.clone()
+                let error = lock_error(client, &self.settings.schema).await;
+                self.state().lock_failure = Some(Failure::now(error.clone()));
+                error
             }
             Some(&SqlState::DATA_CORRUPTED | &SqlState::INDEX_CORRUPTED) => {
                 let why = format!(
                     "Postgres says \"{}\". Repair or restore the database, and restart the server",
                     reason(error)
                 );
-                self.state().damaged.insert(StoreError::Damaged(why)).clone()
+                let error = StoreError::Damaged(why);
+                self.state().damaged = Some(error.clone());
+                error
             }
             _ => unavailable(error),
         }
     }
 
-    async fn place(self: &Arc<Self>, weight: Weight) -> Result<Place, StoreError> {
-        let _turn = self.line.lock().await;
+    /// Waits until a large write or a slow scan may use a connection. Others need no permit.
+    async fn acquire_permit(&self, weight: Weight) -> Option<OwnedSemaphorePermit> {
+        let semaphore = match weight {
+            Weight::Large => &self.large_writes,
+            Weight::Slow => &self.slow_scans,
+            Weight::Swap | Weight::Query => return None,
+        };
+        Arc::clone(semaphore).acquire_owned().await.ok()
+    }
+
+    async fn acquire_slot(self: &Arc<Self>, weight: Weight) -> Result<Slot, StoreError> {
+        let _turn = self.queue.lock().await;
         loop {
-            let changed = self.changed.notified();
-            if let Some(place) = self.free_place(weight)? {
-                return Ok(place);
+            let changed = self.pool_changed.notified();
+            if let Some(slot) = self.try_acquire_slot(weight)? {
+                return Ok(slot);
             }
             changed.await;
         }
     }
 
     /// Takes a slot if one is free. If no connection is idle and the pool has room, opens another in the background.
-    fn free_place(self: &Arc<Self>, weight: Weight) -> Result<Option<Place>, StoreError> {
+    fn try_acquire_slot(self: &Arc<Self>, weight: Weight) -> Result<Option<Slot>, StoreError> {
         let mut state = self.state();
-        state.damaged.clone().map_or(Ok(()), Err)?;
-        let place = state.pool.take(self.primary.timeline(), weight);
-        let has_room = state.pool.len() + state.connecting < self.settings.connections;
-        match state.failed.as_ref().filter(|(at, _)| at.elapsed() < PAUSE) {
-            Some((_, error)) if state.pool.len() == 0 => return Err(error.clone()),
-            None if has_room && !place.as_ref().is_some_and(|it| it.is_first) => {
-                state.connecting += 1;
-                let this = Arc::clone(self);
-                self.runtime.spawn(async move {
-                    let failed = this.connect().await.err().map(|error| (Instant::now(), error));
-                    let mut state = this.state();
-                    (state.connecting, state.failed) = (state.connecting - 1, failed);
-                    this.changed.notify_waiters();
-                });
-            }
-            Some(_) | None => {}
+        if let Some(error) = &state.damaged {
+            return Err(error.clone());
         }
-        Ok(place)
+
+        let slot = state.pool.take(self.primary.timeline(), weight);
+        if let Some(failure) = &state.connect_failure
+            && failure.at.elapsed() < RECONNECT_PAUSE
+        {
+            return if state.pool.len() == 0 { Err(failure.error.clone()) } else { Ok(slot) };
+        }
+
+        let has_room = state.pool.len() + state.connecting < self.settings.connections;
+        let found_idle_connection = slot.as_ref().is_some_and(|slot| slot.was_idle);
+        if has_room && !found_idle_connection {
+            state.connecting += 1;
+            self.runtime.spawn(Arc::clone(self).grow_pool());
+        }
+        Ok(slot)
+    }
+
+    /// Opens a connection that the caller has counted in [`State::connecting`].
+    async fn grow_pool(self: Arc<Self>) {
+        let failure = self.connect().await.err().map(Failure::now);
+
+        let mut state = self.state();
+        state.connecting -= 1;
+        state.connect_failure = failure;
+        self.pool_changed.notify_waiters();
     }
 
     async fn connect(&self) -> Result<(), StoreError> {
         let connect = async {
             let new = self.primary.connect(&self.settings).await.map_err(StoreError::while_open)?;
             if self.state().has_abandoned {
-                stalled(&new.client, &self.settings).await?;
+                ensure_not_stalled(&new.client, &self.settings).await?;
                 self.state().has_abandoned = false;
             }
             self.add(new).await
@@ -276,6 +334,7 @@ impl Inner {
         // Pipelined, so that checking the durability settings costs no round trip.
         let ((row, round_trip), ()) =
             tokio::join!(timed, durability::check(&new.client, &self.settings));
+
         let instance = match row {
             Ok(row) => row.get(0),
             Err(error) if error.as_db_error().is_some() => String::new(),
@@ -287,6 +346,7 @@ impl Inner {
 
     async fn renew(self: Arc<Self>, has_moved: bool) -> Result<(), StoreError> {
         let connected = self.connect().await;
+
         let pool = &mut self.state().pool;
         if has_moved && connected.is_err() {
             pool.close_older(Instant::now());
@@ -295,7 +355,8 @@ impl Inner {
         if connected.is_ok() || pool.len() >= self.settings.connections {
             pool.retire();
         }
-        self.changed.notify_waiters();
+
+        self.pool_changed.notify_waiters();
         connected
     }
 
@@ -310,13 +371,21 @@ impl std::fmt::Debug for Inner {
     }
 }
 
+// === impl Failure ===
+
+impl Failure {
+    fn now(error: StoreError) -> Self {
+        Self { at: Instant::now(), error }
+    }
+}
+
 async fn within<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, StoreError>>,
 ) -> Result<T, StoreError> {
-    tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(late(limit)))
+    timeout(limit, work).await.unwrap_or_else(|_| Err(late(limit)))
 }
 
 fn late(limit: Duration) -> StoreError {
-    StoreError::Late(format!("Postgres did not answer within {limit:?}. {IF_FAR}"))
+    StoreError::Late(format!("Postgres did not answer within {limit:?}. {TIMEOUT_ADVICE}"))
 }

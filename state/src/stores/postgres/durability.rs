@@ -6,24 +6,27 @@ use super::settings::Settings;
 use crate::stores::risks::StoreRisk;
 
 const SELECT: &str = "SELECT current_setting('fsync') = 'off' AS skips_fsync,
-    current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local' AS is_asynchronous,
+    current_setting('synchronous_standby_names') = '' \
+        OR current_setting('synchronous_commit') = 'local' AS is_asynchronous,
     EXISTS (SELECT FROM pg_stat_replication) AS has_standby";
 
 /// Records in `settings` how the primary could lose commits. If the query fails, the earlier risks stay.
 pub(super) async fn check(client: &Client, settings: &Settings) {
     let Ok(row) = client.query_typed_one(SELECT, &[]).await else { return };
+
     let mut found = Vec::new();
     if row.get("is_asynchronous") && (row.get("has_standby") || settings.url.hosts.len() > 1) {
         found.push(StoreRisk::AsynchronousStandby);
         if !settings.risks.list().contains(&StoreRisk::AsynchronousStandby) {
             tracing::warn!(
-                "Postgres does not wait for a standby, so requests can run twice after a failover. Set \
-                 `synchronous_standby_names`, and `synchronous_commit = on`"
+                "Postgres does not wait for a standby, so requests can run twice after a \
+                 failover. Set `synchronous_standby_names`, and `synchronous_commit = on`"
             );
         }
     }
     if row.get("skips_fsync") {
         found.push(StoreRisk::NoFsync);
     }
+
     settings.risks.set("primary", found);
 }

@@ -15,12 +15,14 @@ pub(super) fn unavailable(error: &Error) -> StoreError {
 }
 
 /// The error for a lock timeout. Names the session that holds or wants a table lock.
-pub(super) async fn locked(client: &Client, schema: &str) -> StoreError {
+pub(super) async fn lock_error(client: &Client, schema: &str) -> StoreError {
     let select = format!(
-        "SELECT format('the session with pid %s holds or wants %s on %s', pid, mode, relation::regclass)
+        "SELECT format('the session with pid %s holds or wants %s on %s', \
+             pid, mode, relation::regclass)
          FROM pg_locks JOIN pg_class ON oid = relation
          WHERE relnamespace = '{schema}'::regnamespace
-           AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+           AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', \
+             'AccessExclusiveLock')
          ORDER BY granted DESC, relkind DESC LIMIT 1"
     );
     let holder = client.query_typed_one(&select, &[]).await.map(|row| row.get(0));
@@ -30,15 +32,20 @@ pub(super) async fn locked(client: &Client, schema: &str) -> StoreError {
 
 /// Fails while Postgres still runs many compare-and-swaps whose callers have timed out. New ones would block too, and
 /// use up all connections of Postgres.
-pub(super) async fn stalled(client: &Client, settings: &Settings) -> Result<(), StoreError> {
+pub(super) async fn ensure_not_stalled(
+    client: &Client,
+    settings: &Settings,
+) -> Result<(), StoreError> {
     let select = format!(
         "SELECT coalesce(max(wait_event), 'CPU') FROM pg_stat_activity
-         WHERE state = 'active' AND query LIKE 'CALL {}.swap%' AND query_start < now() - interval '1s'
+         WHERE state = 'active' AND query LIKE 'CALL {}.swap%' \
+             AND query_start < now() - interval '1s'
            AND datname = current_database() AND wait_event_type IS DISTINCT FROM 'Client'
          HAVING count(*) >= {}",
         settings.schema, settings.connections
     );
     let rows = client.query_typed(&select, &[]).await.unwrap_or_default();
+
     let Some(event) = rows.first().map(|row| row.get::<_, &str>(0)) else { return Ok(()) };
     let what = if event == "SyncRep" { "a synchronous standby" } else { event };
     Err(StoreError::Late(format!("Postgres waits for {what}")))
@@ -46,28 +53,35 @@ pub(super) async fn stalled(client: &Client, settings: &Settings) -> Result<(), 
 
 /// Classifies a failure to connect as an outage or as a configuration error.
 pub(super) fn cannot_connect(error: &Error) -> StoreError {
-    let source = error.source().and_then(|source| source.downcast_ref::<io::Error>());
-    match (error.code(), source) {
+    if let Some(code) = error.code() {
         // These SQLSTATE classes are temporary: connection errors, too many clients, and a server that starts or stops.
-        (Some(code), _) if ["08", "53", "57"].contains(&&code.code()[..2]) => unavailable(error),
-        (Some(_), _) => StoreError::Unfit(reason(error)),
-        (None, Some(io)) if !io.get_ref().is_some_and(|it| it.is::<rustls::Error>()) => {
-            unavailable(error)
-        }
-        (None, None) if error.is_closed() => unavailable(error),
-        (None, _) => {
-            let why = reason(error);
-            // Match the text, because `tokio_postgres` has no error code for a server without TLS.
-            let lacks_tls = why.ends_with("server does not support TLS").then_some(
-                "Switch TLS on in Postgres. If a proxy next to Latchkey encrypts the connection, or you \
-                 trust the network, add `sslmode=disable` to the URL",
-            );
-            StoreError::Unfit(match source.and_then(tls_client::advice).or(lacks_tls) {
-                Some(advice) => format!("{why}. {advice}"),
-                None => why,
-            })
-        }
+        let is_temporary = matches!(&code.code()[..2], "08" | "53" | "57");
+        return if is_temporary { unavailable(error) } else { StoreError::Unfit(reason(error)) };
     }
+
+    let io_error = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+    let is_outage = match io_error {
+        Some(io_error) => !is_tls_error(io_error),
+        None => error.is_closed(),
+    };
+    if is_outage {
+        return unavailable(error);
+    }
+
+    let why = reason(error);
+    // Match the text, because `tokio_postgres` has no error code for a server without TLS.
+    let no_tls_advice = why.ends_with("server does not support TLS").then_some(
+        "Switch TLS on in Postgres. If a proxy next to Latchkey encrypts the connection, or you \
+         trust the network, add `sslmode=disable` to the URL",
+    );
+    match io_error.and_then(tls_client::advice).or(no_tls_advice) {
+        Some(advice) => StoreError::Unfit(format!("{why}. {advice}")),
+        None => StoreError::Unfit(why),
+    }
+}
+
+fn is_tls_error(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>())
 }
 
 /// The error's message. Details of Postgres's own errors stay out, since they may show stored values.

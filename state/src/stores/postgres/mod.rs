@@ -23,7 +23,7 @@ use latchkey_core::time::StoreTime;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use self::additions::SwapAndAdd;
+use self::additions::{SwapAndAdd, SwapAndAddRow};
 use self::batch::Batch;
 use self::connections::Connections;
 use self::old_snapshots::OldSnapshots;
@@ -58,8 +58,13 @@ impl PostgresStore {
         let settings = Settings::read(url)?;
         let schema = settings.schema.clone();
         let (connections, renewal_risks) = Connections::open(settings).await?;
-        let (scans, old_snapshots) = (Scans::default(), OldSnapshots::default());
-        Ok(Self { connections, renewal_risks, schema, scans, old_snapshots })
+        Ok(Self {
+            connections,
+            renewal_risks,
+            schema,
+            scans: Scans::default(),
+            old_snapshots: OldSnapshots::default(),
+        })
     }
 
     async fn read(
@@ -69,7 +74,8 @@ impl PostgresStore {
     ) -> Result<Vec<SwapResult>, StoreError> {
         let lock_timeout = self.connections.lock_timeout();
         let script = reads::script(&self.schema, lock_timeout, collection, reads);
-        reads::answers(reads, &self.connections.send(script, Weight::Swap).await?)
+        let rows = self.connections.send(script, Weight::Swap).await?;
+        reads::results(reads, &rows)
     }
 }
 
@@ -89,17 +95,20 @@ impl Store for PostgresStore {
         writes: Vec<Write>,
         additions: &[Addition],
     ) -> Answers {
-        let count = writes.len();
-        let without_additions = |results| Answers { results, added: vec![false; additions.len()] };
-        if count == 0 {
-            return without_additions(Vec::new());
+        let write_count = writes.len();
+        if write_count == 0 {
+            return Answers::without_additions(Vec::new(), additions);
         }
+
         if writes.iter().all(Write::only_reads) {
-            return without_additions(match self.read(collection, &writes).await {
-                Ok(answers) => answers.into_iter().map(Ok).collect(),
-                Err(error) => vec![Err(error); count],
-            });
+            return match self.read(collection, &writes).await {
+                Ok(results) => {
+                    Answers::without_additions(results.into_iter().map(Ok).collect(), additions)
+                }
+                Err(error) => Answers::failed(error, write_count, additions),
+            };
         }
+
         let lock_timeout = self.connections.lock_timeout();
         let call = format!(
             "CALL {}.swap('{}ms', $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, '{{}}', '{{}}')",
@@ -110,17 +119,19 @@ impl Store for PostgresStore {
         let script = additions::script(&self.schema, lock_timeout, collection, &writes, additions);
         let (batch, parameters) = Batch::new(collection, writes);
         let request = SwapAndAdd { swap: Statement { text: call, parameters }, additions: script };
-        match self.connections.send(request, weight).await {
-            Ok(rows) => {
-                let (row, versions) = &rows[0];
-                let is_made = |it: &Addition| versions.contains(&it.value.version.0.cast_signed());
-                Answers {
-                    results: batch.answers(row),
-                    added: additions.iter().map(is_made).collect(),
-                }
-            }
-            Err(error) => without_additions(vec![Err(error); count]),
-        }
+
+        let rows = match self.connections.send(request, weight).await {
+            Ok(rows) => rows,
+            Err(error) => return Answers::failed(error, write_count, additions),
+        };
+
+        let SwapAndAddRow { swap, added_versions } = &rows[0];
+        let results = batch.results(swap);
+        let added = additions
+            .iter()
+            .map(|addition| added_versions.contains(&addition.value.version.0.cast_signed()))
+            .collect();
+        Answers { results, added }
     }
 
     async fn list(
@@ -140,7 +151,9 @@ impl Store for PostgresStore {
                 parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
             ],
         };
-        self.scan_rows(Scan::List(collection), statement).await?.iter().map(named).collect()
+
+        let rows = self.scan_rows(Scan::List(collection), statement).await?;
+        rows.iter().map(name_and_value).collect()
     }
 
     fn risks(&self) -> Vec<StoreRisk> {
@@ -167,16 +180,20 @@ impl Store for PostgresStore {
         let names: Vec<_> = names.iter().map(|name| name.0.to_vec()).collect();
         let parameters =
             vec![parameter(collection as i16, Type::INT2), parameter(names, Type::BYTEA_ARRAY)];
-        self.connections.query(select, parameters).await?.iter().map(named).collect()
+
+        let rows = self.connections.query(select, parameters).await?;
+        rows.iter().map(name_and_value).collect()
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
         let select = format!("SELECT split_part(counter, '#', 1), n FROM {}.counts", self.schema);
-        let mut counts = Counts::default();
         let statement = || Statement { text: select.clone(), parameters: Vec::new() };
-        for row in self.scan_rows(Scan::Counts, statement).await? {
+        let rows = self.scan_rows(Scan::Counts, statement).await?;
+
+        let mut counts = Counts::default();
+        for row in rows {
             let name: &str = row.get(0);
-            if let Some(counter) = Counter::ALL.into_iter().find(|it| it.name() == name) {
+            if let Some(counter) = Counter::ALL.into_iter().find(|counter| counter.name() == name) {
                 counts.add(counter, row.get::<_, i64>(1).cast_unsigned());
             }
         }
@@ -202,6 +219,7 @@ impl Store for PostgresStore {
                 parameter(start_us, Type::INT8),
             ],
         };
+
         let deleted = self.scan_rows(Scan::Expiry, statement).await?;
         if let Some(last_end_us) = deleted.iter().map(|row| row.get::<_, i64>(0)).max() {
             self.scans.note_expired_until(last_end_us);
@@ -211,7 +229,8 @@ impl Store for PostgresStore {
 
     async fn space(&self) -> Result<Space, StoreError> {
         let select = format!("SELECT pg_total_relation_size('{}.entries')", self.schema);
-        let used = self.connections.query(select, Vec::new()).await?[0].get::<_, i64>(0);
+        let rows = self.connections.query(select, Vec::new()).await?;
+        let used: i64 = rows[0].get(0);
         Ok(Space { used: used.cast_unsigned(), limit: None })
     }
 }
@@ -226,26 +245,33 @@ impl Inventory for PostgresStore {
         );
         let after =
             vec![parameter(from.part as i16, Type::INT2), parameter(from.name, Type::BYTEA)];
-        let entry = |row: &Row| {
-            let (name, value) = named(row)?;
-            let collection = Collection::find(|it| *it as i16 == row.get::<_, i16>(3))?;
-            let end = row.get::<_, Option<i64>>(4).map(|us| StoreTime(us.cast_unsigned()));
-            Ok(Entry { collection, name, value, kept: end.map_or(Kept::Listed, Kept::Until) })
-        };
         let rows = self.connections.query(select, after).await?;
-        let entries = rows.iter().map(entry).collect::<Result<Vec<_>, StoreError>>()?;
-        let last = entries.last().filter(|_| entries.len() == limit);
-        let next = last.map(|it| Cursor {
-            part: it.collection as usize,
-            number: 0,
-            name: it.name.0.into(),
-        });
+        let entries = rows.iter().map(scanned_entry).collect::<Result<Vec<_>, _>>()?;
+
+        let next = match entries.last() {
+            Some(last) if entries.len() == limit => {
+                Some(Cursor { part: last.collection as usize, number: 0, name: last.name.0.into() })
+            }
+            Some(_) | None => None,
+        };
         Ok((entries, next))
     }
 }
 
+/// Parses a row that [`Inventory::scan`] has selected.
+fn scanned_entry(row: &Row) -> Result<Entry, StoreError> {
+    let (name, value) = name_and_value(row)?;
+    let collection_number: i16 = row.get(3);
+    let collection = Collection::find(|collection| *collection as i16 == collection_number)?;
+    let kept = match row.get::<_, Option<i64>>(4) {
+        Some(end_us) => Kept::Until(StoreTime(end_us.cast_unsigned())),
+        None => Kept::Listed,
+    };
+    Ok(Entry { collection, name, value, kept })
+}
+
 /// Parses a Postgres row whose first columns are a store entry's name, version and value.
-fn named(row: &Row) -> Result<(Name, Value), StoreError> {
+fn name_and_value(row: &Row) -> Result<(Name, Value), StoreError> {
     let name = row.get::<_, &[u8]>(0).try_into();
     let name = name.map_err(|_| StoreError::Unreadable("its name is too short".into()))?;
     let version = Version(row.get::<_, i64>(1).cast_unsigned());

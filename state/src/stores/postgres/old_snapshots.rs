@@ -29,9 +29,11 @@ const OLDEST: &str = "
         FROM pg_stat_activity WHERE usename IS NOT NULL AND application_name <> 'latchkey'
                                 AND (datname IS NULL OR datname = current_database())
         UNION ALL
-        SELECT active_pid, 'replication slot ' || slot_name, NULL, false, xmin FROM pg_replication_slots
+        SELECT active_pid, 'replication slot ' || slot_name, NULL, false, xmin \
+            FROM pg_replication_slots
         UNION ALL
-        SELECT NULL, 'prepared transaction ' || gid, prepared, true, transaction FROM pg_prepared_xacts
+        SELECT NULL, 'prepared transaction ' || gid, prepared, true, transaction \
+            FROM pg_prepared_xacts
     ) AS holders
     WHERE horizon IS NOT NULL ORDER BY age(horizon) DESC, writes DESC, began LIMIT 1";
 
@@ -86,7 +88,9 @@ impl OldSnapshots {
             return;
         }
         state.looked_at = Some(Instant::now());
-        let (this, connections) = (self.clone(), connections.clone());
+
+        let this = self.clone();
+        let connections = connections.clone();
         tokio::spawn(async move {
             let Some(first) = oldest(&connections).await else { return };
             tokio::time::sleep(CONFIRMATION_PAUSE).await;
@@ -100,18 +104,20 @@ impl OldSnapshots {
 
     fn warn(&self, Snapshot { holder, age_s, age_transactions }: Snapshot) {
         let mut state = self.state();
-        let is_repeated =
-            |last: &Warning| last.holder == holder && last.at.elapsed() < WARNING_INTERVAL;
-        if state.last_warning.as_ref().is_some_and(is_repeated) {
+        if let Some(last) = &state.last_warning
+            && last.holder == holder
+            && last.at.elapsed() < WARNING_INTERVAL
+        {
             return;
         }
+
         tracing::warn!(
             pid = holder.pid,
             application = holder.application,
             age_s,
             age_transactions,
-            "lists and expiry are slow, and an old snapshot keeps Postgres from removing dead rows. \
-             Let it finish, or end it with `{}`",
+            "lists and expiry are slow, and an old snapshot keeps Postgres from removing dead \
+             rows. Let it finish, or end it with `{}`",
             holder.remedy()
         );
         state.last_warning = Some(Warning { holder, at: Instant::now() });

@@ -33,25 +33,25 @@ pub(super) enum Weight {
 #[derive(Default)]
 pub(super) struct Pool {
     /// The open connections, the oldest first.
-    open: VecDeque<Arc<Pooled>>,
+    open: VecDeque<Arc<PooledConnection>>,
     /// Identifies the Postgres process behind the connections, by its start time.
     instance: String,
     /// The lowest latency since the last connection was made. An average would include the disk time of writes.
     round_trip: Duration,
 }
 
-struct Pooled {
+struct PooledConnection {
     connection: Connection,
-    since: Instant,
+    opened_at: Instant,
     load: AtomicU64,
 }
 
 /// A request's slot in a connection's pipeline. Dropping it frees the slot.
-pub(super) struct Place {
-    on: Arc<Pooled>,
+pub(super) struct Slot {
+    pooled: Arc<PooledConnection>,
     load: u64,
     /// Whether the connection was idle when the request took this slot.
-    pub(super) is_first: bool,
+    pub(super) was_idle: bool,
 }
 
 impl Pool {
@@ -66,9 +66,9 @@ impl Pool {
             self.open.clear();
             self.instance = instance;
         }
-        self.open.push_back(Arc::new(Pooled {
+        self.open.push_back(Arc::new(PooledConnection {
             connection,
-            since: Instant::now(),
+            opened_at: Instant::now(),
             load: AtomicU64::new(0),
         }));
     }
@@ -77,55 +77,69 @@ impl Pool {
         self.round_trip
     }
 
-    pub(super) fn answered(&mut self, took: Duration) {
+    pub(super) fn record_latency(&mut self, took: Duration) {
         self.round_trip = self.round_trip.min(took);
     }
 
     /// Ends the oldest connection, and all that are too old, but not the newest.
     pub(super) fn retire(&mut self) {
-        let old = self.open.iter().filter(|it| it.since.elapsed() > LIFETIME).count();
-        self.open.drain(..old.max(1).min(self.open.len().saturating_sub(1)));
+        let too_old =
+            self.open.iter().filter(|pooled| pooled.opened_at.elapsed() > LIFETIME).count();
+        let all_but_newest = self.open.len().saturating_sub(1);
+        self.open.drain(..too_old.max(1).min(all_but_newest));
     }
 
     /// Takes a slot on the least loaded connection. `None` if no connection has room.
-    pub(super) fn take(&mut self, timeline: u32, weight: Weight) -> Option<Place> {
-        self.open
-            .retain(|it| !it.connection.client.is_closed() && it.connection.timeline == timeline);
+    pub(super) fn take(&mut self, timeline: u32, weight: Weight) -> Option<Slot> {
+        self.open.retain(|pooled| {
+            !pooled.connection.client.is_closed() && pooled.connection.timeline == timeline
+        });
+
+        // Of several connections with the same load, the newest wins.
+        let (load_before, pooled) = self
+            .open
+            .iter()
+            .rev()
+            .map(|pooled| (pooled.load.load(Ordering::Relaxed), pooled))
+            .min_by_key(|(load, _)| *load)?;
         let depth = (1 + self.round_trip.as_micros() as u64 / SPACING_US).min(DEPTH_MAX);
-        let loads = self.open.iter().rev().map(|it| (it.load.load(Ordering::Relaxed), it));
-        let (before, on) = loads.min_by_key(|(load, _)| *load).filter(|(load, _)| *load < depth)?;
+        if load_before >= depth {
+            return None;
+        }
+
         let load = match weight {
             Weight::Swap => 1,
             Weight::Query => depth.div_ceil(4),
             Weight::Large | Weight::Slow => DEPTH_MAX,
         };
-        on.load.fetch_add(load, Ordering::Relaxed);
-        Some(Place { on: Arc::clone(on), load, is_first: before == 0 })
+        pooled.load.fetch_add(load, Ordering::Relaxed);
+        Some(Slot { pooled: Arc::clone(pooled), load, was_idle: load_before == 0 })
     }
 
-    /// Removes the connection of `place` from the pool. Requests in flight continue.
-    pub(super) fn close(&mut self, place: &Place) {
-        self.open.retain(|it| !Arc::ptr_eq(it, &place.on));
+    /// Removes the connection of `slot` from the pool. Requests in flight continue.
+    pub(super) fn close(&mut self, slot: &Slot) {
+        self.open.retain(|pooled| !Arc::ptr_eq(pooled, &slot.pooled));
     }
 
     /// Removes all connections that were opened before `time`.
     pub(super) fn close_older(&mut self, time: Instant) {
-        self.open.retain(|it| it.since > time);
+        self.open.retain(|pooled| pooled.opened_at > time);
     }
 }
 
-impl Place {
+impl Slot {
     pub(super) fn connection(&self) -> &Connection {
-        &self.on.connection
+        &self.pooled.connection
     }
 
+    /// Whether this slot's request found the connection idle, and is still its only request.
     pub(super) fn is_alone(&self) -> bool {
-        self.is_first && self.on.load.load(Ordering::Relaxed) == self.load
+        self.was_idle && self.pooled.load.load(Ordering::Relaxed) == self.load
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.on.load.fetch_sub(self.load, Ordering::Relaxed);
+        self.pooled.load.fetch_sub(self.load, Ordering::Relaxed);
     }
 }

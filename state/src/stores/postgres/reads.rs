@@ -13,6 +13,7 @@ use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
 use tokio_postgres::SimpleQueryRow;
 
+use super::batch::NO_ROW;
 use super::request::Script;
 use crate::{Collection, StoreError, SwapResult, Swapped, Value, Version, Write};
 
@@ -29,17 +30,23 @@ pub(super) fn script(
     collection: Collection,
     reads: &[Write],
 ) -> Script {
-    let (mut names, mut versions) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut versions = Vec::new();
     for read in reads {
         names.push(hex::encode(&read.name.0));
-        versions.push(read.expected.map_or(0, |version| version.0.cast_signed()).to_string());
+        let expected = read.expected.map_or(NO_ROW, |version| version.0.cast_signed());
+        versions.push(expected.to_string());
     }
-    let (names, versions) = (names.join(","), versions.join(","));
-    let (lock_timeout_ms, collection) = (lock_timeout.as_millis(), collection as i16);
+
+    let names = names.join(",");
+    let versions = versions.join(",");
+    let lock_timeout_ms = lock_timeout.as_millis();
+    let collection = collection as i16;
     Script(format!(
         "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
          SET LOCAL lock_timeout = {lock_timeout_ms};
-         SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off;
+         SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; \
+             SET LOCAL enable_sort = off;
          SET LOCAL jit = off;
          DELETE FROM {schema}.entries WHERE false;
          SELECT {schema}.clock();
@@ -57,7 +64,7 @@ pub(super) fn script(
 }
 
 /// Parses the `rows` that Postgres returned for `reads` into one result per read, in the same order.
-pub(super) fn answers(
+pub(super) fn results(
     reads: &[Write],
     rows: &[SimpleQueryRow],
 ) -> Result<Vec<SwapResult>, StoreError> {
@@ -67,18 +74,21 @@ pub(super) fn answers(
 fn parse(reads: &[Write], rows: &[SimpleQueryRow]) -> Option<Vec<SwapResult>> {
     let (clock, entries) = rows.split_first()?;
     let now = StoreTime(clock.get(0)?.parse().ok()?);
+
     let mut present = vec![None; reads.len()];
     for row in entries {
-        let place_from_one: usize = row.get(0)?.parse().ok()?;
+        // Postgres counts from 1.
+        let index = row.get(0)?.parse::<usize>().ok()?.checked_sub(1)?;
         let version = Version(row.get(1)?.parse::<i64>().ok()?.cast_unsigned());
         let bytes = hex::decode(row.get(2)?)?;
-        *present.get_mut(place_from_one.checked_sub(1)?)? = Some(Value { version, bytes });
+        *present.get_mut(index)? = Some(Value { version, bytes });
     }
-    let mut answers = Vec::with_capacity(reads.len());
+
+    let mut results = Vec::with_capacity(reads.len());
     for (read, value) in reads.iter().zip(present) {
         let is_expected = value.as_ref().map(|value| value.version) == read.expected;
         let result = if is_expected { Swapped::Done } else { Swapped::Changed(value) };
-        answers.push(SwapResult { now, result });
+        results.push(SwapResult { now, result });
     }
-    Some(answers)
+    Some(results)
 }

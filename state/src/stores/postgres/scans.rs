@@ -85,23 +85,31 @@ impl PostgresStore {
         statement: impl Fn() -> Statement,
     ) -> Result<Vec<Row>, StoreError> {
         let can_be_slow = self.connections.has_room_for_slow_scans();
-        if !can_be_slow || !self.scans.is_slow(scan) {
-            let (began, limit) = (Instant::now(), self.connections.time_limit().get());
-            let rows = self.connections.send(statement(), Weight::Query).await;
-            let is_late = rows.is_err() && began.elapsed() >= limit;
-            if rows.is_ok() || is_late && !can_be_slow {
-                self.note_duration(scan, began.elapsed());
-            }
-            if !is_late || !can_be_slow {
-                return rows;
-            }
+        if can_be_slow && self.scans.is_slow(scan) {
+            self.check_that_it_answers().await?;
+            return self.run_as_slow(scan, statement()).await;
+        }
+
+        let began = Instant::now();
+        let limit = self.connections.time_limit().get();
+        let rows = self.connections.send(statement(), Weight::Query).await;
+        let has_timed_out = rows.is_err() && began.elapsed() >= limit;
+
+        if has_timed_out && can_be_slow {
             self.check_that_it_answers().await?;
             self.note_duration(scan, began.elapsed());
-        } else {
-            self.check_that_it_answers().await?;
+            return self.run_as_slow(scan, statement()).await;
         }
+
+        if rows.is_ok() || has_timed_out {
+            self.note_duration(scan, began.elapsed());
+        }
+        rows
+    }
+
+    async fn run_as_slow(&self, scan: Scan, statement: Statement) -> Result<Vec<Row>, StoreError> {
         let began = Instant::now();
-        let rows = self.connections.send(statement(), Weight::Slow).await;
+        let rows = self.connections.send(statement, Weight::Slow).await;
         self.note_duration(scan, began.elapsed());
         rows
     }

@@ -16,30 +16,34 @@ pub(super) async fn prepare(
     must_exist: bool,
 ) -> Result<(), StoreError> {
     let select = format!("SELECT version FROM {schema}.schema_version");
-    let mut version = client.query_typed(&select, &[]).await;
-    if version.as_ref().is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE)) {
+    let mut selected = client.query_typed(&select, &[]).await;
+
+    if selected.as_ref().is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE)) {
         if must_exist {
             return Err(StoreError::Absent);
         }
         let created = client.batch_execute(&SCHEMA.replace("latchkey", schema)).await;
         // Read the version even if creating the schema failed: another server may have created it at the same time.
-        version = client.query_typed(&select, &[]).await;
-        version = version.map_err(|error| created.err().unwrap_or(error));
+        selected = client.query_typed(&select, &[]).await;
+        selected = selected.map_err(|error| created.err().unwrap_or(error));
     }
-    let version = match version {
-        Ok(version) => version,
+
+    let rows = match selected {
+        Ok(rows) => rows,
         Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
             return Err(missing_rights(client, schema, &reason(&error)).await);
         }
         Err(error) => return Err(cannot_connect(&error)),
     };
-    let [version] = &version[..] else {
+    let [row] = &rows[..] else {
         return Err(StoreError::Unfit(format!(
-            "a dump was restored into tables that already existed, or its restore has not ended. Keys may be missing. \
-             Stop all servers, run `ALTER SCHEMA {schema} RENAME TO {schema}_spoiled`, and restore the dump again"
+            "a dump was restored into tables that already existed, or its restore has not ended. \
+             Keys may be missing. Stop all servers, run \
+             `ALTER SCHEMA {schema} RENAME TO {schema}_spoiled`, and restore the dump again"
         )));
     };
-    match version.get(0) {
+
+    match row.get(0) {
         VERSION => check_rights(client, schema).await,
         other => Err(StoreError::Unfit(format!(
             "the schema `{schema}` has version {other}, and this Latchkey needs {VERSION}. Use the \
@@ -55,12 +59,15 @@ async fn missing_rights(client: &Client, schema: &str, why: &str) -> StoreError 
         "SELECT CASE
              WHEN to_regnamespace('{schema}') IS NULL
              THEN format('GRANT CREATE ON DATABASE %I TO %I', current_database(), current_user)
-             WHEN NOT EXISTS (SELECT FROM pg_tables WHERE schemaname = '{schema}' AND tablename = 'entries')
+             WHEN NOT EXISTS (SELECT FROM pg_tables WHERE schemaname = '{schema}' \
+                 AND tablename = 'entries')
              THEN format('GRANT USAGE, CREATE ON SCHEMA {schema} TO %I', current_user)
              ELSE format('GRANT USAGE ON SCHEMA {schema} TO %I; ', current_user)
-               || format('GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO %I', current_user)
+               || format('GRANT SELECT, INSERT, UPDATE, DELETE \
+                 ON ALL TABLES IN SCHEMA {schema} TO %I', current_user)
          END"
     );
+
     match client.query_typed_one(&select, &[]).await {
         Ok(row) => StoreError::Unfit(format!(
             "cannot use the schema `{schema}`: {why}. Ask an administrator to run `{}`",

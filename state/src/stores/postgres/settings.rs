@@ -11,6 +11,10 @@ use crate::stores::risks::Risks;
 use crate::stores::tls_client;
 use crate::{StoreError, StoreUrl};
 
+const DEFAULT_PORT: u16 = 5432;
+
+const DEFAULT_CONNECTIONS: u16 = 8;
+
 const OPTIONS: [&str; 10] = [
     "host",
     "port",
@@ -44,37 +48,29 @@ impl Settings {
     pub(super) fn read(url: &StoreUrl) -> Result<Self, StoreError> {
         url.allow(&[&OPTIONS[..], &IGNORED_OPTIONS].concat())?;
         url.warn_about(&IGNORED_OPTIONS, "Latchkey chooses its value");
-        let unfit = |why: &str| StoreError::Unfit(format!("invalid URL {url}: {why}"));
-        let number = |option: &str, default: u16| match url.option(option) {
-            None => Ok(default),
-            Some(text) => text.parse().ok().filter(|number| *number > 0).ok_or_else(|| {
-                unfit(&format!("the option `{option}` is not a number from 1 to 65535"))
-            }),
-        };
+
         let mut config = Config::new();
         match (url.option("host"), &url.hosts[..]) {
-            (Some(folder), []) => _ = config.host_path(folder).port(number("port", 5432)?),
+            (Some(folder), []) => {
+                let port = number_option(url, "port")?.unwrap_or(DEFAULT_PORT);
+                config.host_path(folder).port(port);
+            }
             (None, [_, ..]) => url.warn_about(&["port"], "a port belongs after its host"),
-            _ => return Err(unfit("name hosts, or the folder of a socket with the option `host`")),
+            _ => {
+                let why = "name hosts, or the folder of a socket with the option `host`";
+                return Err(url.invalid(why));
+            }
         }
         if !url.path.is_empty() {
             config.dbname(&url.path);
         }
+
         let schema = url.option("schema").unwrap_or("latchkey");
-        if !schema.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_')) {
-            return Err(unfit("use a schema of a-z, 0-9 and _"));
+        if !schema.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')) {
+            return Err(url.invalid("use a schema of a-z, 0-9 and _"));
         }
-        // Default to TLS, not to libpq's `prefer`: an attacker on the network could say that the server has no TLS.
-        let encrypted = match url.option("sslmode") {
-            _ if url.hosts.is_empty() => false,
-            None | Some("require" | "verify-ca" | "verify-full") => true,
-            Some("disable") => false,
-            Some(_) => {
-                return Err(unfit(
-                    "this `sslmode` is unknown, or lets an attacker switch TLS off. Use `sslmode=verify-full`",
-                ));
-            }
-        };
+
+        let encrypted = uses_tls(url)?;
         if !encrypted {
             url.warn_about(&tls_client::OPTIONS, "the connection has no TLS");
         }
@@ -82,8 +78,11 @@ impl Settings {
             None | Some("prefer") => ChannelBinding::Prefer,
             Some("require") => ChannelBinding::Require,
             Some("disable") => ChannelBinding::Disable,
-            Some(_) => return Err(unfit("`channel_binding` is `require`, `prefer` or `disable`")),
+            Some(_) => {
+                return Err(url.invalid("`channel_binding` is `require`, `prefer` or `disable`"));
+            }
         };
+
         config
             .channel_binding(channel_binding)
             .ssl_mode(if encrypted { SslMode::Require } else { SslMode::Disable })
@@ -94,27 +93,30 @@ impl Settings {
             .keepalives_idle(Duration::from_secs(5))
             .keepalives_interval(Duration::from_secs(1))
             .keepalives_retries(2);
+
+        let connections = number_option(url, "connections")?.unwrap_or(DEFAULT_CONNECTIONS);
+        let timeout_ms = number_option(url, "timeout_ms")?;
         Ok(Self {
             config,
             risks: Risks::default(),
             url: url.clone(),
             schema: schema.to_owned(),
-            connections: number("connections", 8)?.into(),
-            timeout: TimeLimit::new(
-                url.option("timeout_ms").and(Some(number("timeout_ms", 0)?.into())),
-            ),
+            connections: connections.into(),
+            timeout: TimeLimit::new(timeout_ms.map(u64::from)),
         })
     }
 
     pub(super) fn hosts(&self) -> Vec<Address> {
         let port = self.url.option("port").unwrap_or("5432");
-        let socket =
-            self.url.option("host").map(|it| Address::Unix(format!("{it}/.s.PGSQL.{port}").into()));
+        let socket = self
+            .url
+            .option("host")
+            .map(|folder| Address::Unix(format!("{folder}/.s.PGSQL.{port}").into()));
         let tcp = self
             .url
             .hosts
             .iter()
-            .map(|(host, port)| Address::Tcp(host.clone(), port.unwrap_or(5432)));
+            .map(|(host, port)| Address::Tcp(host.clone(), port.unwrap_or(DEFAULT_PORT)));
         tcp.chain(socket).collect()
     }
 
@@ -125,10 +127,12 @@ impl Settings {
         hosts: &[usize],
         kind: TargetSessionAttrs,
     ) -> Result<(Config, MakeRustlsConnect), StoreError> {
-        let (mut config, login) = (self.config.clone(), self.url.login()?);
+        let login = self.url.login()?;
+
+        let mut config = self.config.clone();
         config.target_session_attrs(kind);
-        for (host, port) in hosts.iter().map(|at| &self.url.hosts[*at]) {
-            config.host(host).port(port.unwrap_or(5432));
+        for (host, port) in hosts.iter().map(|index| &self.url.hosts[*index]) {
+            config.host(host).port(port.unwrap_or(DEFAULT_PORT));
         }
         if let Some(user) = login.user {
             config.user(user);
@@ -136,11 +140,39 @@ impl Settings {
         if let Some(password) = login.password {
             config.password(password);
         }
+
         let tls = if config.get_ssl_mode() == SslMode::Require {
             tls_client::config(&self.url, &[])?
         } else {
             tls_client::unused_config()?
         };
         Ok((config, MakeRustlsConnect::new(tls)))
+    }
+}
+
+/// Whether connections use TLS. A Unix socket never does.
+fn uses_tls(url: &StoreUrl) -> Result<bool, StoreError> {
+    if url.hosts.is_empty() {
+        return Ok(false);
+    }
+
+    // Default to TLS, not to libpq's `prefer`: an attacker on the network could say that the server has no TLS.
+    match url.option("sslmode") {
+        None | Some("require" | "verify-ca" | "verify-full") => Ok(true),
+        Some("disable") => Ok(false),
+        Some(_) => Err(url.invalid(
+            "this `sslmode` is unknown, or lets an attacker switch TLS off. Use \
+             `sslmode=verify-full`",
+        )),
+    }
+}
+
+fn number_option(url: &StoreUrl, option: &str) -> Result<Option<u16>, StoreError> {
+    let Some(text) = url.option(option) else { return Ok(None) };
+    match text.parse() {
+        Ok(number) if number > 0 => Ok(Some(number)),
+        Ok(_) | Err(_) => {
+            Err(url.invalid(&format!("the option `{option}` is not a number from 1 to 65535")))
+        }
     }
 }

@@ -20,7 +20,7 @@ use tokio_rustls::TlsConnector;
 
 use super::settings::{Address, Settings};
 use crate::StoreError;
-use crate::stores::network::IF_FAR;
+use crate::stores::network::TIMEOUT_ADVICE;
 use crate::stores::tls_client;
 use crate::stores::url::Login;
 
@@ -47,17 +47,19 @@ impl Connection {
         login: &Login,
         database: i64,
     ) -> Result<Self, StoreError> {
-        let info = RedisConnectionInfo::default().set_skip_set_lib_name();
-        // Set no response timeout, because callers have a time limit of their own.
-        let config = AsyncConnectionConfig::new().set_response_timeout(None);
         let stream = stream(settings.tls()?, address).await.map_err(|error| {
             match tls_client::advice(&error) {
                 Some(advice) => StoreError::Unfit(format!("Redis at {address}: {error}. {advice}")),
                 None => explain(address, &error.into()),
             }
         })?;
+
+        let info = RedisConnectionInfo::default().set_skip_set_lib_name();
+        // Set no response timeout, because callers have a time limit of their own.
+        let config = AsyncConnectionConfig::new().set_response_timeout(None);
         let connected = MultiplexedConnection::new_with_config(&info, stream, config).await;
         let (redis, driver) = connected.map_err(|error| explain(address, &error))?;
+
         let (task, dropped) = oneshot::channel();
         tokio::spawn(async move {
             tokio::select! {
@@ -73,20 +75,22 @@ impl Connection {
             failed: AtomicBool::new(false),
             silent_since: Mutex::new(Instant::now()),
         };
+
         // Log in here: the crate `redis` reports any error as a failed login, even "too many clients".
-        for answer in join_all(greeting(login, database).iter().map(|it| this.send(it))).await {
-            answer.map_err(|error| this.explain(&error))?;
+        let commands = login_commands(login, database);
+        for reply in join_all(commands.iter().map(|command| this.send(command))).await {
+            reply.map_err(|error| this.explain(&error))?;
         }
         Ok(this)
     }
 
-    /// Awaits `talk`, an exchange with Redis, and fails if it has not finished by `deadline`.
+    /// Awaits an `exchange` with Redis, and fails if it has not finished by `deadline`.
     pub(super) async fn until<T>(
         &self,
         deadline: Instant,
-        talk: impl Future<Output = Result<T, StoreError>>,
+        exchange: impl Future<Output = Result<T, StoreError>>,
     ) -> Result<T, StoreError> {
-        timeout_at(deadline, talk).await.unwrap_or_else(|_| {
+        timeout_at(deadline, exchange).await.unwrap_or_else(|_| {
             // Drop the connection only if Redis has been silent for a full timeout. A caller that had to wait
             // for a reconnect times out sooner. If that dropped the connection, each reconnect would cause
             // another.
@@ -98,7 +102,7 @@ impl Connection {
     }
 
     /// Notes that Redis has just answered. A timeout drops the connection only after a long silence.
-    pub(super) fn heard(&self) {
+    pub(super) fn record_reply(&self) {
         *self.silent_since.lock() = Instant::now();
     }
 
@@ -120,9 +124,9 @@ impl Connection {
 
     /// Sends `command` once.
     pub(super) async fn send(&self, command: &Cmd) -> RedisResult<Value> {
-        let answer = self.redis.clone().send_packed_command(command).await?;
-        self.heard();
-        if let Value::ServerError(error) = answer { Err(error.into()) } else { Ok(answer) }
+        let reply = self.redis.clone().send_packed_command(command).await?;
+        self.record_reply();
+        if let Value::ServerError(error) = reply { Err(error.into()) } else { Ok(reply) }
     }
 
     pub(super) const fn address(&self) -> &Address {
@@ -134,10 +138,15 @@ impl Connection {
     }
 }
 
-fn greeting(login: &Login, database: i64) -> Vec<Cmd> {
-    let auth = login.password.as_ref().map(|it| redis::cmd("AUTH").arg(&login.user).arg(it).take());
-    let select = (database != 0).then(|| redis::cmd("SELECT").arg(database).take());
-    auth.into_iter().chain(select).collect()
+fn login_commands(login: &Login, database: i64) -> Vec<Cmd> {
+    let mut commands = Vec::new();
+    if let Some(password) = &login.password {
+        commands.push(redis::cmd("AUTH").arg(&login.user).arg(password).take());
+    }
+    if database != 0 {
+        commands.push(redis::cmd("SELECT").arg(database).take());
+    }
+    commands
 }
 
 pub(super) async fn stream(
@@ -150,32 +159,33 @@ pub(super) async fn stream(
     };
     let tcp = TcpStream::connect((host.as_str(), port)).await?;
     tcp.set_nodelay(true)?;
+
     let Some(tls) = tls else { return Ok(Box::new(tcp)) };
-    Ok(Box::new(
-        tls.connect(ServerName::try_from(host.clone()).map_err(io::Error::other)?, tcp).await?,
-    ))
+    let server_name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
+    Ok(Box::new(tls.connect(server_name, tcp).await?))
 }
 
 fn explain(address: &Address, error: &RedisError) -> StoreError {
-    let server = |text| StoreError::Unfit(format!("Redis at {address} {text}"));
+    let unfit = |text| StoreError::Unfit(format!("Redis at {address} {text}"));
     match (error.kind(), error.code()) {
         (_, Some("ERR")) if error.to_string().contains("without any password") => {
-            server("has no password. Give it one with `requirepass`, or name its user in the URL")
+            unfit("has no password. Give it one with `requirepass`, or name its user in the URL")
         }
         (_, Some("ERR")) if error.to_string().contains("DB index") => {
-            server("has no such database. Check its number in the URL")
+            unfit("has no such database. Check its number in the URL")
         }
         (_, Some("ERR")) if error.to_string().contains("SELECT is not allowed") => {
-            server("has only one database. Remove the number from the URL")
+            unfit("has only one database. Remove the number from the URL")
         }
         (_, Some("NOAUTH" | "WRONGPASS")) => {
-            server("refused the login. Check the user and the password")
+            unfit("refused the login. Check the user and the password")
         }
         (ErrorKind::Server(ServerErrorKind::CrossSlot), _) => {
-            server("has several shards. Add `+cluster` to the scheme of its URL")
+            unfit("has several shards. Add `+cluster` to the scheme of its URL")
         }
         _ if error.to_string().contains("CertificateRequired") => StoreError::Down(format!(
-            "Redis at {address} needs a client certificate. Name its files with the options `cert` and `key`"
+            "Redis at {address} needs a client certificate. Name its files with the options \
+             `cert` and `key`"
         )),
         _ => forbidden(&error.to_string())
             .unwrap_or_else(|| StoreError::Down(format!("Redis at {address}: {error}"))),
@@ -189,15 +199,17 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
     let error = error.split(", with args").next().unwrap_or(error);
     let signs =
         ["no permissions", "unknown command", "unknown redis command", "user executing the script"];
-    signs.iter().any(|sign| error.to_lowercase().contains(sign)).then(|| {
-        StoreError::Unfit(format!(
-            "Redis: {error}. Allow the commands and keys that docs/store-details.md lists"
-        ))
-    })
+    if !signs.iter().any(|sign| error.to_lowercase().contains(sign)) {
+        return None;
+    }
+
+    Some(StoreError::Unfit(format!(
+        "Redis: {error}. Allow the commands and keys that docs/store-details.md lists"
+    )))
 }
 
 pub(super) fn late() -> StoreError {
-    StoreError::Late(format!("Redis did not answer in time. {IF_FAR}"))
+    StoreError::Late(format!("Redis did not answer in time. {TIMEOUT_ADVICE}"))
 }
 
 #[cfg(test)]

@@ -8,13 +8,12 @@ use std::time::{Duration, Instant};
 use futures_util::future::{BoxFuture, FutureExt, Shared};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::task::JoinError;
 
 use super::connection::Connection;
 use crate::StoreError;
 
 /// How long a failed attempt to connect is cached, so that an outage causes no reconnect storm.
-const PAUSE: Duration = Duration::from_millis(50);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) type Connected = Result<Arc<Connection>, StoreError>;
 
@@ -50,11 +49,13 @@ impl<K: Clone + Eq + Hash> Connections<K> {
     }
 
     /// The connections that work.
-    pub(super) fn open(&self) -> Vec<Arc<Connection>> {
-        let attempts = self.attempts.lock();
-        let made =
-            attempts.values().filter_map(|attempt| attempt.connected.clone().now_or_never()?.ok());
-        made.filter(|connection| connection.works()).collect()
+    pub(super) fn working(&self) -> Vec<Arc<Connection>> {
+        self.attempts
+            .lock()
+            .values()
+            .filter_map(CachedConnection::established)
+            .filter(|connection| connection.works())
+            .collect()
     }
 
     /// The cached connection for `key`. Calls `connect` if the cache has no working connection.
@@ -65,7 +66,7 @@ impl<K: Clone + Eq + Hash> Connections<K> {
     ) -> Connected {
         let connected = {
             let mut attempts = self.attempts.lock();
-            attempts.retain(|_, attempt| !attempt.is_over());
+            attempts.retain(|_, attempt| !attempt.is_stale());
             attempts
                 .entry(key)
                 .or_insert_with(|| CachedConnection::new(connect(), &self.runtime))
@@ -82,13 +83,26 @@ impl CachedConnection {
     fn new(connect: impl Future<Output = Connected> + Send + 'static, runtime: &Handle) -> Self {
         // Connect in a separate task, which continues if callers time out.
         let task = runtime.spawn(connect);
-        let broken = |error: JoinError| Err(StoreError::Down(error.to_string()));
-        let connected = async move { task.await.unwrap_or_else(broken) };
+        let connected = async move {
+            task.await.unwrap_or_else(|error| Err(StoreError::Down(error.to_string())))
+        };
         Self { since: Instant::now(), connected: connected.boxed().shared() }
     }
 
-    fn is_over(&self) -> bool {
-        let works = |it: &Connected| it.as_ref().is_ok_and(|connection| connection.works());
-        self.since.elapsed() > PAUSE && self.connected.peek().is_some_and(|it| !works(it))
+    /// The connection, if the attempt has already succeeded.
+    fn established(&self) -> Option<Arc<Connection>> {
+        self.connected.clone().now_or_never()?.ok()
+    }
+
+    /// Whether the attempt or its connection has failed, and it is time for another attempt.
+    fn is_stale(&self) -> bool {
+        if self.since.elapsed() <= RECONNECT_PAUSE {
+            return false;
+        }
+        match self.connected.peek() {
+            None => false,
+            Some(Ok(connection)) => !connection.works(),
+            Some(Err(_)) => true,
+        }
     }
 }

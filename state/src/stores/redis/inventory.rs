@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use latchkey_core::time::StoreTime;
-use redis::{Cmd, FromRedisValue, Value as Reply};
+use redis::Value as Reply;
 
 use super::{RedisStore, keys, script};
 use crate::stores::KEPT_LONGER_US;
@@ -18,42 +18,40 @@ const READ: &str = "
     end
     return found";
 
-impl RedisStore {
-    pub(crate) async fn query<T: FromRedisValue>(
-        &self,
-        part: usize,
-        command: &Cmd,
-    ) -> Result<T, StoreError> {
-        let answer =
-            self.masters.ask(part, |redis| async move { redis.send(command).await }).await?;
-        redis::from_redis_value(answer).map_err(|_| script::unexpected())
-    }
-}
-
 #[async_trait]
 impl Inventory for RedisStore {
     async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError> {
-        let pattern = keys::entries(Some(from.part).filter(|_| self.parts() > 1));
+        // Only a cluster has several parts, one for each shard.
+        let shard = (self.parts() > 1).then_some(from.part);
         let mut scan = redis::cmd("SCAN");
-        scan.arg(from.number).arg("MATCH").arg(pattern).arg("COUNT").arg(limit);
-        let (number, mut found): (u64, Vec<Vec<u8>>) = self.query(from.part, &scan).await?;
+        scan.arg(from.number).arg("MATCH").arg(keys::entries(shard)).arg("COUNT").arg(limit);
+        let (redis_cursor, mut found): (u64, Vec<Vec<u8>>) = self.query(from.part, &scan).await?;
         found.sort_unstable();
         found.dedup();
+
         let read = redis::cmd("EVAL").arg(READ).arg(found.len()).arg(&found).take();
         let values: Vec<(Reply, u64)> = self.query(from.part, &read).await?;
+
         let mut entries = Vec::new();
         for (key, (value, expires_ms)) in found.iter().zip(values) {
-            let Some((name, value)) = keys::name(key).zip(script::value(value)?) else { continue };
-            let collection = Collection::find(|it| keys::entry(*it, &name) == *key)?;
-            let kept = match expires_ms {
-                0 => Kept::Listed,
-                ms => {
-                    Kept::Until(StoreTime(ms.saturating_mul(1_000).saturating_sub(KEPT_LONGER_US)))
-                }
-            };
-            entries.push(Entry { collection, name, value, kept });
+            let Some(value) = script::decode_value(value)? else { continue };
+            let Some(name) = keys::name(key) else { continue };
+            let collection =
+                Collection::find(|collection| keys::entry(*collection, &name) == *key)?;
+            entries.push(Entry { collection, name, value, kept: kept(expires_ms) });
         }
-        let part = from.part + usize::from(number == 0);
-        Ok((entries, (part < self.parts()).then(|| Cursor { part, number, ..Cursor::default() })))
+
+        // Redis returns the cursor 0 with its last page.
+        let part = if redis_cursor == 0 { from.part + 1 } else { from.part };
+        let next = Cursor { part, number: redis_cursor, ..Cursor::default() };
+        Ok((entries, (part < self.parts()).then_some(next)))
     }
+}
+
+/// How long an entry is kept whose Redis key expires at `expires_ms`, or never if that is 0.
+fn kept(expires_ms: u64) -> Kept {
+    if expires_ms == 0 {
+        return Kept::Listed;
+    }
+    Kept::Until(StoreTime(expires_ms.saturating_mul(1_000).saturating_sub(KEPT_LONGER_US)))
 }

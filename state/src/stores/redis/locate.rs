@@ -12,28 +12,28 @@ pub(super) async fn in_cluster(
     node: &Connection,
     shard: usize,
 ) -> Result<Option<Address>, StoreError> {
-    let answer = match node.send(redis::cmd("CLUSTER").arg("SLOTS")).await {
-        Ok(answer) => answer,
+    let reply = match node.send(redis::cmd("CLUSTER").arg("SLOTS")).await {
+        Ok(reply) => reply,
         Err(error) if error.code() == Some("ERR") => return Ok(None),
         Err(error) => return Err(node.explain(&error)),
     };
+
     let slot = keys::slot(shard);
-    let master = |range: &Value| match range.as_sequence()? {
+    for range in reply.as_sequence().unwrap_or_default() {
         // The remaining elements are the master's replicas.
-        [Value::Int(from), Value::Int(to), master, ..] if (*from..=*to).contains(&slot) => {
-            address(master, node.address())
+        if let Some([Value::Int(from), Value::Int(to), master, ..]) = range.as_sequence()
+            && (*from..=*to).contains(&slot)
+            && let Some(address) = address(master, node.address())
+        {
+            return Ok(Some(address));
         }
-        _ => None,
-    };
-    let found = answer.as_sequence().and_then(|ranges| ranges.iter().find_map(master));
-    found.map(Some).ok_or_else(|| {
-        StoreError::Down(format!("no node of the Redis cluster serves the slot {slot}"))
-    })
+    }
+    Err(StoreError::Down(format!("no node of the Redis cluster serves the slot {slot}")))
 }
 
 /// Parses a host and a port. A missing host means the host of the `queried` node.
-pub(super) fn address(answer: &Value, queried: &Address) -> Option<Address> {
-    let [host, port, ..] = answer.as_sequence()? else { return None };
+pub(super) fn address(reply: &Value, queried: &Address) -> Option<Address> {
+    let [host, port, ..] = reply.as_sequence()? else { return None };
     let host: Option<String> = redis::from_redis_value_ref(host).ok()?;
     let port = redis::from_redis_value_ref(port).ok()?;
     // `?` is a node without a host name, in a cluster that prefers them (redis.conf).

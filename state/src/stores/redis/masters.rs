@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use latchkey_core::data_loss::Evictions;
 use redis::{RedisResult, Value};
@@ -37,6 +37,7 @@ struct Inner {
     settings: Arc<Settings>,
     sentinels: Arc<Sentinels>,
     servers: Connections<Address>,
+    /// The master of each shard group. These connections are also in `servers`.
     masters: Connections<usize>,
 }
 
@@ -47,12 +48,16 @@ impl Masters {
     }
 
     fn with(settings: Arc<Settings>, sentinels: Arc<Sentinels>) -> Self {
-        let (servers, masters) = (Connections::new(), Connections::new());
-        Self(Arc::new(Inner { settings, sentinels, servers, masters }))
+        Self(Arc::new(Inner {
+            settings,
+            sentinels,
+            servers: Connections::new(),
+            masters: Connections::new(),
+        }))
     }
 
     /// A second client for the same Redis masters, with its own connections.
-    pub(super) fn another(&self) -> Self {
+    pub(super) fn with_own_connections(&self) -> Self {
         Self::with(Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels))
     }
 
@@ -67,11 +72,11 @@ impl Masters {
 
     pub(super) async fn evictions(&self) -> Evictions {
         if let Some(StoreRisk::Evicts(_)) = self.risks().first() {
-            let servers = self.0.servers.open();
+            let servers = self.0.servers.working();
             let checks = servers
                 .iter()
                 .map(|server| timeout_at(self.deadline(), policy::check(server, &self.0.settings)));
-            futures_util::future::join_all(checks).await;
+            join_all(checks).await;
         }
         self.0.settings.evictions.lock().clone()
     }
@@ -83,39 +88,53 @@ impl Masters {
 
     /// Periodically reconnects the clients for normal and for large requests together, so that both
     /// always reach the same store.
-    pub(super) fn keep_renewing(all: [&Self; 2]) -> Arc<Risks> {
-        let weak = all.map(|it| Arc::downgrade(&it.0));
-        keep_renewing(all[0].0.settings.hosts.clone(), move |has_moved| {
-            let all = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
-            Some(async move {
-                let fresh = all.each_ref().map(Self::another);
-                let connected = try_join_all(fresh.iter().map(Self::connect)).await;
-                for (old, fresh) in
-                    all.iter().zip(&fresh).filter(|_| connected.is_ok() || has_moved)
-                {
-                    old.0.servers.replace(&fresh.0.servers);
-                    old.0.masters.replace(&fresh.0.masters);
-                }
-                connected.map(drop)
-            })
+    pub(super) fn keep_renewing(clients: [&Self; 2]) -> Arc<Risks> {
+        let hosts = clients[0].0.settings.hosts.clone();
+        let weak = clients.map(|client| Arc::downgrade(&client.0));
+        keep_renewing(hosts, move |has_moved| {
+            let clients = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
+            Some(Self::renew(clients, has_moved))
         })
     }
 
+    /// Gives both `clients` new connections. If connecting fails, they keep their old connections,
+    /// unless the store `has_moved`.
+    async fn renew(clients: [Self; 2], has_moved: bool) -> Result<(), StoreError> {
+        let fresh_clients = clients.each_ref().map(Self::with_own_connections);
+        let connected = try_join_all(fresh_clients.iter().map(Self::connect)).await;
+
+        if connected.is_ok() || has_moved {
+            for (client, fresh) in clients.iter().zip(&fresh_clients) {
+                client.0.servers.replace(&fresh.0.servers);
+                client.0.masters.replace(&fresh.0.masters);
+            }
+        }
+        connected.map(drop)
+    }
+
     /// Polls the Sentinels until the store is closed, and drops the connections to an old master after a failover.
-    pub(super) fn supervise(&self) {
+    pub(super) fn watch_sentinels(&self) {
         self.repeat(SENTINEL_INTERVAL, |this, deadline| async move {
             let Topology::Sentinel(name) = &this.settings.topology else { return };
             let Ok(master) = this.sentinels.master(name, deadline).await else { return };
-            for old in this.servers.open().iter().filter(|it| *it.address() != master) {
-                tracing::warn!(old = %old.address(), new = %master, "the Sentinels name another master");
-                old.fail();
+
+            for server in this.servers.working() {
+                if *server.address() != master {
+                    tracing::warn!(
+                        old = %server.address(),
+                        new = %master,
+                        "the Sentinels name another master"
+                    );
+                    server.fail();
+                }
             }
         });
     }
 
+    /// Checks the configuration of all connected servers periodically, until the store is closed.
     pub(super) fn watch_policy(&self) {
         self.repeat(POLICY_INTERVAL, |this, deadline| async move {
-            let servers = this.servers.open();
+            let servers = this.servers.working();
             if !servers.is_empty() {
                 let is_present = |address: &str| {
                     servers.iter().any(|server| server.address().to_string() == address)
@@ -123,6 +142,7 @@ impl Masters {
                 this.settings.risks.retain(is_present);
                 this.settings.evictions.lock().retain(|address, _| is_present(address));
             }
+
             for server in servers {
                 let checked = timeout_at(deadline, policy::check(&server, &this.settings)).await;
                 if let Ok(Err(StoreError::Unfit(why))) = checked {
@@ -132,18 +152,20 @@ impl Masters {
         });
     }
 
+    /// Runs `task` every `period` until the store is closed. Its deadline is the next run's start.
     fn repeat<F: Future<Output = ()> + Send>(
         &self,
         period: Duration,
-        look: impl Fn(Arc<Inner>, Instant) -> F + Send + 'static,
+        task: impl Fn(Arc<Inner>, Instant) -> F + Send + 'static,
     ) {
-        let (this, mut due) = (Arc::downgrade(&self.0), Instant::now() + period);
+        let weak = Arc::downgrade(&self.0);
+        let mut due = Instant::now() + period;
         tokio::spawn(async move {
             loop {
                 sleep_until(due).await;
-                let Some(this) = this.upgrade() else { return };
+                let Some(this) = weak.upgrade() else { return };
                 due = Instant::now() + period;
-                look(this, due).await;
+                task(this, due).await;
             }
         });
     }
@@ -158,19 +180,21 @@ impl Masters {
         (0..Name::SHARDS).filter(|shard| self.group(*shard) == *shard)
     }
 
-    /// Runs `talk` on the connection to the Redis master of the shard group `group`, within the request timeout.
-    pub(super) async fn ask<F: Future<Output = RedisResult<Value>>>(
+    /// Runs `send` on the connection to the Redis master of the shard group `group`, within the request timeout.
+    pub(super) async fn request<F: Future<Output = RedisResult<Value>>>(
         &self,
         group: usize,
-        talk: impl FnOnce(Arc<Connection>) -> F,
+        send: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<Value, StoreError> {
         let deadline = Instant::now() + self.0.settings.timeout.get();
-        let answer = async {
-            let master = timeout_at(deadline, self.master(group)).await.map_err(|_| late())??;
-            let talk = async { talk(Arc::clone(&master)).await.map_err(|it| master.give_up(&it)) };
-            master.until(deadline, talk).await
-        };
-        answer.await.map_err(StoreError::while_open)
+        let master = timeout_at(deadline, self.master(group))
+            .await
+            .map_err(|_| late())?
+            .map_err(StoreError::while_open)?;
+
+        let exchange =
+            async { send(Arc::clone(&master)).await.map_err(|error| master.give_up(&error)) };
+        master.until(deadline, exchange).await.map_err(StoreError::while_open)
     }
 
     /// A connection to the Redis master of the shard group `group`.
@@ -186,22 +210,26 @@ impl Masters {
             Topology::Sentinel(name) => vec![self.0.sentinels.master(name, self.deadline()).await?],
             Topology::Cluster => [settings.hosts.clone(), self.0.servers.keys()].concat(),
         };
-        let ways = hosts.into_iter().map(|host| self.find_by(host, group));
-        let mut ways: FuturesUnordered<_> = ways.collect();
-        let mut why = late();
-        while let Some(way) = ways.next().await {
-            match way {
+
+        let mut attempts: FuturesUnordered<_> =
+            hosts.into_iter().map(|host| self.find_through(host, group)).collect();
+        let mut failure = late();
+        while let Some(attempt) = attempts.next().await {
+            match attempt {
                 Ok(master) => return Ok(master),
                 // Prefer a configuration error, which the operator can fix.
-                Err(error) if !matches!(why, StoreError::Unfit(_)) => why = error,
+                Err(error) if !matches!(failure, StoreError::Unfit(_)) => failure = error,
                 Err(_) => {}
             }
         }
-        Err(why)
+        Err(failure)
     }
 
-    async fn find_by(&self, host: Address, group: usize) -> Connected {
-        let (mut master, mut hides_nodes) = (self.server(host).await?, false);
+    /// Connects to `host`, or in a cluster to the master that `host` names, and checks that this
+    /// server takes the writes of `group`.
+    async fn find_through(&self, host: Address, group: usize) -> Connected {
+        let mut master = self.server(host).await?;
+        let mut hides_nodes = false;
         if self.0.settings.topology == Topology::Cluster {
             match master.until(self.deadline(), locate::in_cluster(&master, group)).await? {
                 Some(address) => master = self.server(address).await?,
@@ -211,6 +239,7 @@ impl Masters {
                 None => return Err(unnamed_nodes(master.address())),
             }
         }
+
         let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
         // Probe the master with the write script. Replicas reject the call, and clusters reject it for several shards.
         let check = async {
@@ -221,27 +250,34 @@ impl Masters {
             })
         };
         let reply = master.until(self.deadline(), check).await?;
+
         // Restart the timer that drops an unresponsive connection, because callers could not use it until now.
-        master.heard();
-        let forbidden = |result: &Value| {
-            let Value::ServerError(error) = result else { return None };
-            forbidden(&error.to_string())
-        };
-        reply.as_sequence().into_iter().flatten().find_map(forbidden).map_or(Ok(master), Err)
+        master.record_reply();
+
+        for result in reply.as_sequence().unwrap_or_default() {
+            if let Value::ServerError(error) = result
+                && let Some(error) = forbidden(&error.to_string())
+            {
+                return Err(error);
+            }
+        }
+        Ok(master)
     }
 
     /// A connection to the server at `address`.
     async fn server(&self, address: Address) -> Connected {
-        let (this, key) = (self.clone(), address.clone());
-        let connect = async move {
-            let settings = &this.0.settings;
-            let login = settings.login()?;
-            let open = Connection::open(settings, &address, &login, settings.database);
-            let server = timeout_at(this.deadline(), open).await.map_err(|_| late())??;
-            server.until(this.deadline(), policy::check(&server, settings)).await?;
-            Ok(Arc::new(server))
-        };
-        self.0.servers.get(key, || connect).await
+        self.0.servers.get(address.clone(), || self.clone().connect_to(address)).await
+    }
+
+    /// Opens a new connection, and checks the server's configuration.
+    async fn connect_to(self, address: Address) -> Connected {
+        let settings = &self.0.settings;
+        let login = settings.login()?;
+        let open = Connection::open(settings, &address, &login, settings.database);
+        let server = timeout_at(self.deadline(), open).await.map_err(|_| late())??;
+
+        server.until(self.deadline(), policy::check(&server, settings)).await?;
+        Ok(Arc::new(server))
     }
 
     /// The deadline for one step of connecting.
@@ -252,7 +288,7 @@ impl Masters {
 
 fn unnamed_nodes(address: &Address) -> StoreError {
     StoreError::Unfit(format!(
-        "Redis at {address} does not name the nodes of a cluster. Allow `CLUSTER SLOTS`, or put one host \
-         that serves all keys into the URL"
+        "Redis at {address} does not name the nodes of a cluster. Allow `CLUSTER SLOTS`, or put \
+         one host that serves all keys into the URL"
     ))
 }

@@ -27,10 +27,10 @@ use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
 use latchkey_core::data_loss::Evictions;
 use latchkey_core::record::counter::{Counter, Counts};
-use redis::{Cmd, Value as Reply};
+use redis::{Cmd, FromRedisValue, Value as Reply};
 
 use self::masters::Masters;
-use self::script::Call;
+use self::script::{Call, DependentAddition};
 use self::settings::Settings;
 use super::network::TimeLimit;
 use super::risks::{Risks, StoreRisk};
@@ -53,7 +53,7 @@ const SMALL_PAGE: usize = 32;
 /// The write results and the successful dependent inserts of one group of shards, by their index in the batch.
 struct GroupAnswers {
     results: Vec<(usize, Result<SwapResult, StoreError>)>,
-    made_additions: Vec<usize>,
+    added_indexes: Vec<usize>,
 }
 
 impl RedisStore {
@@ -68,10 +68,11 @@ impl RedisStore {
         if let Err(error) = masters.connect().await {
             return Err(scheme::explain(&settings, error).await);
         }
-        let bulk = masters.another();
-        masters.supervise();
+
+        let bulk = masters.with_own_connections();
+        masters.watch_sentinels();
         masters.watch_policy();
-        bulk.supervise();
+        bulk.watch_sentinels();
         let renewal_risks = Masters::keep_renewing([&masters, &bulk]);
         Ok(Self { masters, bulk, renewal_risks })
     }
@@ -85,40 +86,59 @@ impl RedisStore {
         writes: Vec<(usize, Write)>,
         additions: &[Addition],
     ) -> GroupAnswers {
-        let (mut sent, mut sent_places) = (Vec::new(), Vec::new());
-        for (place, addition) in additions.iter().enumerate() {
+        let mut sent_additions = Vec::new();
+        let mut sent_indexes = Vec::new();
+        for (index, addition) in additions.iter().enumerate() {
             if self.masters.group(addition.name.shard()) == group
-                && let Ok(at) = writes.binary_search_by_key(&addition.write, |(place, _)| *place)
+                && let Ok(write_index) =
+                    writes.binary_search_by_key(&addition.write, |(index, _)| *index)
             {
-                sent.push((at, addition));
-                sent_places.push(place);
+                sent_additions.push(DependentAddition { write_index, addition });
+                sent_indexes.push(index);
             }
         }
-        let call =
-            Call::new(collection, writes.iter().map(|(_, write)| write)).with_additions(&sent);
-        let masters =
-            if writes.iter().any(|(_, it)| it.is_large()) { &self.bulk } else { &self.masters };
-        let count = writes.len();
-        let places = writes.into_iter().map(|(place, _)| place);
-        let reply = masters.ask(group, |redis| async move { call.run(&redis).await }).await;
-        let mut made_additions = Vec::new();
-        let results = match reply.and_then(|reply| script::answers(reply, count)) {
-            Ok(Answers { results, added }) => {
-                for (place, is_made) in sent_places.into_iter().zip(added) {
-                    made_additions.extend(is_made.then_some(place));
-                }
-                places.zip(results).collect()
-            }
-            Err(error) => places.map(|place| (place, Err(error.clone()))).collect(),
-        };
-        GroupAnswers { results, made_additions }
+
+        let call = Call::new(collection, writes.iter().map(|(_, write)| write))
+            .with_additions(&sent_additions);
+        let is_large = writes.iter().any(|(_, write)| write.is_large());
+        let masters = if is_large { &self.bulk } else { &self.masters };
+        let reply = masters.request(group, |redis| async move { call.run(&redis).await }).await;
+        let answers = reply.and_then(|reply| script::parse_reply(reply, writes.len()));
+
+        let write_indexes = writes.into_iter().map(|(index, _)| index);
+        match answers {
+            Ok(Answers { results, added }) => GroupAnswers {
+                results: write_indexes.zip(results).collect(),
+                added_indexes: sent_indexes
+                    .into_iter()
+                    .zip(added)
+                    .filter_map(|(index, is_added)| is_added.then_some(index))
+                    .collect(),
+            },
+            Err(error) => GroupAnswers {
+                results: write_indexes.map(|index| (index, Err(error.clone()))).collect(),
+                added_indexes: Vec::new(),
+            },
+        }
+    }
+
+    /// Sends `command` to the master of the shard group `group`, and parses its reply.
+    pub(crate) async fn query<T: FromRedisValue>(
+        &self,
+        group: usize,
+        command: &Cmd,
+    ) -> Result<T, StoreError> {
+        let reply =
+            self.masters.request(group, |redis| async move { redis.send(command).await }).await?;
+        redis::from_redis_value(reply).map_err(|_| script::unexpected())
     }
 
     /// Sends a command that reads an array from one shard.
     async fn read(masters: &Masters, shard: usize, command: Cmd) -> Result<Vec<Reply>, StoreError> {
         let group = masters.group(shard);
-        let answer = masters.ask(group, |redis| async move { redis.send(&command).await }).await?;
-        answer.into_sequence().map_err(|_| script::unexpected())
+        let reply =
+            masters.request(group, |redis| async move { redis.send(&command).await }).await?;
+        reply.into_sequence().map_err(|_| script::unexpected())
     }
 
     /// The Redis keys of up to `limit` entries without an expiry, after the name `after`.
@@ -128,21 +148,36 @@ impl RedisStore {
         after: Option<Name>,
         limit: usize,
     ) -> Result<Vec<Vec<u8>>, StoreError> {
-        let from = after.map(|name| [b"(", &keys::entry(collection, &name)[..]].concat());
-        let range = |shard| {
-            let mut command = redis::cmd("ZRANGEBYLEX");
-            command.arg(keys::list(collection, shard)).arg(from.as_deref().unwrap_or(b"-"));
-            Self::read(&self.masters, shard, command.arg("+").arg("LIMIT").arg(0).arg(limit).take())
-        };
-        let first = after.map_or(0, |name| name.shard());
-        let mut found = range(first).await?;
+        // `(` excludes the key that follows it.
+        let start = after.map(|name| [b"(", &keys::entry(collection, &name)[..]].concat());
+        let start = start.as_deref().unwrap_or(b"-");
+
+        let first_shard = after.map_or(0, |name| name.shard());
+        let mut found = self.listed_in_shard(collection, first_shard, start, limit).await?;
         if found.len() < limit {
             // Fill the page from the later shards. Keys sort by shard, so the page stays sorted.
-            let others = try_join_all((first + 1..Name::SHARDS).map(range)).await?;
+            let requests = (first_shard + 1..Name::SHARDS)
+                .map(|shard| self.listed_in_shard(collection, shard, start, limit));
+            let others = try_join_all(requests).await?;
             found.extend(others.into_iter().flatten());
             found.truncate(limit);
         }
+
         Ok(found.into_iter().filter_map(|key| redis::from_redis_value(key).ok()).collect())
+    }
+
+    /// Up to `limit` keys from the list of one shard. `start` is a bound of `ZRANGEBYLEX`.
+    async fn listed_in_shard(
+        &self,
+        collection: Collection,
+        shard: usize,
+        start: &[u8],
+        limit: usize,
+    ) -> Result<Vec<Reply>, StoreError> {
+        let mut command = redis::cmd("ZRANGEBYLEX");
+        command.arg(keys::list(collection, shard)).arg(start).arg("+");
+        command.arg("LIMIT").arg(0).arg(limit);
+        Self::read(&self.masters, shard, command).await
     }
 
     /// Reads the entries at the sorted Redis `keys`.
@@ -150,16 +185,22 @@ impl RedisStore {
         masters: &Masters,
         keys: &[Vec<u8>],
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        let shard = |key: &Vec<u8>| keys::name(key).map_or(0, |name| name.shard());
-        let groups =
-            keys.chunk_by(|one, next| masters.group(shard(one)) == masters.group(shard(next)));
-        let values = groups
+        let shard = |key: &[u8]| keys::name(key).map_or(0, |name| name.shard());
+        let requests = keys
+            .chunk_by(|key, next| masters.group(shard(key)) == masters.group(shard(next)))
             .map(|keys| Self::read(masters, shard(&keys[0]), redis::cmd("MGET").arg(keys).take()));
-        let values = try_join_all(values).await?.into_iter().flatten();
-        // Skip entries that were deleted meanwhile. Damaged entries are reported when they are used.
-        let entry =
-            |(key, value): (&Vec<u8>, _)| Some((keys::name(key)?, script::value(value).ok()??));
-        Ok(keys.iter().zip(values).filter_map(entry).collect())
+        let replies = try_join_all(requests).await?.into_iter().flatten();
+
+        let mut entries = Vec::new();
+        for (key, reply) in keys.iter().zip(replies) {
+            // Skip entries that were deleted meanwhile. Damaged entries are reported when they are used.
+            if let Some(name) = keys::name(key)
+                && let Ok(Some(value)) = script::decode_value(reply)
+            {
+                entries.push((name, value));
+            }
+        }
+        Ok(entries)
     }
 }
 
@@ -186,21 +227,24 @@ impl Store for RedisStore {
         additions: &[Addition],
     ) -> Answers {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for (place, write) in writes.into_iter().enumerate() {
-            groups.entry(self.masters.group(write.name.shard())).or_default().push((place, write));
+        for (index, write) in writes.into_iter().enumerate() {
+            let group = self.masters.group(write.name.shard());
+            groups.entry(group).or_default().push((index, write));
         }
         let swaps = groups
             .into_iter()
             .map(|(group, writes)| self.swap_in(group, collection, writes, additions));
+
         let mut results = Vec::new();
         let mut added = vec![false; additions.len()];
         for group in join_all(swaps).await {
             results.extend(group.results);
-            for place in group.made_additions {
-                added[place] = true;
+            for index in group.added_indexes {
+                added[index] = true;
             }
         }
-        results.sort_unstable_by_key(|(place, _)| *place);
+
+        results.sort_unstable_by_key(|(index, _)| *index);
         Answers { results: results.into_iter().map(|(_, result)| result).collect(), added }
     }
 
@@ -216,9 +260,9 @@ impl Store for RedisStore {
             let keys = self.listed(collection, after, wanted).await?;
             // A page of statistics can have megabytes, so read it over the connections for large requests.
             let is_bulk = collection == Collection::Statistics && keys.len() > SMALL_PAGE;
-            page.extend(
-                Self::entries(if is_bulk { &self.bulk } else { &self.masters }, &keys).await?,
-            );
+            let masters = if is_bulk { &self.bulk } else { &self.masters };
+            page.extend(Self::entries(masters, &keys).await?);
+
             // Return fewer than `limit` entries only if Redis has no more: callers take a short page for the last.
             if keys.len() < wanted || page.len() == limit {
                 return Ok(page);
@@ -237,45 +281,36 @@ impl Store for RedisStore {
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
-        let read = |shard| {
+        let requests = (0..Name::SHARDS).map(|shard| {
             let mut command = redis::cmd("HMGET");
             command.arg(keys::counts(shard)).arg(&Counter::ALL.map(Counter::name));
             Self::read(&self.masters, shard, command)
-        };
+        });
+
         let mut counts = Counts::default();
-        for shard in try_join_all((0..Name::SHARDS).map(read)).await? {
-            for (counter, n) in Counter::ALL.into_iter().zip(shard) {
-                counts.add(counter, redis::from_redis_value(n).unwrap_or(0));
+        for shard_counts in try_join_all(requests).await? {
+            for (counter, count) in Counter::ALL.into_iter().zip(shard_counts) {
+                counts.add(counter, redis::from_redis_value(count).unwrap_or(0));
             }
         }
         Ok(counts)
     }
 
     async fn space(&self) -> Result<Space, StoreError> {
-        let info = redis::cmd("INFO");
-        let ask = |part| self.query::<String>(part, &info);
-        let infos = try_join_all(self.masters.groups().map(ask)).await?;
+        let command = redis::cmd("INFO");
+        let requests = self.masters.groups().map(|group| self.query::<String>(group, &command));
+        let infos = try_join_all(requests).await?;
         // One cluster node can serve several shards, so count each node once.
         let nodes: BTreeMap<_, _> =
-            infos.iter().map(|it| (policy::field(it, "run_id"), it)).collect();
-        let mut space = Space::default();
+            infos.iter().map(|info| (policy::info_field(info, "run_id"), info)).collect();
+
+        let mut total = Space::default();
         for info in nodes.into_values() {
-            let number = |name| policy::field(info, name).and_then(|it| it.parse::<u64>().ok());
-            let used = number("used_memory").ok_or_else(script::unexpected)?;
-            // Redis does not count some buffers towards `maxmemory`:
-            // https://redis.io/docs/latest/develop/reference/eviction/
-            let counted = used.saturating_sub(number("mem_not_counted_for_evict").unwrap_or(0));
-            let limit =
-                |capacity: u64| SpaceLimit { free: capacity.saturating_sub(counted), capacity };
-            space.used += used;
-            space.limit = number("maxmemory")
-                .filter(|it| *it > 0)
-                .map(limit)
-                .into_iter()
-                .chain(space.limit)
-                .min();
+            let node = space_of_node(info)?;
+            total.used += node.used;
+            total.limit = [total.limit, node.limit].into_iter().flatten().min();
         }
-        Ok(space)
+        Ok(total)
     }
 
     fn risks(&self) -> Vec<StoreRisk> {
@@ -295,4 +330,19 @@ impl Store for RedisStore {
     fn parts(&self) -> usize {
         self.masters.groups().count()
     }
+}
+
+/// The memory of one Redis server, from its reply to `INFO`.
+fn space_of_node(info: &str) -> Result<Space, StoreError> {
+    let number = |name| policy::info_field(info, name)?.parse::<u64>().ok();
+    let used = number("used_memory").ok_or_else(script::unexpected)?;
+
+    // Redis does not count some buffers towards `maxmemory`:
+    // https://redis.io/docs/latest/develop/reference/eviction/
+    let counted = used.saturating_sub(number("mem_not_counted_for_evict").unwrap_or(0));
+    let limit = match number("maxmemory") {
+        None | Some(0) => None,
+        Some(capacity) => Some(SpaceLimit { free: capacity.saturating_sub(counted), capacity }),
+    };
+    Ok(Space { used, limit })
 }

@@ -23,25 +23,37 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Replaces `error` with advice if the scheme is wrong for all hosts. Otherwise, a retry may reach a host that works.
 pub(super) async fn explain(settings: &Arc<Settings>, error: StoreError) -> StoreError {
     let is_temporary = error.is_temporary();
-    let probes = settings.hosts.iter().map(|host| async move {
-        let advice = if is_temporary {
-            let (protection, tls) =
-                tokio::join!(protection_advice(settings, host), tls_advice(settings, host));
-            protection.or(tls)?
-        } else {
-            timeout(PROBE_TIMEOUT, topology_advice(settings, host)).await.ok()??
-        };
-        Some(StoreError::Unfit(format!("Redis at {host} {advice}")))
-    });
-    let errors: Option<Vec<_>> = join_all(probes).await.into_iter().collect();
-    errors.and_then(|errors| errors.into_iter().next()).unwrap_or(error)
+    let probes = settings.hosts.iter().map(|host| diagnose(settings, host, is_temporary));
+    let diagnoses = join_all(probes).await;
+
+    if diagnoses.iter().any(Option::is_none) {
+        return error;
+    }
+    diagnoses.into_iter().flatten().next().unwrap_or(error)
+}
+
+/// Probes `host` for a mistake that explains the failure to connect.
+async fn diagnose(
+    settings: &Arc<Settings>,
+    host: &Address,
+    is_temporary: bool,
+) -> Option<StoreError> {
+    let advice = if is_temporary {
+        let (protection, tls) =
+            tokio::join!(protection_advice(settings, host), tls_advice(settings, host));
+        protection.or(tls)?
+    } else {
+        timeout(PROBE_TIMEOUT, topology_advice(settings, host)).await.ok()??
+    };
+    Some(StoreError::Unfit(format!("Redis at {host} {advice}")))
 }
 
 /// A protected Redis sends `-DENIED` unasked and hangs up, so the client often reports only a broken pipe.
 async fn protection_advice(settings: &Settings, host: &Address) -> Option<String> {
-    let reply = timeout(PROBE_TIMEOUT, ping(settings.tls().ok()?, host)).await.ok()?.ok()?;
-    let advice = "is in protected mode, and refuses other machines. Give it a password with `requirepass`, and \
-                  add `password_file` to the URL";
+    let tls = settings.tls().ok()?;
+    let reply = timeout(PROBE_TIMEOUT, ping(tls, host)).await.ok()?.ok()?;
+    let advice = "is in protected mode, and refuses other machines. Give it a password with \
+                  `requirepass`, and add `password_file` to the URL";
     (&reply == b"-DENI").then(|| advice.to_owned())
 }
 
@@ -55,6 +67,7 @@ async fn tls_advice(settings: &Settings, host: &Address) -> Option<String> {
         (_, Topology::Sentinel(_)) => "+sentinel",
         (_, Topology::Cluster) => "+cluster",
     };
+
     // Probe both ways, because a proxy can accept connections with and without TLS on one port.
     if settings.encrypted && is_plain && !has_tls(host).await {
         Some(format!(
@@ -85,10 +98,11 @@ async fn has_tls(host: &Address) -> bool {
 
 async fn topology_advice(settings: &Arc<Settings>, host: &Address) -> Option<String> {
     let server = sentinels::connect(Arc::clone(settings), host.clone()).await.ok()?;
-    let info: String =
-        redis::from_redis_value(server.send(&redis::cmd("INFO")).await.ok()?).ok()?;
-    let mode =
-        policy::field(&info, "redis_mode").or_else(|| policy::field(&info, "server_mode"))?;
+    let reply = server.send(&redis::cmd("INFO")).await.ok()?;
+    let info: String = redis::from_redis_value(reply).ok()?;
+    let mode = policy::info_field(&info, "redis_mode")
+        .or_else(|| policy::info_field(&info, "server_mode"))?;
+
     let scheme = if settings.encrypted { "rediss" } else { "redis" };
     match (mode, &settings.topology) {
         ("sentinel", Topology::Server | Topology::Cluster) => {

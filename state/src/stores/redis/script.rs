@@ -24,6 +24,13 @@ pub(super) struct Call {
     args: Vec<Vec<u8>>,
 }
 
+/// An insert that runs only if a write of the same call succeeds.
+pub(super) struct DependentAddition<'a> {
+    /// The index of that write in the call, which may have only some of the batch's writes.
+    pub(super) write_index: usize,
+    pub(super) addition: &'a Addition,
+}
+
 impl Call {
     pub(super) fn new<'a>(
         collection: Collection,
@@ -31,37 +38,46 @@ impl Call {
     ) -> Self {
         let mut call = Self { keys: Vec::new(), args: vec![writes.len().to_string().into_bytes()] };
         for write in writes.clone() {
-            call.keys.push(keys::list(collection, write.name.shard()).into_bytes());
-            call.keys.push(keys::entry(collection, &write.name));
-            call.args.push(write.void_after.0.to_string().into_bytes());
-            let version = write.expected.map(|version| version.0.to_be_bytes().to_vec());
-            call.args.push(version.unwrap_or_default());
-            let (new, kept) = change(&write.change);
-            call.args.extend([new, kept]);
+            call.push_write(collection, write);
         }
-        for (at, write) in (1..).zip(writes) {
-            for counter in Counter::ALL {
-                let n = write.counts.get(counter);
-                if n > 0 {
-                    call.keys.push(keys::counts(write.name.shard()).into_bytes());
-                    let args = [at.to_string(), counter.name().to_owned(), n.to_string()];
-                    call.args.extend(args.map(String::into_bytes));
-                }
-            }
+        for (position, write) in (1..).zip(writes) {
+            call.push_counts(position, write);
         }
         call
     }
 
-    /// Adds dependent inserts to the Lua script call. Each comes with the index of a write in this call, and runs
-    /// only if that write succeeds.
-    pub(super) fn with_additions(mut self, additions: &[(usize, &Addition)]) -> Self {
+    fn push_write(&mut self, collection: Collection, write: &Write) {
+        self.keys.push(keys::list(collection, write.name.shard()).into_bytes());
+        self.keys.push(keys::entry(collection, &write.name));
+
+        let expected = write.expected.map(|version| version.0.to_be_bytes().to_vec());
+        self.args.push(write.void_after.0.to_string().into_bytes());
+        self.args.push(expected.unwrap_or_default());
+        self.args.extend(encode_change(&write.change));
+    }
+
+    /// Adds the counter increments of `write`, whose `position` in the call counts from 1.
+    fn push_counts(&mut self, position: usize, write: &Write) {
+        for counter in Counter::ALL {
+            let amount = write.counts.get(counter);
+            if amount > 0 {
+                self.keys.push(keys::counts(write.name.shard()).into_bytes());
+                let args = [position.to_string(), counter.name().to_owned(), amount.to_string()];
+                self.args.extend(args.map(String::into_bytes));
+            }
+        }
+    }
+
+    /// Adds dependent inserts to the Lua script call.
+    pub(super) fn with_additions(mut self, additions: &[DependentAddition<'_>]) -> Self {
         if additions.is_empty() {
             return self;
         }
-        for (at, addition) in additions {
+
+        for DependentAddition { write_index, addition } in additions {
             self.keys.push(keys::entry(addition.collection, &addition.name));
-            self.args.push((at + 1).to_string().into_bytes());
-            self.args.push(entry(&addition.value));
+            self.args.push((write_index + 1).to_string().into_bytes());
+            self.args.push(encode_value(&addition.value));
             self.args.push(dropped_at_ms(addition.end).into_bytes());
         }
         self.args.push(additions.len().to_string().into_bytes());
@@ -70,19 +86,21 @@ impl Call {
 
     /// A script call that probes one entry in each of `shards`, and changes nothing.
     pub(super) fn checks(shards: impl Iterator<Item = usize>) -> Self {
-        let first = |shard| Name([(shard as u8) << 4; 32]);
-        let checks: Vec<_> = shards.map(|shard| Write::check(first(shard), None)).collect();
+        let name_in = |shard| Name([(shard as u8) << 4; 32]);
+        let checks: Vec<_> = shards.map(|shard| Write::check(name_in(shard), None)).collect();
         Self::new(Collection::Records, checks.iter())
     }
 
     /// Runs the Lua script in Redis, at most once.
     pub(super) async fn run(&self, redis: &Connection) -> RedisResult<Reply> {
-        let answer = redis.send(&self.command("EVALSHA", SCRIPT.get_hash())).await;
-        let unknown = ErrorKind::Server(ServerErrorKind::NoScript);
-        match answer {
+        let reply = redis.send(&self.command("EVALSHA", SCRIPT.get_hash())).await;
+        let no_script = ErrorKind::Server(ServerErrorKind::NoScript);
+        match reply {
             // Redis loses scripts when it restarts. Nothing ran, so it is safe to send again.
-            Err(error) if error.kind() == unknown => redis.send(&self.command("EVAL", CODE)).await,
-            answer => answer,
+            Err(error) if error.kind() == no_script => {
+                redis.send(&self.command("EVAL", CODE)).await
+            }
+            reply => reply,
         }
     }
 
@@ -96,7 +114,7 @@ impl Call {
 }
 
 /// Encodes `change` as two script arguments: the new entry, and how long it is kept.
-fn change(change: &Change) -> (Vec<u8>, Vec<u8>) {
+fn encode_change(change: &Change) -> [Vec<u8>; 2] {
     let (new, kept) = match change {
         Change::Nothing | Change::Read => (Vec::new(), "unchanged".to_owned()),
         Change::Delete => (Vec::new(), "deleted".to_owned()),
@@ -105,14 +123,14 @@ fn change(change: &Change) -> (Vec<u8>, Vec<u8>) {
                 Kept::Listed => "listed".to_owned(),
                 Kept::Until(end) => dropped_at_ms(*end),
             };
-            (entry(value), kept)
+            (encode_value(value), kept)
         }
     };
-    (new, kept.into_bytes())
+    [new, kept.into_bytes()]
 }
 
-/// Encodes `value` for Redis: its version, then its content. [`value()`] decodes it.
-fn entry(value: &Value) -> Vec<u8> {
+/// Encodes `value` for Redis: its version, then its content. [`decode_value`] decodes it.
+fn encode_value(value: &Value) -> Vec<u8> {
     [&value.version.0.to_be_bytes()[..], &value.bytes[..]].concat()
 }
 
@@ -120,26 +138,34 @@ fn dropped_at_ms(end: StoreTime) -> String {
     end.plus(KEPT_LONGER_US).0.div_ceil(1000).to_string()
 }
 
-/// Parses the Lua script's reply to a call with this number of `writes`.
-pub(super) fn answers(reply: Reply, writes: usize) -> Result<Answers, StoreError> {
+/// Parses the Lua script's reply to a call with `write_count` writes.
+pub(super) fn parse_reply(reply: Reply, write_count: usize) -> Result<Answers, StoreError> {
     let Reply::Array(parts) = reply else { return Err(unexpected()) };
     let mut parts = parts.into_iter();
-    let mut number = || {
-        let number = parts.next().and_then(|it| redis::from_redis_value::<u64>(it).ok());
-        number.ok_or_else(unexpected)
-    };
-    let now = StoreTime(number()? * SECOND_US + number()?);
-    let answer = |result: Reply| swapped(result).map(|result| SwapResult { now, result });
-    let results = parts.by_ref().take(writes).map(answer).collect();
-    let added = parts.map(|made| made == Reply::Int(1)).collect();
+
+    let seconds = parse_number(parts.next())?;
+    let micros = parse_number(parts.next())?;
+    let now = StoreTime(seconds * SECOND_US + micros);
+
+    let results = parts
+        .by_ref()
+        .take(write_count)
+        .map(|part| parse_swapped(part).map(|result| SwapResult { now, result }))
+        .collect();
+    let added = parts.map(|part| part == Reply::Int(1)).collect();
     Ok(Answers { results, added })
+}
+
+fn parse_number(part: Option<Reply>) -> Result<u64, StoreError> {
+    let part = part.ok_or_else(unexpected)?;
+    redis::from_redis_value(part).map_err(|_| unexpected())
 }
 
 pub(super) fn unexpected() -> StoreError {
     StoreError::Down("unexpected answer from Redis".to_owned())
 }
 
-fn swapped(result: Reply) -> Result<Swapped, StoreError> {
+fn parse_swapped(result: Reply) -> Result<Swapped, StoreError> {
     if let Reply::Int(done) = result {
         return Ok(if done == 1 { Swapped::Done } else { Swapped::Void });
     }
@@ -148,11 +174,11 @@ fn swapped(result: Reply) -> Result<Swapped, StoreError> {
     {
         return Err(StoreError::Down(format!("Redis: {error}")));
     }
-    Ok(Swapped::Changed(value(result)?))
+    Ok(Swapped::Changed(decode_value(result)?))
 }
 
 /// Decodes an entry from Redis: its version, then its content.
-pub(super) fn value(entry: Reply) -> Result<Option<Value>, StoreError> {
+pub(super) fn decode_value(entry: Reply) -> Result<Option<Value>, StoreError> {
     if entry == Reply::Nil {
         return Ok(None);
     }

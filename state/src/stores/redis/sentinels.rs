@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use redis::Value;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::connection::{Connection, late};
@@ -22,7 +23,14 @@ pub(super) struct Sentinels {
     settings: Arc<Settings>,
     connections: Connections<Address>,
     /// The Sentinels' latest configuration epoch, and its master.
-    latest: Mutex<Option<(u64, Address)>>,
+    latest: Mutex<Option<Vote>>,
+}
+
+/// The master that a Sentinel names, and the configuration epoch in which it was chosen.
+#[derive(Clone, PartialEq, Eq)]
+struct Vote {
+    epoch: u64,
+    master: Address,
 }
 
 impl Sentinels {
@@ -36,62 +44,87 @@ impl Sentinels {
         name: &str,
         deadline: Instant,
     ) -> Result<Address, StoreError> {
-        let answers =
-            join_all(self.settings.hosts.iter().map(|it| self.ask(it, name, deadline))).await;
-        let named: Vec<_> = answers.iter().flatten().collect();
-        let votes =
-            |it: &&&(u64, Address)| (it.0, named.iter().filter(|other| other == it).count());
-        let Some((epoch, master)) = named.iter().max_by_key(votes) else {
-            let errors = answers.into_iter().filter_map(Result::err);
-            let error = errors.max_by_key(|it| matches!(it, StoreError::Unfit(_)));
-            let mut error = error.unwrap_or_else(late);
-            if let StoreError::Down(why) | StoreError::Late(why) | StoreError::Unfit(why) =
-                &mut error
-            {
-                why.insert_str(0, "no Sentinel names a master: ");
-            }
-            return Err(error);
+        let requests = self.settings.hosts.iter().map(|host| self.ask(host, name, deadline));
+        let replies = join_all(requests).await;
+
+        let votes: Vec<&Vote> = replies.iter().flatten().collect();
+        let winner = votes.iter().copied().max_by_key(|vote| {
+            let supporters = votes.iter().filter(|other| *other == vote).count();
+            (vote.epoch, supporters)
+        });
+        let Some(winner) = winner else {
+            return Err(no_master(replies.into_iter().filter_map(Result::err)));
         };
-        let mut latest = self.latest.lock();
+
         // Accept a lower epoch only if most Sentinels have answered. Epochs begin again if all Sentinels are replaced.
-        latest.take_if(|(known, _)| *known <= *epoch || 2 * named.len() > answers.len());
-        Ok(latest.get_or_insert_with(|| (*epoch, master.clone())).1.clone())
+        let most_have_answered = 2 * votes.len() > replies.len();
+        let mut latest = self.latest.lock();
+        if let Some(known) = &*latest
+            && winner.epoch < known.epoch
+            && !most_have_answered
+        {
+            return Ok(known.master.clone());
+        }
+
+        *latest = Some(winner.clone());
+        Ok(winner.master.clone())
     }
 
+    /// Asks the Sentinel at `address` for the master of this `name`.
     async fn ask(
         &self,
-        at: &Address,
+        address: &Address,
         name: &str,
         deadline: Instant,
-    ) -> Result<(u64, Address), StoreError> {
-        let connecting =
-            self.connections.get(at.clone(), || connect(Arc::clone(&self.settings), at.clone()));
+    ) -> Result<Vote, StoreError> {
+        let connecting = self
+            .connections
+            .get(address.clone(), || connect(Arc::clone(&self.settings), address.clone()));
         let sentinel = timeout_at(deadline, connecting).await.map_err(|_| late())??;
-        let talk = async {
-            // During a failover, only `GET-MASTER-ADDR-BY-NAME` returns the new address.
-            let commands = ["MASTER", "GET-MASTER-ADDR-BY-NAME"]
-                .map(|it| redis::cmd("SENTINEL").arg(it).arg(name).take());
-            let (fields, master) =
-                tokio::join!(biased; sentinel.send(&commands[0]), sentinel.send(&commands[1]));
-            let master = locate::address(&master.map_err(|error| sentinel.give_up(&error))?, at);
-            let unknown = || StoreError::Unfit(format!("the Sentinel at {at} knows no `{name}`"));
-            // The ACL may forbid `SENTINEL MASTER`. Without epochs, the majority decides.
-            let fields = fields
-                .ok()
-                .and_then(|it| redis::from_redis_value::<HashMap<String, String>>(it).ok());
-            let epoch = fields.and_then(|it| it.get("config-epoch")?.parse().ok());
-            Ok((epoch.unwrap_or(0), master.ok_or_else(unknown)?))
-        };
-        sentinel.until(deadline, talk).await
+        sentinel.until(deadline, read_vote(&sentinel, name)).await
     }
 }
 
-pub(super) async fn connect(settings: Arc<Settings>, at: Address) -> Connected {
+async fn read_vote(sentinel: &Connection, name: &str) -> Result<Vote, StoreError> {
+    // During a failover, only `GET-MASTER-ADDR-BY-NAME` returns the new address.
+    let get_fields = redis::cmd("SENTINEL").arg("MASTER").arg(name).take();
+    let get_master = redis::cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(name).take();
+    let (fields, master) =
+        tokio::join!(biased; sentinel.send(&get_fields), sentinel.send(&get_master));
+
+    let master = master.map_err(|error| sentinel.give_up(&error))?;
+    let address = sentinel.address();
+    let Some(master) = locate::address(&master, address) else {
+        return Err(StoreError::Unfit(format!("the Sentinel at {address} knows no `{name}`")));
+    };
+
+    // The ACL may forbid `SENTINEL MASTER`. Without epochs, the majority decides.
+    let epoch = fields.ok().and_then(parse_epoch).unwrap_or(0);
+    Ok(Vote { epoch, master })
+}
+
+/// The configuration epoch in a reply to `SENTINEL MASTER`.
+fn parse_epoch(reply: Value) -> Option<u64> {
+    let fields: HashMap<String, String> = redis::from_redis_value(reply).ok()?;
+    fields.get("config-epoch")?.parse().ok()
+}
+
+/// The error to report when all Sentinels have failed. Prefers a configuration error.
+fn no_master(errors: impl Iterator<Item = StoreError>) -> StoreError {
+    let mut error =
+        errors.max_by_key(|error| matches!(error, StoreError::Unfit(_))).unwrap_or_else(late);
+    if let StoreError::Down(why) | StoreError::Late(why) | StoreError::Unfit(why) = &mut error {
+        why.insert_str(0, "no Sentinel names a master: ");
+    }
+    error
+}
+
+pub(super) async fn connect(settings: Arc<Settings>, address: Address) -> Connected {
     // Sentinels use the same credentials as the Redis servers, or need none.
     let connect = async {
-        match Connection::open(&settings, &at, &settings.login()?, 0).await {
+        match Connection::open(&settings, &address, &settings.login()?, 0).await {
             Err(StoreError::Unfit(_)) => {
-                Connection::open(&settings, &at, &Login::default(), 0).await
+                Connection::open(&settings, &address, &Login::default(), 0).await
             }
             connected => connected,
         }

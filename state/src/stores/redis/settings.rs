@@ -16,7 +16,10 @@ use crate::stores::url::Login;
 use crate::{StoreError, StoreUrl};
 
 /// The only `maxmemory-policy` under which Redis deletes no key.
-pub(super) const NEEDED: &str = "noeviction";
+pub(super) const REQUIRED_POLICY: &str = "noeviction";
+
+const REDIS_PORT: u16 = 6379;
+const SENTINEL_PORT: u16 = 26379;
 
 /// The connection settings from a Redis URL.
 pub(super) struct Settings {
@@ -48,52 +51,32 @@ pub(super) enum Topology {
 
 impl Settings {
     pub(super) fn read(url: &StoreUrl) -> Result<Self, StoreError> {
-        let unfit = |why: &str| StoreError::Unfit(format!("invalid URL {url}: {why}"));
         url.allow(&["db", "timeout_ms", "maxmemory_policy", "sslmode"])?;
         let stated_policy = url.option("maxmemory_policy");
-        if stated_policy.is_some_and(|policy| policy != NEEDED) {
-            return Err(unfit(
+        if stated_policy.is_some_and(|policy| policy != REQUIRED_POLICY) {
+            return Err(url.invalid(
                 "`maxmemory_policy` must be `noeviction`, because any other policy deletes keys",
             ));
         }
+
         let (scheme, kind) = url.scheme.split_once('+').unwrap_or((&url.scheme, ""));
-        let (topology, hosts) = topology(url, kind).map_err(unfit)?;
-        let number = |text: &str, why: &str| text.parse::<u32>().map_err(|_| unfit(why));
-        let path = Some(&*url.path).filter(|path| kind.is_empty() && !path.is_empty());
-        let database = path.or(url.option("db")).unwrap_or("0");
+        let (topology, hosts) = topology(url, kind).map_err(|why| url.invalid(why))?;
         let timeout_ms = url
             .option("timeout_ms")
-            .map(|it| number(it, "`timeout_ms` is not a number"))
-            .transpose()?;
-        let encrypted = match scheme {
-            "redis" | "valkey" => false,
-            "rediss" | "valkeys" => true,
-            _ => return Err(unfit("use redis:// or rediss://")),
-        };
-        match url.option("sslmode") {
-            None => {}
-            Some("require" | "verify-ca" | "verify-full") if encrypted => {}
-            Some(_) => {
-                return Err(unfit(
-                    "use rediss:// with `sslmode=verify-full` or `sslmode=verify-ca`",
-                ));
-            }
-        }
+            .map(str::parse::<u32>)
+            .transpose()
+            .map_err(|_| url.invalid("`timeout_ms` is not a number"))?;
+
+        let encrypted = uses_tls(url, scheme)?;
         if !encrypted {
             url.warn_about(&tls_client::OPTIONS, "the connection has no TLS. Use rediss://");
         }
-        if path.is_some() {
-            url.warn_about(&["db"], "the URL's path names the database");
-        }
+
         Ok(Self {
             topology,
             hosts,
             url: url.clone(),
-            database: number(
-                database,
-                "the database is not a number. If it names a master, add `+sentinel` to the scheme",
-            )?
-            .into(),
+            database: database(url, kind)?.into(),
             encrypted,
             timeout: TimeLimit::new(timeout_ms.map(u64::from)),
             states_policy: stated_policy.is_some(),
@@ -124,25 +107,63 @@ impl Settings {
     }
 }
 
-fn topology(url: &StoreUrl, kind: &str) -> Result<(Topology, Vec<Address>), &'static str> {
-    let tcp = |port: u16| {
-        let hosts = url.hosts.iter();
-        hosts.map(|(host, given)| Address::Tcp(host.clone(), given.unwrap_or(port))).collect()
+/// Whether `scheme` asks for TLS. Fails if the option `sslmode` contradicts it.
+fn uses_tls(url: &StoreUrl, scheme: &str) -> Result<bool, StoreError> {
+    let encrypted = match scheme {
+        "redis" | "valkey" => false,
+        "rediss" | "valkeys" => true,
+        _ => return Err(url.invalid("use redis:// or rediss://")),
     };
+
+    match url.option("sslmode") {
+        None => Ok(encrypted),
+        Some("require" | "verify-ca" | "verify-full") if encrypted => Ok(true),
+        Some(_) => {
+            Err(url.invalid("use rediss:// with `sslmode=verify-full` or `sslmode=verify-ca`"))
+        }
+    }
+}
+
+/// The database's number. The path has it only if the scheme has no `kind`, such as `+sentinel`.
+fn database(url: &StoreUrl, kind: &str) -> Result<u32, StoreError> {
+    let number = if kind.is_empty() && !url.path.is_empty() {
+        url.warn_about(&["db"], "the URL's path names the database");
+        &url.path
+    } else {
+        url.option("db").unwrap_or("0")
+    };
+
+    number.parse().map_err(|_| {
+        url.invalid(
+            "the database is not a number. If it names a master, add `+sentinel` to the scheme",
+        )
+    })
+}
+
+fn topology(url: &StoreUrl, kind: &str) -> Result<(Topology, Vec<Address>), &'static str> {
     match (kind, &url.hosts[..], url.path.as_str()) {
         ("unix", [], path) => {
             Ok((Topology::Server, vec![Address::Unix(PathBuf::from(format!("/{path}")))]))
         }
         ("unix", ..) => Err("a socket has no host. Use redis+unix:///PATH, or remove `+unix`"),
         (_, [], _) => Err("it names no host"),
-        ("", [_], _) => Ok((Topology::Server, tcp(6379))),
+        ("", [_], _) => Ok((Topology::Server, tcp_addresses(url, REDIS_PORT))),
         ("", ..) => Err("for several hosts, add `+sentinel` or `+cluster` to the scheme"),
         ("sentinel", _, "") => Err("the name of the master is missing after the hosts"),
-        ("sentinel", _, master) => Ok((Topology::Sentinel(master.to_owned()), tcp(26379))),
-        ("cluster", _, "") => Ok((Topology::Cluster, tcp(6379))),
+        ("sentinel", _, master) => {
+            Ok((Topology::Sentinel(master.to_owned()), tcp_addresses(url, SENTINEL_PORT)))
+        }
+        ("cluster", _, "") => Ok((Topology::Cluster, tcp_addresses(url, REDIS_PORT))),
         ("cluster", ..) => Err(
             "clusters have no databases. Remove the path, or use `+sentinel` if it names a master",
         ),
         _ => Err("use +sentinel, +cluster or +unix after the scheme"),
     }
+}
+
+fn tcp_addresses(url: &StoreUrl, default_port: u16) -> Vec<Address> {
+    url.hosts
+        .iter()
+        .map(|(host, port)| Address::Tcp(host.clone(), port.unwrap_or(default_port)))
+        .collect()
 }
