@@ -64,19 +64,19 @@ impl Faulty {
         clock: StoreClock,
         fault: Fault,
     ) -> (Arc<Self>, Arc<Driver>) {
-        let (first, last, swaps, puts, entries_read, fails_lists) = Default::default();
         let faulty = Arc::new(Self {
             store,
             fault: fault.into(),
-            first,
-            last,
-            swaps,
-            puts,
-            entries_read,
-            fails_lists,
+            first: AtomicUsize::new(0),
+            last: AtomicUsize::new(0),
+            swaps: AtomicUsize::new(0),
+            puts: AtomicUsize::new(0),
+            entries_read: AtomicUsize::new(0),
+            fails_lists: AtomicBool::new(false),
             delays_next_list: AtomicBool::new(false),
             skips_additions: AtomicBool::new(false),
         });
+
         let driver = Arc::new(Driver::new(faulty.clone(), clock));
         driver.ping().await.unwrap();
         faulty.swaps.store(0, Ordering::SeqCst);
@@ -109,12 +109,13 @@ impl Faulty {
         *self.fault.lock().unwrap()
     }
 
-    fn fails(&self) -> bool {
+    /// Counts a compare-and-swap call, and returns whether it has to fail.
+    fn next_swap_fails(&self) -> bool {
         let nth = 1 + self.swaps.fetch_add(1, Ordering::SeqCst);
         self.first.load(Ordering::SeqCst) <= nth && nth <= self.last.load(Ordering::SeqCst)
     }
 
-    async fn carry_out(
+    async fn apply(
         &self,
         collection: Collection,
         writes: Vec<Write>,
@@ -122,24 +123,24 @@ impl Faulty {
     ) -> Answers {
         if self.skips_additions.load(Ordering::SeqCst) {
             let results = self.store.swap(collection, writes).await;
-            return Answers { results, added: vec![false; additions.len()] };
+            return Answers::without_additions(results, additions);
         }
         self.store.swap_and_add(collection, writes, additions).await
     }
 
-    fn is_down(&self) -> Result<(), StoreError> {
+    fn ensure_up(&self) -> Result<(), StoreError> {
         let down = self.last.load(Ordering::SeqCst) == usize::MAX && self.fault() == Fault::IsDown;
-        if down { Err(reset()) } else { Ok(()) }
+        if down { Err(connection_reset()) } else { Ok(()) }
     }
 }
 
-async fn pause() {
+async fn yield_randomly() {
     for _ in 0..fastrand::u8(0..3) {
         tokio::task::yield_now().await;
     }
 }
 
-fn reset() -> StoreError {
+fn connection_reset() -> StoreError {
     StoreError::Down("connection reset".to_owned())
 }
 
@@ -161,42 +162,42 @@ impl Store for Faulty {
     ) -> Answers {
         let puts = writes.iter().filter(|write| matches!(write.change, Change::Put(..)));
         self.puts.fetch_add(puts.count(), Ordering::SeqCst);
-        if !self.fails() {
-            return self.carry_out(collection, writes, additions).await;
+        if !self.next_swap_fails() {
+            return self.apply(collection, writes, additions).await;
         }
+
         let fault = self.fault();
         let names: Vec<_> = writes.iter().map(|write| write.name).collect();
-        let lost = || Answers {
-            results: vec![Err(reset()); names.len()],
-            added: vec![false; additions.len()],
-        };
+        let lost = || Answers::failed(connection_reset(), names.len(), additions);
         match fault {
             Fault::IsDown => return lost(),
             Fault::IsSlow => tokio::time::sleep(Duration::from_secs(1)).await,
-            Fault::Yields => pause().await,
+            Fault::Yields => yield_randomly().await,
             Fault::LosesAnswer | Fault::Hangs | Fault::LosesAnswerFor(_) | Fault::FailsFirstTwo => {
             }
         }
-        let Answers { results: mut answers, mut added } =
-            self.carry_out(collection, writes, additions).await;
+
+        let Answers { mut results, mut added } = self.apply(collection, writes, additions).await;
         match fault {
             Fault::LosesAnswer => return lost(),
             Fault::Hangs => std::future::pending().await,
             Fault::LosesAnswerFor(name) => {
-                let lost = names.iter().position(|it| *it == name);
-                lost.into_iter().for_each(|at| answers[at] = Err(reset()));
+                if let Some(index) = names.iter().position(|written| *written == name) {
+                    results[index] = Err(connection_reset());
+                }
             }
             Fault::FailsFirstTwo => {
-                answers[0] = Err(reset());
-                answers[1] = Err(StoreError::Unreadable("no lease".to_owned()));
+                results[0] = Err(connection_reset());
+                results[1] = Err(StoreError::Unreadable("no lease".to_owned()));
             }
-            Fault::Yields => pause().await,
+            Fault::Yields => yield_randomly().await,
             Fault::IsDown | Fault::IsSlow => {}
         }
-        for (addition, is_made) in additions.iter().zip(&mut added) {
-            *is_made &= answers[addition.write].is_ok();
+
+        for (addition, is_added) in additions.iter().zip(&mut added) {
+            *is_added &= results[addition.write].is_ok();
         }
-        Answers { results: answers, added }
+        Answers { results, added }
     }
 
     async fn list(
@@ -205,10 +206,11 @@ impl Store for Faulty {
         after: Option<Name>,
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        self.is_down()?;
+        self.ensure_up()?;
         if self.fails_lists.load(Ordering::SeqCst) {
-            return Err(reset());
+            return Err(connection_reset());
         }
+
         let listed = self.store.list(collection, after, limit).await?;
         self.entries_read.fetch_add(listed.len(), Ordering::SeqCst);
         if self.delays_next_list.swap(false, Ordering::SeqCst) {
@@ -222,22 +224,22 @@ impl Store for Faulty {
         collection: Collection,
         names: Vec<Name>,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        self.is_down()?;
+        self.ensure_up()?;
         self.entries_read.fetch_add(names.len(), Ordering::SeqCst);
         self.store.look_up(collection, names).await
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
-        self.is_down()?;
+        self.ensure_up()?;
         self.store.counts().await
     }
 
     async fn space(&self) -> Result<Space, StoreError> {
-        self.is_down().map(|()| Space::default())
+        self.ensure_up().map(|()| Space::default())
     }
 
     async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
-        self.is_down()?;
+        self.ensure_up()?;
         self.store.drop_expired(limit).await
     }
 }

@@ -1,5 +1,6 @@
 //! Opening a store by its URL.
 
+use std::path::Path;
 use std::sync::Arc;
 
 #[cfg(feature = "remote")]
@@ -15,7 +16,7 @@ pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or rediss:/
 
 /// The URL schemes of Redis and Valkey: for a single server (TCP, TLS or socket), for Sentinel, and for a
 /// cluster.
-const REDIS: [&str; 14] = [
+const REDIS_SCHEMES: [&str; 14] = [
     "redis",
     "valkey",
     "rediss",
@@ -40,8 +41,8 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
     match url.scheme.as_str() {
         "sqlite" if url.path.is_empty() => Err("it names no file".to_owned()),
         "sqlite" | "postgres" | "postgresql" => Ok(()),
-        other if REDIS.contains(&other) => Ok(()),
-        other if REDIS.contains(&&*other.replace(['-', '_'], "+")) => {
+        other if REDIS_SCHEMES.contains(&other) => Ok(()),
+        other if REDIS_SCHEMES.contains(&&*other.replace(['-', '_'], "+")) => {
             Err(format!("write the scheme as `{}:`", other.replace(['-', '_'], "+")))
         }
         other => Err(format!("unknown store `{other}:`")),
@@ -72,13 +73,7 @@ pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
             ));
         }
         #[cfg(feature = "remote")]
-        _ => {
-            let store = RedisStore::connect(url).await?;
-            if store.has_first_format().await? && !store.is_in_use().await? {
-                return Err(StoreError::needs_migration());
-            }
-            Arc::new(store)
-        }
+        _ => Arc::new(connect_redis(url).await?),
     })
 }
 
@@ -92,33 +87,53 @@ pub async fn connect_migrated(
     secrets: Vec<String>,
 ) -> Result<Arc<dyn Inventory>, StoreError> {
     #[cfg(feature = "remote")]
-    if REDIS.contains(&url.scheme.as_str()) {
-        let store = RedisStore::connect(url).await?;
-        if store.has_first_format().await? {
-            match RedisStore::connect(&url.clone().patient()).await?.migrate(&secrets).await {
-                // The migration failed, but a version without it has already used this store in the current format. So
-                // keep serving.
-                Err(error) if store.is_in_use().await? => {
-                    tracing::error!(%error, "retries of keys in the first format run again")
-                }
-                migrated => migrated?,
-            }
-        }
-        return Ok(Arc::new(store));
+    if REDIS_SCHEMES.contains(&url.scheme.as_str()) {
+        return Ok(Arc::new(connect_migrated_redis(url, &secrets).await?));
     }
-    let Some(path) = url.file().map(std::path::Path::to_owned) else { return connect(url).await };
+
+    let Some(path) = url.file().map(Path::to_owned) else { return connect(url).await };
     match open_sqlite(url).await {
         Ok(store) => Ok(Arc::new(store)),
         Err(OpenFileError::NeedsMigration) => {
-            let migrated =
-                tokio::task::spawn_blocking(move || migration::sqlite::migrate(&path, &secrets))
-                    .await;
-            let failure = migrated.map_err(migration::failed)?.err();
+            let task =
+                tokio::task::spawn_blocking(move || migration::sqlite::migrate(&path, &secrets));
+            let migration_error = task.await.map_err(migration::failed)?.err();
             // Another server may have migrated the store meanwhile.
-            connect(url).await.map_err(|error| failure.unwrap_or(error))
+            connect(url).await.map_err(|error| migration_error.unwrap_or(error))
         }
         Err(OpenFileError::Other(error)) => Err(error),
     }
+}
+
+#[cfg(feature = "remote")]
+async fn connect_redis(url: &StoreUrl) -> Result<RedisStore, StoreError> {
+    let store = RedisStore::connect(url).await?;
+    if store.has_first_format().await? && !store.is_in_use().await? {
+        return Err(StoreError::needs_migration());
+    }
+    Ok(store)
+}
+
+#[cfg(feature = "remote")]
+async fn connect_migrated_redis(
+    url: &StoreUrl,
+    secrets: &[String],
+) -> Result<RedisStore, StoreError> {
+    let store = RedisStore::connect(url).await?;
+    if !store.has_first_format().await? {
+        return Ok(store);
+    }
+
+    let with_long_timeout = RedisStore::connect(&url.clone().patient()).await?;
+    if let Err(error) = with_long_timeout.migrate(secrets).await {
+        if !store.is_in_use().await? {
+            return Err(error);
+        }
+        // The migration failed, but a version without it has already used this store in the current format. So
+        // keep serving.
+        tracing::error!(%error, "retries of keys in the first format run again");
+    }
+    Ok(store)
 }
 
 async fn open_sqlite(url: &StoreUrl) -> Result<SqliteStore, OpenFileError> {

@@ -14,14 +14,14 @@ use crate::stores::clock::wall_time;
 use crate::tables::Log;
 use crate::{
     Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,
-    Write,
+    Version, Write,
 };
 
 /// How many entries a copy transfers in one request to the store: few enough that it hardly delays claims.
-const PAGE: usize = 256;
+const PAGE_SIZE: usize = 256;
 
 /// If a store's recorded last write time does not change for this long, no server is using the store.
-const QUIET: Duration = Duration::from_micros(3 * INTERVAL_US);
+const QUIET_PERIOD: Duration = Duration::from_micros(3 * INTERVAL_US);
 
 /// An entry of the audit log is covered by a signed block of the log's chain within this time, in µs.
 const BLOCK_DELAY_US: u64 = MINUTE_US;
@@ -36,6 +36,13 @@ pub struct Pages<'a> {
 pub struct Filling<'a> {
     store: &'a dyn Inventory,
     mark: StoreStamp,
+}
+
+/// An entry that [`put`] still has to write.
+struct PendingWrite {
+    entry: Entry,
+    /// The version to overwrite, or `None` to create the entry.
+    expected: Option<Version>,
 }
 
 // === impl Pages ===
@@ -53,7 +60,7 @@ impl<'a> Pages<'a> {
     /// If the store cannot be read.
     pub async fn next(&mut self) -> Result<Option<Vec<Entry>>, StoreError> {
         let Some(from) = self.next.take() else { return Ok(None) };
-        let (mut entries, next) = self.store.scan(from, PAGE).await?;
+        let (mut entries, next) = self.store.scan(from, PAGE_SIZE).await?;
         self.next = next;
         entries.retain(|entry| entry.collection != Collection::Stamps);
         Ok(Some(entries))
@@ -87,15 +94,19 @@ impl<'a> Filling<'a> {
             && !source.is_some_and(|source| source.includes(&moved))
         {
             return Err(StoreError::Unfit(format!(
-                "it has moved to {address}, and only `latchkey store copy --move` from there brings all keys back. \
-                 For any other source, name an empty store"
+                "it has moved to {address}, and only `latchkey store copy --move` from there \
+                 brings all keys back. For any other source, name an empty store"
             )));
         }
-        let is_left_over = stamps.iter().any(|stamp| stamp.incomplete);
-        let precious = [Collection::Records, Collection::Tokens, Collection::Audit];
-        if !is_left_over && (has_any(store, &precious).await? || is_served(store).await?) {
+
+        let is_interrupted_copy = stamps.iter().any(|stamp| stamp.incomplete);
+        let must_not_lose = [Collection::Records, Collection::Tokens, Collection::Audit];
+        if !is_interrupted_copy
+            && (has_any(store, &must_not_lose).await? || is_served(store).await?)
+        {
             return Ok(None);
         }
+
         Self::empty(store, &stamps).await.map(Some)
     }
 
@@ -124,13 +135,10 @@ impl<'a> Filling<'a> {
         let mut pages = Pages::of(store);
         while let Some(page) = pages.next().await? {
             for entries in page.chunk_by(|a, b| a.collection == b.collection) {
-                let delete = |it: &Entry| Write {
-                    change: Change::Delete,
-                    ..Write::check(it.name, Some(it.value.version))
-                };
-                let answers =
-                    store.swap(entries[0].collection, entries.iter().map(delete).collect());
-                answers.await.into_iter().try_for_each(|answer| answer.map(drop))?;
+                let writes = entries.iter().map(deletion).collect();
+                for result in store.swap(entries[0].collection, writes).await {
+                    result?;
+                }
             }
         }
         Ok(Self { store, mark })
@@ -150,6 +158,21 @@ impl<'a> Filling<'a> {
     }
 }
 
+// === impl PendingWrite ===
+
+impl PendingWrite {
+    fn to_write(&self) -> Write {
+        let value = Value::new(self.entry.value.bytes.clone());
+        let change = Change::Put(value, self.entry.kept);
+        Write { change, ..Write::check(self.entry.name, self.expected) }
+    }
+}
+
+/// The write that deletes `entry`, unless it has changed.
+fn deletion(entry: &Entry) -> Write {
+    Write { change: Change::Delete, ..Write::check(entry.name, Some(entry.value.version)) }
+}
+
 /// The metadata that a copy of `store` inherits: the store's id, last write time and any detected data loss.
 /// `None` if no server has written this metadata.
 ///
@@ -160,11 +183,11 @@ pub async fn whole_stamp(store: &dyn Store) -> Result<Option<StoreStamp>, StoreE
     if let Some(error) = stamps.iter().find_map(refusal) {
         return Err(error);
     }
-    let open = Loss::open_in(&stamps);
-    Ok(stamps.into_iter().next().map(|mut first| {
-        first.loss = open.or(first.loss);
-        first
-    }))
+
+    let open_loss = Loss::open_in(&stamps);
+    let Some(mut first) = stamps.into_iter().next() else { return Ok(None) };
+    first.loss = open_loss.or(first.loss);
+    Ok(Some(first))
 }
 
 /// Whether a server uses `store`. Takes a few seconds if one did until just now.
@@ -173,10 +196,14 @@ pub async fn whole_stamp(store: &dyn Store) -> Result<Option<StoreStamp>, StoreE
 /// If the store cannot be read.
 pub async fn is_served(store: &dyn Store) -> Result<bool, StoreError> {
     let before = stamps_of(store).await?;
-    let Some(last) = before.iter().map(|stamp| stamp.at_us).max() else { return Ok(false) };
-    let now = count(store, Counts::default()).await?;
-    tokio::time::sleep(QUIET.saturating_sub(Duration::from_micros(now.since(StoreTime(last)))))
-        .await;
+    let Some(last_write_us) = before.iter().map(|stamp| stamp.at_us).max() else {
+        return Ok(false);
+    };
+
+    let now = store_time(store).await?;
+    let quiet_for = Duration::from_micros(now.since(StoreTime(last_write_us)));
+    tokio::time::sleep(QUIET_PERIOD.saturating_sub(quiet_for)).await;
+
     Ok(stamps_of(store).await? != before)
 }
 
@@ -190,8 +217,11 @@ pub async fn mark_as_moved(
     place: String,
 ) -> Result<(), StoreError> {
     let mut mark = whole.clone();
-    (mark.incomplete, mark.moved_to) = (true, Some(place));
-    replace_stamps(store, &stamps_of(store).await?, &mark).await
+    mark.incomplete = true;
+    mark.moved_to = Some(place);
+
+    let stamps = stamps_of(store).await?;
+    replace_stamps(store, &stamps, &mark).await
 }
 
 /// The facts by which `core` judges `store`.
@@ -200,21 +230,26 @@ pub async fn mark_as_moved(
 /// If the store cannot be read, or is an unfinished copy.
 pub async fn find(store: &dyn Store) -> Result<Found, StoreError> {
     let listed = store.list(Collection::Stamps, None, store.parts()).await?;
+
     let mut first = None;
     for (name, value) in &listed {
         let Some(stamp) = stamp_in(value) else { continue };
         if stamp.moved_to.is_some() {
             return Ok(Found { stamp: Some(stamp), has_data: true });
         }
-        refusal(&stamp).map_or(Ok(()), Err)?;
+        if let Some(error) = refusal(&stamp) {
+            return Err(error);
+        }
         // The other parts of a cluster have their own ids.
         if *name == Name::first_in(0) {
             first = Some(stamp);
         }
     }
+
     // Older versions wrote no stamp. Tokens do not count, because they need no server.
     let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
-    Ok(Found { stamp: first, has_data: !listed.is_empty() || lists_any(store, &served).await? })
+    let has_data = !listed.is_empty() || lists_any(store, &served).await?;
+    Ok(Found { stamp: first, has_data })
 }
 
 /// If `store` has moved: its new place, and the stamp that it had before.
@@ -223,10 +258,13 @@ pub async fn find(store: &dyn Store) -> Result<Found, StoreError> {
 /// If the store cannot be read.
 #[deprecated = "use `find`"]
 pub async fn moved(store: &dyn Store) -> Result<Option<(String, StoreStamp)>, StoreError> {
-    Ok(stamps_of(store).await?.into_iter().find_map(|mut stamp| {
-        stamp.incomplete = false;
-        Some((stamp.moved_to.take()?, stamp))
-    }))
+    for mut stamp in stamps_of(store).await? {
+        if let Some(address) = stamp.moved_to.take() {
+            stamp.incomplete = false;
+            return Ok(Some((address, stamp)));
+        }
+    }
+    Ok(None)
 }
 
 /// Like [`has_any`], but only for listed entries. A server may lack the right to scan.
@@ -269,27 +307,29 @@ pub async fn put(
     mut entries: Vec<Entry>,
     mut replaces: impl FnMut(&mut Entry, &Value) -> bool,
 ) -> Result<Vec<Entry>, StoreError> {
-    let now = count(store, Counts::default()).await?;
+    let now = store_time(store).await?;
     entries.retain(|entry| !matches!(entry.kept, Kept::Until(end) if end < now));
-    let mut left: Vec<_> = entries.into_iter().map(|entry| (entry, None)).collect();
+
+    let mut pending: Vec<_> =
+        entries.into_iter().map(|entry| PendingWrite { entry, expected: None }).collect();
     let mut written = Vec::new();
-    while let Some(collection) = left.first().map(|(entry, _)| entry.collection) {
+    while let Some(collection) = pending.first().map(|write| write.entry.collection) {
         let batch: Vec<_> =
-            left.extract_if(.., |(entry, _)| entry.collection == collection).collect();
-        let writes = batch.iter().map(|(entry, expected)| Write {
-            change: Change::Put(Value::new(entry.value.bytes.clone()), entry.kept),
-            ..Write::check(entry.name, *expected)
-        });
-        let answers = store.swap(collection, writes.collect()).await;
-        for ((mut entry, _), answer) in batch.into_iter().zip(answers) {
-            match answer?.result {
+            pending.extract_if(.., |write| write.entry.collection == collection).collect();
+        let writes = batch.iter().map(PendingWrite::to_write).collect();
+        let results = store.swap(collection, writes).await;
+
+        for (PendingWrite { mut entry, .. }, result) in batch.into_iter().zip(results) {
+            match result?.result {
                 Swapped::Done => written.push(entry),
                 Swapped::Changed(Some(present)) => {
                     if present.bytes != entry.value.bytes && replaces(&mut entry, &present) {
-                        left.push((entry, Some(present.version)));
+                        pending.push(PendingWrite { entry, expected: Some(present.version) });
                     }
                 }
-                Swapped::Changed(None) | Swapped::Void => left.push((entry, None)),
+                Swapped::Changed(None) | Swapped::Void => {
+                    pending.push(PendingWrite { entry, expected: None });
+                }
             }
         }
     }
@@ -324,19 +364,21 @@ pub async fn copy_log_since(
     block_number: u64,
 ) -> Result<(), StoreError> {
     let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
+
     // Copy the audit log's hash chain before its entries. A block is written after the entries that it signs, so
     // no copied block lacks its entries.
     for collection in [Collection::Chain, Collection::Audit] {
         let mut after = None;
         loop {
             let mut page = Vec::new();
-            for (name, value) in from.list(collection, after, PAGE).await? {
+            for (name, value) in from.list(collection, after, PAGE_SIZE).await? {
                 if Log::number(&name) >= earliest {
                     after = Some(name);
                     page.push(Entry { collection, name, value, kept: Kept::Listed });
                 }
             }
-            let is_last_page = page.len() < PAGE;
+
+            let is_last_page = page.len() < PAGE_SIZE;
             put(to, page, |_, _| true).await?;
             if is_last_page {
                 break;
@@ -351,18 +393,25 @@ pub async fn copy_log_since(
 /// # Errors
 /// If the store cannot be written.
 pub async fn raise_counts(store: &dyn Store, wanted: Counts) -> Result<(), StoreError> {
-    let (present, mut missing) = (store.counts().await?, Counts::default());
+    let present = store.counts().await?;
+    let mut missing = Counts::default();
     for counter in Counter::ALL {
         missing.add(counter, wanted.get(counter).saturating_sub(present.get(counter)));
     }
-    count(store, missing).await.map(drop)
+    add_counts(store, missing).await.map(drop)
+}
+
+/// The time by the store's clock.
+async fn store_time(store: &dyn Store) -> Result<StoreTime, StoreError> {
+    add_counts(store, Counts::default()).await
 }
 
 /// Adds `counts` to the store's counters without changing other data, and returns the store's time.
-async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreError> {
+async fn add_counts(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreError> {
     // No entry has this name, so the check for its absence always passes.
     let write = Write { counts, ..Write::check(Name([1; 32]), None) };
-    Ok(store.swap(Collection::Stamps, vec![write]).await.remove(0)?.now)
+    let mut results = store.swap(Collection::Stamps, vec![write]).await;
+    Ok(results.remove(0)?.now)
 }
 
 /// Writes the store id and last write time in `new` to each store partition. Fails if a server or another
@@ -373,8 +422,9 @@ async fn replace_stamps(
     new: &StoreStamp,
 ) -> Result<(), StoreError> {
     let entries = (0..store.parts()).map(|part| stamp_entry(part, new)).collect();
-    let was_seen =
-        |_: &mut Entry, present: &Value| stamp_in(present).is_none_or(|it| seen.contains(&it));
+    let was_seen = |_: &mut Entry, present: &Value| {
+        stamp_in(present).is_none_or(|stamp| seen.contains(&stamp))
+    };
     let written = put(store, entries, was_seen).await?;
     if written.len() == store.parts() { Ok(()) } else { Err(changed_meanwhile()) }
 }

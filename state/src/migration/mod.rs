@@ -20,36 +20,44 @@ use crate::tables::side_data::value as text_value;
 use crate::{Collection, Entry, Kept, Name, StoreError, Value};
 
 /// How often a long migration logs its progress.
-const PROGRESS: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) fn failed(why: impl std::fmt::Display) -> StoreError {
     StoreError::Unfit(format!(
-        "it has the first format of Latchkey, and cannot be migrated: {why}. Do not start with an empty store, \
-         because all retries would run again"
+        "it has the first format of Latchkey, and cannot be migrated: {why}. Do not start with an \
+         empty store, because all retries would run again"
     ))
 }
 
+/// Converts the old entries of one store, one by one.
 pub(crate) struct Migration<'a> {
     secrets: &'a [String],
     now: StoreTime,
     /// The new sequence number of each migrated audit log entry. The old format numbered the entries from 1.
-    numbers: Vec<u64>,
+    audit_numbers: Vec<u64>,
+    /// How many records have been converted.
     pub(crate) keys: u64,
-    reported: Instant,
+    progress_logged_at: Instant,
 }
 
 impl<'a> Migration<'a> {
     pub(crate) fn new(secrets: &'a [String], now: StoreTime) -> Self {
-        Self { secrets, now, numbers: Vec::new(), keys: 0, reported: Instant::now() }
+        Self {
+            secrets,
+            now,
+            audit_numbers: Vec::new(),
+            keys: 0,
+            progress_logged_at: Instant::now(),
+        }
     }
 
     /// Converts the old record of the key `identity` to a current entry. `None` if the key has expired.
     pub(crate) fn record(
         &mut self,
         identity: &str,
-        read: Option<FirstRecord>,
+        parsed: Option<FirstRecord>,
     ) -> Result<Option<Entry>, StoreError> {
-        let Some(record) = read.filter(|it| it.identity().to_hex() == identity) else {
+        let Some(record) = parsed.filter(|record| record.identity().to_hex() == identity) else {
             return Err(failed(format_args!(
                 "the key {identity} is damaged. Restore a backup, or delete this key"
             )));
@@ -57,18 +65,21 @@ impl<'a> Migration<'a> {
         if record.expires_at() < self.now {
             return Ok(None);
         }
+
         let name = Name(record.identity().0);
         let record = record.seal(self.secrets).map_err(|id| {
             failed(format_args!(
-                "responses are encrypted now, and this server lacks the gateways' secret {id:?}. Add its value to \
-                 LATCHKEY_SECRET or secret_file"
+                "responses are encrypted now, and this server lacks the gateways' secret {id:?}. \
+                 Add its value to LATCHKEY_SECRET or secret_file"
             ))
         })?;
+
         self.keys += 1;
-        if self.reported.elapsed() > PROGRESS {
-            self.reported = Instant::now();
+        if self.progress_logged_at.elapsed() > PROGRESS_INTERVAL {
+            self.progress_logged_at = Instant::now();
             tracing::info!(keys = self.keys, "still migrating the store");
         }
+
         Ok(Some(Entry {
             collection: Collection::Records,
             name,
@@ -85,34 +96,44 @@ impl<'a> Migration<'a> {
 
     /// Converts the next entry of the audit log. Its timestamp becomes its sequence number.
     pub(crate) fn audit(&mut self, text: &str) -> Result<Entry, StoreError> {
-        let damaged =
-            || failed(format_args!("entry {} of the audit log is damaged", self.numbers.len() + 1));
+        let damaged = || {
+            failed(format_args!(
+                "entry {} of the audit log is damaged",
+                self.audit_numbers.len() + 1
+            ))
+        };
         let mut entry: serde_json::Value = serde_json::from_str(text).map_err(|_| damaged())?;
-        let number = entry["at_us"]
-            .as_u64()
-            .ok_or_else(damaged)?
-            .max(self.numbers.last().map_or(0, |last| last + 1));
+
+        let at_us = entry["at_us"].as_u64().ok_or_else(damaged)?;
+        let lowest_free = self.audit_numbers.last().map_or(0, |last| last + 1);
+        let number = at_us.max(lowest_free);
+
+        // `intent` is the old number of an earlier entry.
         if let Some(intent) = entry["intent"].as_u64() {
-            entry["intent"] = self.numbers.get((intent as usize).wrapping_sub(1)).copied().into();
+            let index = (intent as usize).wrapping_sub(1);
+            entry["intent"] = self.audit_numbers.get(index).copied().into();
         }
-        self.numbers.push(number);
-        Ok(listed(Collection::Audit, (Log::name(number), entry.to_string())))
+
+        self.audit_numbers.push(number);
+        Ok(listed(Collection::Audit, Log::name(number), &entry.to_string()))
     }
 }
 
 /// Migrates an operator's token, but does not sign it. Otherwise anyone who can write to the store could plant
 /// an old-format token, and get it signed with the right to read stored responses.
-pub(crate) fn token(id: &str, text: String) -> Result<Entry, StoreError> {
-    let name = hex::decode(&format!("{id:0<64}")).and_then(|it| it.try_into().ok());
+pub(crate) fn token(id: &str, text: &str) -> Result<Entry, StoreError> {
+    let name = hex::decode(&format!("{id:0<64}")).and_then(|bytes| bytes.try_into().ok());
     let name = name.ok_or_else(|| failed(format_args!("the token {id} is damaged")))?;
-    Ok(listed(Collection::Tokens, (Name(name), text)))
+    Ok(listed(Collection::Tokens, Name(name), text))
 }
 
 /// Converts one minute's `rows` of statistics to a store entry. `None` if there are no rows.
 pub(crate) fn statistics(rows: Vec<Row>) -> Option<Entry> {
-    Some(listed(Collection::Statistics, minute(rows.first()?.start_s, rows)))
+    let start_s = rows.first()?.start_s;
+    let (name, text) = minute(start_s, rows);
+    Some(listed(Collection::Statistics, name, &text))
 }
 
-fn listed(collection: Collection, (name, text): (Name, String)) -> Entry {
-    Entry { collection, name, value: text_value(&text), kept: Kept::Listed }
+fn listed(collection: Collection, name: Name, text: &str) -> Entry {
+    Entry { collection, name, value: text_value(text), kept: Kept::Listed }
 }

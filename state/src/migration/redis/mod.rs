@@ -17,22 +17,32 @@ use crate::transfer::{put, raise_counts};
 use crate::{Collection, Entry, Name, Store as _, StoreError, Value, migration};
 
 /// How many keys, or entries of the audit log, are read at once.
-const PAGE: usize = 256;
+const PAGE_SIZE: usize = 256;
 
 /// A script that tells whether to migrate: a first-release server has written its `clock` key since the last migration,
 /// or a migration was interrupted.
 const IS_NEEDED: &str = "
     for _, clock in ipairs(KEYS) do
         local found = redis.pcall('GET', clock)
-        if type(found) == 'string' or found and redis.call('HMGET', clock, 'migrating')[1] then return 1 end
+        if type(found) == 'string' or found and redis.call('HMGET', clock, 'migrating')[1] \
+            then return 1 end
     end
     return 0";
 
 /// Locks out first-release servers by turning each `clock` key into a hash. Their scripts begin with `SET clock … GET`,
 /// which then fails. So they change nothing from now on, and their gateways return 503.
-const FENCE: &str = "for _, clock in ipairs(KEYS) do redis.call('DEL', clock) redis.call('HINCRBY', clock, ARGV[1], 1) end";
+const FENCE: &str = "for _, clock in ipairs(KEYS) do redis.call('DEL', clock) \
+                     redis.call('HINCRBY', clock, ARGV[1], 1) end";
 
-const HASHES: &str = "local all = {} for at, key in ipairs(KEYS) do all[at] = redis.call('HGETALL', key) end return all";
+const READ_HASHES: &str = "local all = {} for at, key in ipairs(KEYS) do \
+                           all[at] = redis.call('HGETALL', key) end return all";
+
+/// Whether a pass over the old data stores what it converts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    DryRun,
+    Write,
+}
 
 fn in_each_shard(what: &str) -> Vec<String> {
     (0..Name::SHARDS).map(|shard| format!("lk:{{{shard}}}:{what}")).collect()
@@ -51,68 +61,106 @@ impl RedisStore {
 
     pub(crate) async fn migrate(&self, secrets: &[String]) -> Result<(), StoreError> {
         tracing::info!("migrating the store from the first format");
+
         // Dry run before locking out the old servers, so that they keep serving if something cannot be migrated.
-        self.convert(secrets, false).await?;
+        self.convert(secrets, Pass::DryRun).await?;
+
         self.script::<()>(FENCE, &in_each_shard("clock"), "migrating").await?;
-        let keys = self.convert(secrets, true).await?;
-        let mut counts = Counts::default();
-        for shard in
-            self.script::<Vec<BTreeMap<String, u64>>>(HASHES, &in_each_shard("counts"), "").await?
-        {
-            for counter in Counter::ALL {
-                counts.add(counter, shard.get(counter.name()).copied().unwrap_or(0));
-            }
-        }
+        let keys = self.convert(secrets, Pass::Write).await?;
+        let counts = self.old_counts().await?;
         raise_counts(self, counts).await?;
         self.script::<()>(FENCE, &in_each_shard("clock"), "migrated").await?;
+
         tracing::warn!(
             keys,
-            "migrated the store. The old entries stay as a copy, which is not encrypted: see docs/upgrading.md"
+            "migrated the store. The old entries stay as a copy, which is not encrypted: see \
+             docs/upgrading.md"
         );
         Ok(())
     }
 
-    /// Converts all old data, and stores the result if `writes` is set. Returns the number of keys.
-    async fn convert(&self, secrets: &[String], writes: bool) -> Result<u64, StoreError> {
-        let (now_s, _): (u64, u64) = self.query(0, &cmd("TIME")).await?;
-        let (mut migration, mut cursor) =
-            (Migration::new(secrets, StoreTime(now_s * SECOND_US)), Some(0));
-        while let Some(from) = cursor {
-            let scan = cmd("SCAN")
-                .arg(from)
-                .arg("MATCH")
-                .arg("lk:{*}:[r6][:0]*")
-                .arg("COUNT")
-                .arg(PAGE)
-                .take();
-            let (next, keys): (u64, Vec<Vec<u8>>) = self.query(0, &scan).await?;
-            cursor = Some(next).filter(|it| *it > 0);
-            let entries = self.hashes(keys, &mut migration).await?;
-            self.keep(entries, writes).await?;
-        }
-        for from in (0..).step_by(PAGE) {
-            let page: Vec<String> =
-                self.query(0, cmd("LRANGE").arg("lk:audit").arg(from).arg(from + PAGE - 1)).await?;
-            if page.is_empty() {
-                break;
+    /// The first release's counters, summed over all shards.
+    async fn old_counts(&self) -> Result<Counts, StoreError> {
+        let shards: Vec<BTreeMap<String, u64>> =
+            self.script(READ_HASHES, &in_each_shard("counts"), "").await?;
+
+        let mut counts = Counts::default();
+        for shard in shards {
+            for counter in Counter::ALL {
+                counts.add(counter, shard.get(counter.name()).copied().unwrap_or(0));
             }
-            let entries = page.iter().map(|it| migration.audit(it)).collect::<Result<_, _>>()?;
-            self.keep(entries, writes).await?;
         }
-        let tokens: BTreeMap<String, String> =
-            self.query(0, cmd("HGETALL").arg("lk:tokens")).await?;
-        let tokens = tokens
-            .into_iter()
-            .map(|(id, text)| migration::token(&id, text))
-            .collect::<Result<_, _>>()?;
-        // Do not revive operators' old access tokens in a store that is already used with the current format.
-        self.keep(tokens, writes && !self.is_in_use().await?).await?;
-        self.keep(vec![migration.stamp()], writes).await?;
+        Ok(counts)
+    }
+
+    /// Converts all old data. Returns the number of keys.
+    async fn convert(&self, secrets: &[String], pass: Pass) -> Result<u64, StoreError> {
+        let (now_s, _): (u64, u64) = self.query(0, &cmd("TIME")).await?;
+        let mut migration = Migration::new(secrets, StoreTime(now_s * SECOND_US));
+
+        self.convert_records_and_statistics(&mut migration, pass).await?;
+        self.convert_audit_log(&mut migration, pass).await?;
+        self.convert_tokens(pass).await?;
+        self.save(vec![migration.stamp()], pass).await?;
         Ok(migration.keys)
     }
 
+    async fn convert_records_and_statistics(
+        &self,
+        migration: &mut Migration<'_>,
+        pass: Pass,
+    ) -> Result<(), StoreError> {
+        let mut cursor = 0_u64;
+        loop {
+            let mut scan = cmd("SCAN");
+            scan.arg(cursor).arg("MATCH").arg("lk:{*}:[r6][:0]*").arg("COUNT").arg(PAGE_SIZE);
+            let (next, keys): (u64, Vec<Vec<u8>>) = self.query(0, &scan).await?;
+
+            let entries = self.convert_hashes(keys, migration).await?;
+            self.save(entries, pass).await?;
+
+            if next == 0 {
+                return Ok(());
+            }
+            cursor = next;
+        }
+    }
+
+    async fn convert_audit_log(
+        &self,
+        migration: &mut Migration<'_>,
+        pass: Pass,
+    ) -> Result<(), StoreError> {
+        for first in (0..).step_by(PAGE_SIZE) {
+            let last = first + PAGE_SIZE - 1;
+            let page: Vec<String> =
+                self.query(0, cmd("LRANGE").arg("lk:audit").arg(first).arg(last)).await?;
+            if page.is_empty() {
+                break;
+            }
+
+            let entries =
+                page.iter().map(|text| migration.audit(text)).collect::<Result<_, _>>()?;
+            self.save(entries, pass).await?;
+        }
+        Ok(())
+    }
+
+    async fn convert_tokens(&self, pass: Pass) -> Result<(), StoreError> {
+        let tokens: BTreeMap<String, String> =
+            self.query(0, cmd("HGETALL").arg("lk:tokens")).await?;
+        let entries =
+            tokens.iter().map(|(id, text)| migration::token(id, text)).collect::<Result<_, _>>()?;
+
+        // Do not revive operators' old access tokens in a store that is already used with the current format.
+        if pass == Pass::Write && self.is_in_use().await? {
+            return Ok(());
+        }
+        self.save(entries, pass).await
+    }
+
     /// Reads and converts the old records and per-minute statistics among the Redis `keys`.
-    async fn hashes(
+    async fn convert_hashes(
         &self,
         keys: Vec<Vec<u8>>,
         migration: &mut Migration<'_>,
@@ -123,23 +171,31 @@ impl RedisStore {
             keys.into_iter().flat_map(String::from_utf8).filter(is_old).collect();
         keys.sort_unstable();
         keys.dedup();
-        let hashes: Vec<record::Fields> = self.script(HASHES, &keys, "").await?;
+        let hashes: Vec<record::Fields> = self.script(READ_HASHES, &keys, "").await?;
+
         let mut entries = Vec::new();
-        // Skip empty Redis hashes: their keys have expired since the scan.
-        for (key, fields) in keys.iter().zip(hashes).filter(|(_, it)| !it.is_empty()) {
-            entries.extend(match key.split_once(":r:") {
-                Some((_, identity)) => migration.record(identity, record::read(&fields))?,
-                None => {
-                    migration::statistics(fields.iter().filter_map(|it| sum(key, it)).collect())
-                }
-            });
+        for (key, fields) in keys.iter().zip(hashes) {
+            // Skip empty Redis hashes: their keys have expired since the scan.
+            if fields.is_empty() {
+                continue;
+            }
+
+            let entry = if let Some((_, identity)) = key.split_once(":r:") {
+                migration.record(identity, record::read(&fields))?
+            } else {
+                let rows = fields.iter().filter_map(|(field, count)| parse_row(key, field, count));
+                migration::statistics(rows.collect())
+            };
+            entries.extend(entry);
         }
         Ok(entries)
     }
 
-    async fn keep(&self, entries: Vec<Entry>, writes: bool) -> Result<(), StoreError> {
-        let is_later = |old: &mut Entry, present: &Value| matches!((decode_record(&old.value.bytes), decode_record(&present.bytes)), (Ok(old), Ok(present)) if replaces(&old, &present));
-        if writes { put(self, entries, is_later).await.map(drop) } else { Ok(()) }
+    async fn save(&self, entries: Vec<Entry>, pass: Pass) -> Result<(), StoreError> {
+        if pass == Pass::Write {
+            put(self, entries, |migrated, present| replaces_present(migrated, present)).await?;
+        }
+        Ok(())
     }
 
     async fn script<T: FromRedisValue>(
@@ -152,8 +208,15 @@ impl RedisStore {
     }
 }
 
+/// Whether a `migrated` entry overwrites the `present` value of its name. Only a record can.
+fn replaces_present(migrated: &Entry, present: &Value) -> bool {
+    let Ok(migrated) = decode_record(&migrated.value.bytes) else { return false };
+    let Ok(present) = decode_record(&present.bytes) else { return false };
+    replaces(&migrated, &present)
+}
+
 /// Parses one counter. Its field name has the statistic, the length of the rule's name, and then rule and client.
-fn sum(key: &str, (field, n): (&String, &Vec<u8>)) -> Option<Row> {
+fn parse_row(key: &str, field: &str, count: &[u8]) -> Option<Row> {
     let [what, length, names] = field.splitn(3, ' ').collect::<Vec<_>>()[..] else { return None };
     let (rule, client) = names.split_at_checked(length.parse().ok()?)?;
     Some(Row {
@@ -161,6 +224,6 @@ fn sum(key: &str, (field, n): (&String, &Vec<u8>)) -> Option<Row> {
         rule: rule.to_owned(),
         client: client.to_owned(),
         what: Statistic::from_name(what)?,
-        n: str::from_utf8(n).ok()?.parse().ok()?,
+        n: str::from_utf8(count).ok()?.parse().ok()?,
     })
 }

@@ -19,20 +19,10 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
     else {
         return None;
     };
-    let [version, digest, secret] = words(text("fingerprint")?, ':')?;
-    let fingerprint = Fingerprint {
-        version: number(version)?,
-        secret: secret.to_owned(),
-        digest: hex::decode(digest)?,
-    };
-    let past = |text| {
-        let [execution, fence, suspected] = words(text, ':')?;
-        Some(Past {
-            execution: hex::decode(execution)?,
-            fence: number(fence)?,
-            suspected: suspected == "1",
-        })
-    };
+    let fingerprint = fingerprint(text("fingerprint")?)?;
+    let history =
+        text("past").unwrap_or_default().split_terminator(';').map(past).collect::<Option<_>>()?;
+
     let record = Record {
         journal: None,
         of_order: None,
@@ -57,23 +47,38 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         revision: number(revision)?,
         created_at_us: number(text("created_at")?)?,
         changed_at_us: number(changed_at)?,
-        history: text("past")
-            .unwrap_or_default()
-            .split_terminator(';')
-            .map(past)
-            .collect::<Option<_>>()?,
+        history,
         gateway: text("gateway").unwrap_or_default().to_owned(),
         state: state(letter, words(rest, ' ')?),
     };
+
     FirstRecord::new(record, fields.get("outcome").map_or(&[], Vec::as_slice))
 }
 
+fn fingerprint(text: &str) -> Option<Fingerprint> {
+    let [version, digest, secret] = words(text, ':')?;
+    Some(Fingerprint {
+        version: number(version)?,
+        secret: secret.to_owned(),
+        digest: hex::decode(digest)?,
+    })
+}
+
+fn past(text: &str) -> Option<Past> {
+    let [execution, fence, suspected] = words(text, ':')?;
+    Some(Past {
+        execution: hex::decode(execution)?,
+        fence: number(fence)?,
+        suspected: suspected == "1",
+    })
+}
+
 fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Option<Terms> {
+    let on_ambiguous = if on_ambiguous == "r" { OnAmbiguous::Reexecute } else { OnAmbiguous::Hold };
     Some(Terms {
         outcomes: 0,
         asks: false,
-        on_ambiguous: if on_ambiguous == "r" { OnAmbiguous::Reexecute } else { OnAmbiguous::Hold }
-            .into(),
+        on_ambiguous: on_ambiguous.into(),
         attempts_max: number(attempts_max)?,
         lease_us: number(lease)?,
         ttl_us: number(ttl)?,
