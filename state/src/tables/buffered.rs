@@ -50,7 +50,7 @@ pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
 pub(crate) struct Buffered<T> {
     unwritten: Mutex<WriteBuffer<BySubject<T>, UNWRITTEN_MAX>>,
     /// Blocks readers during a flush, when values have left the buffer but may not be in the store yet.
-    turn: tokio::sync::RwLock<()>,
+    flushing: tokio::sync::RwLock<()>,
 }
 
 type BySubject<T> = BTreeMap<Vec<u8>, Unwritten<T>>;
@@ -86,7 +86,7 @@ impl<T: Mergeable> Buffered<T> {
         side_data: &SideData,
         is_last: bool,
     ) -> Result<(), StoreError> {
-        let _turn = self.turn.write().await;
+        let _flushing = self.flushing.write().await;
         loop {
             let due = self.take_due(side_data.moment().now, is_last);
             self.write(side_data, &due).await?;
@@ -108,21 +108,23 @@ impl<T: Mergeable> Buffered<T> {
         side_data: &SideData,
         subjects: &[&[u8]],
     ) -> Result<Vec<T>, StoreError> {
-        let _turn = self.turn.read().await;
+        let _no_flush = self.flushing.read().await;
         let names: Vec<_> = subjects.iter().map(|subject| name::<T>(subject)).collect();
+        let rows = table::<T>(side_data).get_all(&names).await;
+
         let mut values = Vec::new();
-        for (subject, stored) in subjects.iter().zip(table::<T>(side_data).get_all(&names).await) {
-            let mut all = stored?.unwrap_or_default();
-            let later = self
-                .unwritten
-                .lock()
-                .items()
-                .get(*subject)
-                .map(|unwritten| unwritten.value.clone());
-            all.merge(&later.unwrap_or_default(), side_data.moment().now);
-            values.push(all);
+        for (subject, stored) in subjects.iter().zip(rows) {
+            let mut value = stored?.unwrap_or_default();
+            let later = self.unwritten_value(subject).unwrap_or_default();
+            value.merge(&later, side_data.moment().now);
+            values.push(value);
         }
         Ok(values)
+    }
+
+    fn unwritten_value(&self, subject: &[u8]) -> Option<T> {
+        let buffer = self.unwritten.lock();
+        buffer.items().get(subject).map(|unwritten| unwritten.value.clone())
     }
 
     async fn write(
@@ -131,14 +133,15 @@ impl<T: Mergeable> Buffered<T> {
         due: &[(Vec<u8>, Unwritten<T>)],
     ) -> Result<(), StoreError> {
         let names: Vec<_> = due.iter().map(|(subject, _)| name::<T>(subject)).collect();
-        let merge = |place: usize, stored: Option<T>, moment: Moment| {
-            let (_, later) = &due[place];
-            let mut all = stored.unwrap_or_default();
-            all.merge(&later.value, moment.now);
-            let kept = Kept::Until(all.until(moment.now));
-            (Some(RowChange::Put(all, kept)), ())
+        let merge = |index: usize, stored: Option<T>, moment: Moment| {
+            let (_, later) = &due[index];
+            let mut merged = stored.unwrap_or_default();
+            merged.merge(&later.value, moment.now);
+            let kept = Kept::Until(merged.until(moment.now));
+            (Some(RowChange::Put(merged, kept)), ())
         };
         let answers = table::<T>(side_data).update_all(&names, merge).await;
+
         let mut result = Ok(());
         for ((subject, unwritten), answer) in due.iter().zip(answers) {
             match answer {
@@ -170,10 +173,12 @@ impl<T: Mergeable> Buffered<T> {
                 due.push((*since, subject));
             }
         }
+
         if due.len() > WRITTEN_AT_ONCE {
             due.select_nth_unstable_by_key(WRITTEN_AT_ONCE, |(since, _)| *since);
             due.truncate(WRITTEN_AT_ONCE);
         }
+
         let subjects: Vec<_> = due.into_iter().map(|(_, subject)| subject.clone()).collect();
         subjects.iter().filter_map(|subject| unwritten.items_mut().remove_entry(subject)).collect()
     }
@@ -186,11 +191,15 @@ pub(crate) async fn read_stored<T: Mergeable>(
     subjects: impl Iterator<Item = impl AsRef<[u8]>>,
 ) -> Result<Vec<Option<T>>, StoreError> {
     let names: Vec<_> = subjects.map(|subject| name::<T>(subject.as_ref())).collect();
-    let readable = |answer: Result<Option<T>, StoreError>| match answer {
-        Err(StoreError::Unreadable(_)) => Ok(None),
-        other => other,
-    };
-    table::<T>(side_data).get_all(&names).await.into_iter().map(readable).collect()
+    let answers = table::<T>(side_data).get_all(&names).await;
+
+    answers
+        .into_iter()
+        .map(|answer| match answer {
+            Err(StoreError::Unreadable(_)) => Ok(None),
+            other => other,
+        })
+        .collect()
 }
 
 fn table<T: Mergeable>(side_data: &SideData) -> Table<T> {

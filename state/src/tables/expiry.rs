@@ -40,6 +40,7 @@ fn earliest_end(ends: &[End], text: &str) -> Option<StoreTime> {
     // Parse only the first JSON object, because a signature may follow it.
     let mut objects = serde_json::Deserializer::from_str(text).into_iter::<Map<String, Value>>();
     let fields = objects.next()?.ok()?;
+
     let mut earliest = StoreTime(u64::MAX);
     for end in ends {
         let time = StoreTime(fields.get(end.field)?.as_u64()?);

@@ -89,29 +89,30 @@ impl Log {
     /// If the store cannot be reached. Some of the rows may have been written.
     pub async fn append(&self, texts: Vec<String>) -> Result<Vec<u64>, StoreError> {
         let mut numbers = vec![0; texts.len()];
-        let mut unwritten_places: Vec<usize> = (0..texts.len()).collect();
-        while !unwritten_places.is_empty() {
-            let first_number = self.reserve_numbers(unwritten_places.len() as u64);
+        let mut unwritten_indexes: Vec<usize> = (0..texts.len()).collect();
+
+        while !unwritten_indexes.is_empty() {
+            let first_number = self.reserve_numbers(unwritten_indexes.len() as u64);
             let mut writes = Vec::new();
-            for (&place, number) in unwritten_places.iter().zip(first_number..) {
-                numbers[place] = number;
-                let put = Text::Put(texts[place].clone(), Kept::Listed);
+            for (&index, number) in unwritten_indexes.iter().zip(first_number..) {
+                numbers[index] = number;
+                let put = Text::Put(texts[index].clone(), Kept::Listed);
                 writes.push(self.write(Self::name(number), put));
             }
+
             let answers = self.side_data.store.swap(self.collection, writes).await;
-            for (place, answer) in std::mem::take(&mut unwritten_places).into_iter().zip(answers) {
+            for (index, answer) in std::mem::take(&mut unwritten_indexes).into_iter().zip(answers) {
                 let answer = answer?;
-                self.side_data.clocks.heard(&Self::name(numbers[place]), answer.now);
+                self.side_data.clocks.heard(&Self::name(numbers[index]), answer.now);
                 match answer.result {
                     Swapped::Done => {}
                     // Retry with a new sequence number: another server has taken this one.
-                    Swapped::Changed(_) => unwritten_places.push(place),
-                    Swapped::Void => {
-                        return Err(StoreError::void_write());
-                    }
+                    Swapped::Changed(_) => unwritten_indexes.push(index),
+                    Swapped::Void => return Err(StoreError::void_write()),
                 }
             }
         }
+
         Ok(numbers)
     }
 
@@ -133,6 +134,7 @@ impl Log {
         // Skip a damaged block of the audit log's hash chain: it must not stop the restore of keys. Verifying the
         // audit log later flags the audit entries that the block covered.
         let Ok(text) = read(&row.value) else { return Ok(()) };
+
         let name = displaced_name(Self::number(&row.name), text);
         self.side_data.add(self.collection, name, text.to_owned(), Kept::Listed).await.map(drop)
     }
@@ -143,8 +145,12 @@ impl Log {
     /// If the store cannot be reached.
     pub async fn rows(&self, after: Option<Name>, limit: usize) -> Result<Vec<LogRow>, StoreError> {
         let texts = self.side_data.texts(self.collection, after, limit).await?;
-        let row = |(name, text)| LogRow { name, number: Self::number(&name), text };
-        Ok(texts.into_iter().map(row).collect())
+        let rows = texts.into_iter().map(|(name, text)| LogRow {
+            name,
+            number: Self::number(&name),
+            text,
+        });
+        Ok(rows.collect())
     }
 
     /// The numbers and texts of up to `limit` rows, the latest first. With `before`, only those with a lower
@@ -166,8 +172,9 @@ impl Log {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn drop_rows(&self, names: &[Name]) -> Result<(), StoreError> {
-        let delete = |_, text: Option<&str>, _| (text.map(|_| Text::Delete), ());
+        let delete = |_, text: Option<&str>, _| (text.is_some().then_some(Text::Delete), ());
         let results = self.side_data.update_all(self.collection, names, delete).await;
+
         for (name, result) in names.iter().zip(results) {
             match result {
                 Err(StoreError::Unreadable(_)) => {
@@ -185,15 +192,21 @@ impl Log {
     /// If the store cannot be reached.
     pub async fn drop_before(&self, before: u64, limit: usize) -> Result<usize, StoreError> {
         let store = &self.side_data.store;
-        let mut deletions = Vec::new();
-        for (name, value) in store.list(self.collection, Some(Self::name(before)), limit).await? {
-            deletions
-                .push(Write { expected: Some(value.version), ..self.write(name, Text::Delete) });
+        let old_rows = store.list(self.collection, Some(Self::name(before)), limit).await?;
+        if old_rows.is_empty() {
+            return Ok(0);
         }
+
+        let mut deletions = Vec::new();
+        for (name, value) in old_rows {
+            let deletion = self.write(name, Text::Delete);
+            deletions.push(Write { expected: Some(value.version), ..deletion });
+        }
+
         let mut dropped = 0;
-        if !deletions.is_empty() {
-            for answer in store.swap(self.collection, deletions).await {
-                dropped += usize::from(answer?.result == Swapped::Done);
+        for answer in store.swap(self.collection, deletions).await {
+            if answer?.result == Swapped::Done {
+                dropped += 1;
             }
         }
         Ok(dropped)
@@ -208,6 +221,7 @@ impl Log {
         let now = self.side_data.moment().now.0;
         let first_after = |last: u64| now.max(last + 1);
         let reserve = |last: u64| Some(first_after(last) + count - 1);
+
         let last_number = &self.side_data.remembered().last_log_number;
         last_number
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, reserve)

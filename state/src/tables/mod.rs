@@ -20,6 +20,7 @@ mod revoked_tokens;
 pub mod side_data;
 mod sweep;
 mod table;
+mod update;
 pub(crate) mod write_buffer;
 
 pub use encoding::{Encoding, Json, PlainText};

@@ -31,8 +31,10 @@ impl RevokedTokens {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn ids(&self) -> Result<Vec<String>, StoreError> {
-        let stored_ids = self.table().rows(1).await?.pop().map(|(_, ids)| ids).unwrap_or_default();
+        let row = self.table().rows(1).await?.pop();
+        let stored_ids = row.map(|(_, ids)| ids).unwrap_or_default();
         let stored_count = stored_ids.len();
+
         let all_ids = self.remember(stored_ids);
         if all_ids.len() > stored_count {
             // Ignore a failed write: a full store must not lock operators out. The next call tries again.
@@ -50,6 +52,7 @@ impl RevokedTokens {
             let mut all_ids = stored_ids.unwrap_or_default();
             all_ids.retain(|id| !ids.contains(id));
             all_ids.extend_from_slice(ids);
+
             let latest_ids = all_ids.split_off(all_ids.len().saturating_sub(REVOKED_MAX));
             (Some(RowChange::Put(latest_ids, Kept::Listed)), ())
         };

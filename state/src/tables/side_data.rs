@@ -10,6 +10,7 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
+use super::update::EntryUpdate;
 use crate::clocks::{Clocks, Moment};
 use crate::{Change, Collection, Kept, Name, Store, StoreError, SwapResult, Swapped, Value, Write};
 
@@ -49,6 +50,11 @@ pub(crate) fn busy() -> StoreError {
     StoreError::Busy("other servers keep changing the entry. Try again".to_owned())
 }
 
+/// The result of a batch with one item.
+fn only_result<T>(mut results: Vec<Result<T, StoreError>>) -> Result<T, StoreError> {
+    results.pop().unwrap_or_else(|| Err(busy()))
+}
+
 impl SideData {
     pub(crate) fn new(store: Arc<dyn Store>, clocks: Arc<Clocks>) -> Self {
         Self { store, clocks, remembered: Arc::default() }
@@ -71,8 +77,8 @@ impl SideData {
         write: Write,
     ) -> Result<(Moment, Swapped), StoreError> {
         let name = write.name;
-        let answer = self.store.swap(collection, vec![write]).await.pop();
-        let answer = answer.unwrap_or_else(|| Err(busy()))?;
+        let answers = self.store.swap(collection, vec![write]).await;
+        let answer = only_result(answers)?;
         Ok((self.clocks.heard(&name, answer.now), answer.result))
     }
 
@@ -88,7 +94,7 @@ impl SideData {
         mut decide: impl FnMut(Option<&str>, Moment) -> (Option<Text>, T),
     ) -> Result<T, StoreError> {
         let decide = |_, text: Option<&str>, moment| decide(text, moment);
-        self.update_all(collection, &[name], decide).await.pop().unwrap_or_else(|| Err(busy()))
+        only_result(self.update_all(collection, &[name], decide).await)
     }
 
     /// Changes several entries at once, each by compare-and-swap. `decide` gets the entry's index in `names` and its
@@ -111,44 +117,36 @@ impl SideData {
         known: &mut HashMap<Name, Value>,
         mut decide: impl FnMut(usize, Option<&str>, Moment) -> (Option<Text>, T),
     ) -> Vec<Result<T, StoreError>> {
-        let mut turns = Vec::new();
-        for (at, name) in names.iter().enumerate() {
-            let write = Write::read(*name, None);
-            let mut turn = Turn { write, decided: None, ended: None, void_writes: 0 };
+        // Begin with a write if a cached value calls for one, and with a read otherwise.
+        let mut updates = Vec::new();
+        for (index, name) in names.iter().enumerate() {
+            let mut update = EntryUpdate::new(*name);
             let moment = self.clocks.estimate(name);
             if let Some(value) = known.get(name)
                 && let Ok(text) = read(value)
-                && let (Some(change), answer) = decide(at, Some(text), moment)
+                && let (Some(change), result) = decide(index, Some(text), moment)
             {
-                turn.write =
-                    Write { expected: Some(value.version), ..change.write(*name, moment.now) };
-                turn.decided = Some(answer);
+                update.prepare_write(change, Some(value.version), moment.now, result);
             }
-            turns.push(turn);
+            updates.push(update);
         }
+
+        // Each round is one request to the store, for all updates that have not finished.
         for _ in 0..UPDATE_ROUNDS_MAX {
-            let open = turns.iter_mut().enumerate().filter(|(_, turn)| turn.ended.is_none());
-            let open: Vec<_> = open.collect();
-            if open.is_empty() {
+            let pending: Vec<_> =
+                updates.iter_mut().enumerate().filter(|(_, update)| update.is_pending()).collect();
+            if pending.is_empty() {
                 break;
             }
-            let writes = open.iter().map(|(_, turn)| turn.write.clone()).collect();
+
+            let writes = pending.iter().map(|(_, update)| update.next_write()).collect();
             let answers = self.store.swap(collection, writes).await;
-            for ((at, turn), answer) in open.into_iter().zip(answers) {
-                let decide = |text: Option<&str>, moment| decide(at, text, moment);
-                if let Err(error) = turn.answered(answer, &self.clocks, decide) {
-                    turn.ended = Some(Err(error));
-                }
+            for ((index, update), answer) in pending.into_iter().zip(answers) {
+                update.on_answer(answer, &self.clocks, |text, moment| decide(index, text, moment));
             }
         }
-        let result = |turn: Turn<T>| {
-            // Cache the value even if the write failed: the next compare-and-swap detects a stale entry.
-            if let Change::Put(value, _) = turn.write.change {
-                known.insert(turn.write.name, value);
-            }
-            turn.ended.unwrap_or_else(|| Err(busy()))
-        };
-        turns.into_iter().map(result).collect()
+
+        updates.into_iter().map(|update| update.finish(known)).collect()
     }
 
     /// Inserts `text` into the store unless an entry with this `name` exists. Returns whether it did.
@@ -162,8 +160,9 @@ impl SideData {
         text: String,
         kept: Kept,
     ) -> Result<bool, StoreError> {
-        let taken = self.add_all(collection, vec![(name, text, kept)]).await.pop();
-        Ok(taken.unwrap_or_else(|| Err(busy()))?.is_none())
+        let results = self.add_all(collection, vec![(name, text, kept)]).await;
+        let existing = only_result(results)?;
+        Ok(existing.is_none())
     }
 
     /// Inserts each text into the store unless an entry with its name exists, and returns the texts of the
@@ -173,10 +172,16 @@ impl SideData {
         collection: Collection,
         entries: Vec<(Name, String, Kept)>,
     ) -> Vec<Result<Option<String>, StoreError>> {
-        let values = entries.into_iter().map(|(name, text, kept)| (name, value(&text), kept));
+        let values =
+            entries.into_iter().map(|(name, text, kept)| (name, value(&text), kept)).collect();
+
         let mut texts = Vec::new();
-        for taken in self.add_values(collection, values.collect()).await {
-            texts.push(taken.and_then(|it| it.map(|it| read(&it).map(str::to_owned)).transpose()));
+        for existing in self.add_values(collection, values).await {
+            texts.push(match existing {
+                Ok(Some(value)) => read(&value).map(|text| Some(text.to_owned())),
+                Ok(None) => Ok(None),
+                Err(error) => Err(error),
+            });
         }
         texts
     }
@@ -212,12 +217,8 @@ impl SideData {
         collection: Collection,
         writes: Vec<Write>,
     ) -> Vec<Result<Option<Value>, StoreError>> {
-        let before = |answer: Result<SwapResult, StoreError>| match answer?.result {
-            Swapped::Done => Ok(None),
-            Swapped::Changed(value) => Ok(value),
-            Swapped::Void => Err(StoreError::void_write()),
-        };
-        self.store.swap(collection, writes).await.into_iter().map(before).collect()
+        let answers = self.store.swap(collection, writes).await;
+        answers.into_iter().map(existing_value).collect()
     }
 
     /// Reads the text that is stored under `name`.
@@ -240,15 +241,16 @@ impl SideData {
         let mut write = Write::read(name, None);
         for _ in 0..ROUNDS_MAX {
             let existed = write.expected.is_some();
-            match self.ask(collection, write).await? {
-                (_, Swapped::Done) => return Ok(existed),
-                (_, Swapped::Changed(None)) => return Ok(false),
-                (Moment { now, .. }, Swapped::Changed(Some(value))) => {
-                    write =
-                        Write { expected: Some(value.version), ..Text::Delete.write(name, now) };
+            let (moment, swapped) = self.ask(collection, write).await?;
+
+            write = match swapped {
+                Swapped::Done => return Ok(existed),
+                Swapped::Changed(None) => return Ok(false),
+                Swapped::Changed(Some(value)) => {
+                    Write { expected: Some(value.version), ..Text::Delete.write(name, moment.now) }
                 }
-                (_, Swapped::Void) => write = Write::read(name, None),
-            }
+                Swapped::Void => Write::read(name, None),
+            };
         }
         Err(busy())
     }
@@ -290,6 +292,15 @@ impl SideData {
     }
 }
 
+/// The value that a write has found, given that it expected no entry.
+fn existing_value(answer: Result<SwapResult, StoreError>) -> Result<Option<Value>, StoreError> {
+    match answer?.result {
+        Swapped::Done => Ok(None),
+        Swapped::Changed(value) => Ok(value),
+        Swapped::Void => Err(StoreError::void_write()),
+    }
+}
+
 /// An entry that the store returns when it lists a collection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedText {
@@ -297,52 +308,6 @@ pub struct ListedText {
     pub name: Name,
     /// The store entry's string value, or why this version of Latchkey cannot read it.
     pub text: Result<String, StoreError>,
-}
-
-/// The state of one entry's compare-and-swap loop.
-struct Turn<T> {
-    write: Write,
-    /// The result to return to the caller if the pending write succeeds.
-    decided: Option<T>,
-    ended: Option<Result<T, StoreError>>,
-    /// How many writes missed their deadline. Each took a second, so they get fewer retries than
-    /// compare-and-swap conflicts do.
-    void_writes: usize,
-}
-
-impl<T> Turn<T> {
-    fn answered(
-        &mut self,
-        answer: Result<SwapResult, StoreError>,
-        clocks: &Clocks,
-        decide: impl FnOnce(Option<&str>, Moment) -> (Option<Text>, T),
-    ) -> Result<(), StoreError> {
-        let SwapResult { now, result } = answer?;
-        let name = self.write.name;
-        let moment = clocks.heard(&name, now);
-        let present = match (result, self.decided.take()) {
-            (Swapped::Done, Some(answer)) => {
-                self.ended = Some(Ok(answer));
-                return Ok(());
-            }
-            (Swapped::Done, None) => None,
-            (Swapped::Changed(present), _) => present,
-            (Swapped::Void, _) => {
-                self.write = Write::read(name, None);
-                self.void_writes += 1;
-                return if self.void_writes < ROUNDS_MAX { Ok(()) } else { Err(busy()) };
-            }
-        };
-        match decide(present.as_ref().map(read).transpose()?, moment) {
-            (Some(change), answer) => {
-                let expected = present.as_ref().map(|value| value.version);
-                self.write = Write { expected, ..change.write(name, moment.now) };
-                self.decided = Some(answer);
-            }
-            (None, answer) => self.ended = Some(Ok(answer)),
-        }
-        Ok(())
-    }
 }
 
 /// A write or deletion of a store entry whose value is a string.
@@ -361,8 +326,8 @@ impl Text {
             Self::Put(text, kept) => Change::Put(value(&text), kept),
             Self::Delete => Change::Delete,
         };
-        let (void_after, counts) = (now.plus(WRITE_LIVES_US), Counts::default());
-        Write { name, expected: None, change, void_after, counts }
+        let void_after = now.plus(WRITE_LIVES_US);
+        Write { name, expected: None, change, void_after, counts: Counts::default() }
     }
 }
 

@@ -50,8 +50,11 @@ impl Sweep {
     /// Creates a sweep for expired store entries, which starts at the beginning of each collection.
     #[must_use]
     pub fn new(side_data: &SideData) -> Self {
-        let (hooks, position) = Default::default();
-        Self { side_data: side_data.clone(), hooks, position }
+        Self {
+            side_data: side_data.clone(),
+            hooks: BTreeMap::new(),
+            position: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Registers the function that deletes the expired entries of a collection with [`ExpiryRule::SweptByHook`].
@@ -77,10 +80,12 @@ impl Sweep {
         let mut position = self.position.lock().await;
         let round = position.round;
         position.round += 1;
+
         let mut result = Ok(());
         for collection in Collection::ALL {
             let cursor = position.cursors.entry(collection).or_default();
-            result = result.and(self.sweep_collection(collection, cursor, round).await);
+            let swept = self.sweep_collection(collection, cursor, round).await;
+            result = result.and(swept);
         }
         result
     }
@@ -95,6 +100,7 @@ impl Sweep {
         if must_wait(collection, moment) {
             return Ok(());
         }
+
         match collection.expiry() {
             ExpiryRule::SweptByField { .. } => self.sweep_pages(collection, cursor).await,
             ExpiryRule::SweptByName { after_us } => {
@@ -116,6 +122,7 @@ impl Sweep {
         for _ in 0..PAGES_MAX {
             let page = self.side_data.listed_texts(collection, *cursor, PAGE).await?;
             *cursor = page.get(PAGE - 1).map(|last| last.name);
+
             let deleted = self.delete_expired(collection, &page).await?;
             if cursor.is_none() || deleted <= PAGE / 2 {
                 break;
@@ -134,9 +141,11 @@ impl Sweep {
         after_us: u64,
     ) -> Result<(), StoreError> {
         let page = self.side_data.listed_texts(collection, *cursor, OLDEST_PAGE).await?;
+
         let now = self.side_data.moment().now;
         let last_name = page.get(OLDEST_PAGE - 1).map(|last| last.name);
         *cursor = last_name.filter(|name| time_in_name(*name).plus(after_us) <= now);
+
         self.delete_expired(collection, &page).await?;
         Ok(())
     }
@@ -151,17 +160,19 @@ impl Sweep {
         let mut names = Vec::new();
         for entry in page {
             if let Ok(text) = &entry.text
-                && is_to_delete(collection, entry.name, text, moment)
+                && should_delete(collection, entry.name, text, moment)
             {
                 names.push(entry.name);
             }
         }
+
         // Recheck expiry in the compare-and-swap: another server may have renewed an entry since the page was read.
-        let decide = |place: usize, text: Option<&str>, moment| {
-            let deletes =
-                text.is_some_and(|text| is_to_delete(collection, names[place], text, moment));
-            (deletes.then_some(Text::Delete), deletes)
+        let decide = |index: usize, text: Option<&str>, moment| {
+            let is_deleted =
+                text.is_some_and(|text| should_delete(collection, names[index], text, moment));
+            (is_deleted.then_some(Text::Delete), is_deleted)
         };
+
         let mut deleted = 0;
         for answer in self.side_data.update_all(collection, &names, decide).await {
             match answer {
@@ -174,10 +185,11 @@ impl Sweep {
     }
 }
 
-fn is_to_delete(collection: Collection, name: Name, text: &str, moment: Moment) -> bool {
+fn should_delete(collection: Collection, name: Name, text: &str, moment: Moment) -> bool {
     if must_wait(collection, moment) {
         return false;
     }
+
     let deletes_damaged = matches!(
         collection.expiry(),
         ExpiryRule::SweptByField { if_damaged: IfDamaged::Delete, .. }

@@ -125,10 +125,12 @@ impl<T, E: Encoding<T>> Table<T, E> {
         let page_size = most.min(PAGE);
         let mut listed = Vec::new();
         let mut after = None;
+
         while listed.len() < most {
             let page = self.side_data.listed_texts(self.collection, after, page_size).await?;
             let is_last_page = page.len() < page_size;
             let now = self.side_data.moment().now;
+
             for entry in page {
                 let name = entry.name;
                 after = Some(name);
@@ -140,10 +142,12 @@ impl<T, E: Encoding<T>> Table<T, E> {
                     Err(_) => listed.push(ListedRow { name, row: None }),
                 }
             }
+
             if is_last_page {
                 break;
             }
         }
+
         listed.truncate(most);
         Ok(listed)
     }
@@ -160,18 +164,21 @@ impl<T, E: Encoding<T>> Table<T, E> {
     /// Adds each row unless one exists under its storage name, and returns the existing rows. The storage names
     /// must be distinct.
     pub async fn add_all(&self, rows: Vec<(Name, T, Kept)>) -> Vec<Result<Option<T>, StoreError>> {
-        let (mut names, mut texts) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut texts = Vec::new();
         for (name, row, kept) in rows {
             names.push(name);
             texts.push((name, self.encode(name, &row, kept), kept));
         }
+
         let answers = self.side_data.add_all(self.collection, texts).await;
         let now = self.side_data.moment().now;
-        let mut earlier_rows = Vec::new();
+
+        let mut existing_rows = Vec::new();
         for (name, answer) in names.into_iter().zip(answers) {
-            earlier_rows.push(answer.map(|text| self.decode(name, text.as_deref(), now)));
+            existing_rows.push(answer.map(|text| self.decode(name, text.as_deref(), now)));
         }
-        earlier_rows
+        existing_rows
     }
 
     /// Writes `row`, overwriting any row under `name`. If `row` or the decision to write it depends on the previous
@@ -209,9 +216,9 @@ impl<T, E: Encoding<T>> Table<T, E> {
         names: &[Name],
         mut decide: impl FnMut(usize, Option<T>, Moment) -> (Option<RowChange<T>>, R),
     ) -> Vec<Result<R, StoreError>> {
-        let decide_text = |place: usize, text: Option<&str>, moment: Moment| {
-            let name = names[place];
-            let (change, result) = decide(place, self.decode(name, text, moment.now), moment);
+        let decide_text = |index: usize, text: Option<&str>, moment: Moment| {
+            let name = names[index];
+            let (change, result) = decide(index, self.decode(name, text, moment.now), moment);
             (change.map(|change| self.text_change(name, change)), result)
         };
         self.side_data.update_all(self.collection, names, decide_text).await
@@ -242,8 +249,11 @@ impl<T, E: Encoding<T>> Table<T, E> {
     }
 
     fn decode(&self, name: Name, text: Option<&str>, now: StoreTime) -> Option<T> {
-        let live_text = text.filter(|text| !self.has_expired(name, text, now))?;
-        self.encoding.decode(name, live_text)
+        let text = text?;
+        if self.has_expired(name, text, now) {
+            return None;
+        }
+        self.encoding.decode(name, text)
     }
 
     fn has_expired(&self, name: Name, text: &str, now: StoreTime) -> bool {
