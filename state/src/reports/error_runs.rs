@@ -28,9 +28,16 @@ struct Watched {
     last_at: StoreTime,
 }
 
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct RuleStatus {
+    namespace: String,
+    rule: String,
+    status: u16,
+}
+
 /// Detects bursts among the errors that this server has recently stored, by namespace, rule and status.
 #[derive(Debug, Default)]
-pub(super) struct ErrorRuns(BTreeMap<(String, String, u16), Watched>);
+pub(super) struct ErrorRuns(BTreeMap<RuleStatus, Watched>);
 
 impl ErrorRuns {
     /// Tracks a stored outcome of `rule`, with its status if it is an `error`. Returns how many errors newly count
@@ -42,22 +49,26 @@ impl ErrorRuns {
         error: Option<u16>,
         now: StoreTime,
     ) -> u64 {
-        self.0.retain(|(its_namespace, its_rule, status), watched| {
-            if its_namespace == namespace && its_rule == rule && Some(*status) != error {
+        self.0.retain(|key, watched| {
+            let is_same_rule = key.namespace == namespace && key.rule == rule;
+            if is_same_rule && Some(key.status) != error {
                 watched.points -= 1;
             }
             watched.points > 0 && now.since(watched.last_at) <= GAP_MAX_US
         });
+
         let Some(status) = error else { return 0 };
-        let key = (namespace.to_owned(), rule.to_owned(), status);
+        let key = RuleStatus { namespace: namespace.to_owned(), rule: rule.to_owned(), status };
         if self.0.len() >= WATCHED_MAX && !self.0.contains_key(&key) {
             return 0;
         }
-        let own = self.0.entry(key).or_default();
-        own.points = (own.points + POINTS_OF_ERROR).min(POINTS_MAX);
-        own.uncounted += 1;
-        own.last_at = now;
-        if own.points >= POINTS_OF_RUN { std::mem::take(&mut own.uncounted) } else { 0 }
+
+        let watched = self.0.entry(key).or_default();
+        watched.points = (watched.points + POINTS_OF_ERROR).min(POINTS_MAX);
+        watched.uncounted += 1;
+        watched.last_at = now;
+
+        if watched.points >= POINTS_OF_RUN { std::mem::take(&mut watched.uncounted) } else { 0 }
     }
 }
 

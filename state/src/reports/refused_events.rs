@@ -52,6 +52,16 @@ pub struct Refused {
     pub last_at_us: u64,
 }
 
+impl Refused {
+    /// Whether `report` is about another delivery of this event, refused for the same reason.
+    fn is_same_event(&self, report: &Observation) -> bool {
+        self.id == report.event_id
+            && self.rule == report.rule
+            && self.client == report.client
+            && self.reason == report.rejected
+    }
+}
+
 fn table(driver: &Driver) -> Table<Refusals> {
     Table::new(driver.side_data(), Collection::Refusals)
 }
@@ -69,13 +79,15 @@ impl Refusals {
         driver: &Driver,
         only: Option<&BTreeSet<String>>,
     ) -> Result<Self, StoreError> {
-        let mut all = Self::default();
         let wanted_names: Option<BTreeSet<Name>> =
             only.map(|namespaces| namespaces.iter().map(|namespace| name(namespace)).collect());
+
+        let mut all = Self::default();
         for (name, Self { counts, events }) in table(driver).rows(NAMESPACES_MAX).await? {
             if wanted_names.as_ref().is_some_and(|wanted| !wanted.contains(&name)) {
                 continue;
             }
+
             for (rule, reasons) in counts {
                 for (reason, count) in reasons {
                     all.count(&rule, &reason, count);
@@ -83,7 +95,8 @@ impl Refusals {
             }
             all.events.extend(events);
         }
-        all.tidy(driver.moment().now);
+
+        all.trim(driver.moment().now);
         Ok(all)
     }
 
@@ -96,42 +109,39 @@ impl Refusals {
         if reports.is_empty() {
             return Ok(());
         }
+
         let add = |stored: Option<Self>, moment: Moment| {
             let mut list = stored.unwrap_or_default();
             for report in reports {
                 list.add(report, moment.now);
             }
-            list.tidy(moment.now);
+            list.trim(moment.now);
             (Some(RowChange::Put(list, Kept::Listed)), ())
         };
         table(driver).update(name(namespace), add).await
     }
 
     fn add(&mut self, report: &Observation, now: StoreTime) {
-        let Observation {
-            event_id: id,
-            rule,
-            client,
-            rejected: reason,
-            request,
-            request_id,
-            ago_us,
-            ..
-        } = report.clone();
-        self.count(&rule, &reason, 1);
-        let is_it = |it: &mut Refused| {
-            (&it.id, &it.rule, &it.client, &it.reason) == (&id, &rule, &client, &reason)
+        self.count(&report.rule, &report.rejected, 1);
+
+        let earlier = self.events.extract_if(.., |event| event.is_same_event(report));
+        let earlier_deliveries: u64 = earlier.map(|event| event.deliveries).sum();
+
+        let event = Refused {
+            id: report.event_id.clone(),
+            rule: report.rule.clone(),
+            client: report.client.clone(),
+            reason: report.rejected.clone(),
+            request: report.request.clone(),
+            request_id: report.request_id.clone(),
+            deliveries: earlier_deliveries + 1,
+            last_at_us: now.0.saturating_sub(report.ago_us),
         };
-        let deliveries = self.events.extract_if(.., is_it).map(|it| it.deliveries).sum::<u64>() + 1;
-        let last_at_us = now.0.saturating_sub(ago_us);
-        self.events.insert(
-            0,
-            Refused { id, rule, client, reason, request, request_id, deliveries, last_at_us },
-        );
+        self.events.insert(0, event);
     }
 
     fn count(&mut self, rule: &str, reason: &str, count: u64) {
-        if let Some(known) = self.counts.get_mut(rule).and_then(|it| it.get_mut(reason)) {
+        if let Some(known) = self.counts.get_mut(rule).and_then(|reasons| reasons.get_mut(reason)) {
             *known += count;
         } else if self.counts.values().map(BTreeMap::len).sum::<usize>() < COUNTS_MAX {
             self.counts.entry(rule.to_owned()).or_default().insert(reason.to_owned(), count);
@@ -140,19 +150,22 @@ impl Refusals {
 
     /// Drops old and surplus events from the list of refused webhooks. Each pair of rule and reason gets an equal
     /// share of the list, so a flood of one pair cannot hide another.
-    fn tidy(&mut self, now: StoreTime) {
-        self.events.retain(|it| now.0.saturating_sub(it.last_at_us) <= LISTED_US);
-        self.events.sort_by_key(|it| Reverse(it.last_at_us));
-        let mut newer = BTreeMap::new();
-        let rank = |it: Refused| {
-            let newer = newer.entry((it.rule.clone(), it.reason.clone())).or_insert(0);
-            *newer += 1;
-            (*newer, it)
-        };
-        let mut ranked: Vec<_> = self.events.drain(..).map(rank).collect();
+    fn trim(&mut self, now: StoreTime) {
+        self.events.retain(|event| now.0.saturating_sub(event.last_at_us) <= LISTED_US);
+        self.events.sort_by_key(|event| Reverse(event.last_at_us));
+
+        // Rank each event among those with its rule and reason. The latest one has rank 1.
+        let mut last_ranks = BTreeMap::new();
+        let mut ranked = Vec::with_capacity(self.events.len());
+        for event in self.events.drain(..) {
+            let rank = last_ranks.entry((event.rule.clone(), event.reason.clone())).or_insert(0);
+            *rank += 1;
+            ranked.push((*rank, event));
+        }
+
         ranked.sort_by_key(|(rank, _)| *rank);
-        self.events.extend(ranked.into_iter().take(EVENTS_MAX).map(|(_, it)| it));
-        self.events.sort_by_key(|it| Reverse(it.last_at_us));
+        self.events.extend(ranked.into_iter().take(EVENTS_MAX).map(|(_, event)| event));
+        self.events.sort_by_key(|event| Reverse(event.last_at_us));
     }
 }
 
@@ -166,7 +179,7 @@ mod tests {
             &Observation { event_id, rule, rejected, ..Observation::default() },
             StoreTime(at_us),
         );
-        list.tidy(StoreTime(at_us));
+        list.trim(StoreTime(at_us));
     }
 
     #[test]

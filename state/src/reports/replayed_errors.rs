@@ -45,8 +45,12 @@ pub struct Replays {
 }
 
 impl Replays {
-    fn is_of(&self, namespace: &str, rule: &str, status: u16) -> bool {
-        self.status == status && self.rule == rule && self.namespace == namespace
+    fn empty(namespace: &str, rule: &str, status: u16) -> Self {
+        Self { namespace: namespace.to_owned(), rule: rule.to_owned(), status, ..Self::default() }
+    }
+
+    fn is_same_group(&self, other: &Self) -> bool {
+        self.status == other.status && self.rule == other.rule && self.namespace == other.namespace
     }
 
     fn changed_at(&self) -> StoreTime {
@@ -59,9 +63,14 @@ impl Replays {
         }
         self.count = self.count.saturating_add(later.count);
         self.last_at_us = self.last_at_us.max(later.last_at_us);
-        let is_new_run = later.run_at_us > self.run_at_us.saturating_add(GAP_MAX_US)
-            || (later.run > 0 && self.rerun_at_us > self.run_at_us);
-        self.run = later.run.saturating_add(if is_new_run { 0 } else { self.run });
+
+        // A long gap ends a burst. So does an operator who lets the keys run again.
+        let follows_gap = later.run_at_us > self.run_at_us.saturating_add(GAP_MAX_US);
+        let follows_rerun = later.run > 0 && self.rerun_at_us > self.run_at_us;
+        if follows_gap || follows_rerun {
+            self.run = 0;
+        }
+        self.run = self.run.saturating_add(later.run);
         self.run_at_us = self.run_at_us.max(later.run_at_us);
         self.rerun_at_us = self.rerun_at_us.max(later.rerun_at_us);
     }
@@ -72,12 +81,11 @@ struct Groups(Vec<Replays>);
 
 impl Groups {
     fn add(&mut self, later: &Replays) {
-        let is_same =
-            |group: &&mut Replays| group.is_of(&later.namespace, &later.rule, later.status);
-        if let Some(group) = self.0.iter_mut().find(is_same) {
+        if let Some(group) = self.0.iter_mut().find(|group| group.is_same_group(later)) {
             group.add(later);
             return;
         }
+
         if self.0.len() >= GROUPS_MAX {
             self.0.sort_by_key(Replays::changed_at);
             self.0.remove(0);
@@ -115,18 +123,17 @@ pub struct ReplayedErrors {
 impl ReplayedErrors {
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
         self.note_runs(now, notes);
+
         for (who, status) in notes.iter().filter_map(Note::replay) {
             if !is_error_or_redirect(status) {
                 continue;
             }
+
             let replay = Replays {
-                namespace: who.namespace.clone(),
-                rule: who.rule.clone(),
-                status,
                 count: 1,
                 first_at_us: now.0,
                 last_at_us: now.0,
-                ..Replays::default()
+                ..Replays::empty(&who.namespace, &who.rule, status)
             };
             self.groups.add(&[], now, |groups| groups.add(&replay));
         }
@@ -136,15 +143,14 @@ impl ReplayedErrors {
         for who in notes.iter().filter_map(Note::completion) {
             let mut runs = self.runs.lock();
             let run = runs.note(&who.namespace, &who.rule, who.error_status, now);
-            if let Some(status) = who.error_status.filter(|_| run > 0) {
-                let (namespace, rule) = (who.namespace.clone(), who.rule.clone());
+
+            if run > 0
+                && let Some(status) = who.error_status
+            {
                 let errors = Replays {
-                    namespace,
-                    rule,
-                    status,
                     run,
                     run_at_us: now.0,
-                    ..Replays::default()
+                    ..Replays::empty(&who.namespace, &who.rule, status)
                 };
                 self.groups.add(&[], now, |groups| groups.add(&errors));
             }
@@ -153,8 +159,7 @@ impl ReplayedErrors {
 
     /// Records that an operator has let the keys of `rule` that stored the error `status` run again.
     pub fn note_rerun(&self, now: StoreTime, namespace: &str, rule: &str, status: u16) {
-        let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
-        let rerun = Replays { namespace, rule, status, rerun_at_us: now.0, ..Replays::default() };
+        let rerun = Replays { rerun_at_us: now.0, ..Replays::empty(namespace, rule, status) };
         self.groups.add(&[], now, |groups| groups.add(&rerun));
     }
 

@@ -23,10 +23,11 @@ impl Statistics {
         namespace: &str,
         (unkeyed, state_failures): (u64, u64),
     ) {
-        for (result, requests) in
-            [(RequestResult::Unkeyed, unkeyed), (RequestResult::StateUnavailable, state_failures)]
-        {
-            let names = [namespace, NO_RULE, OTHERS];
+        let names = [namespace, NO_RULE, OTHERS];
+        let counts =
+            [(RequestResult::Unkeyed, unkeyed), (RequestResult::StateUnavailable, state_failures)];
+
+        for (result, requests) in counts {
             self.add(seconds(now), names, Statistic::Result(result), requests.min(UNGUARDED_MAX));
         }
     }

@@ -4,8 +4,7 @@
 //! never compete for an entry. Cardinality is bounded: clients over the limit count under their rule's [`OTHERS`], and
 //! rules over the limit under [`NO_RULE`].
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use latchkey_core::time::StoreTime;
@@ -15,46 +14,18 @@ use parking_lot::{Mutex, MutexGuard};
 use super::hours::{self, Hour};
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
-use super::{NO_RULE, Names, Note, OTHERS, Sources, Statistic, Width, kept, seconds};
+use super::span::{SPAN, Span};
+use super::{NO_RULE, Names, Note, OTHERS, Sources, Statistic, kept, seconds};
 use crate::tables::buffered::Buffered;
 use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
-/// The most pairs of rule and client that are counted separately in a minute. Pairs with a rejection get a second quota
-/// of the same size.
-pub const PAIRS_MAX: usize = 512;
-
-/// How many of the [`PAIRS_MAX`] rows of statistics are for single clients. The rest is for each rule's overflow row,
-/// [`OTHERS`].
-const NAMED_MAX: usize = PAIRS_MAX - 64;
-
-/// The most namespaces whose sources are kept in a minute.
-const NAMESPACES_MAX: usize = 256;
-
 /// The most minutes of statistics in memory. Hardly anything is counted while the store is down.
 pub const SPANS_MAX: usize = 10;
-
-/// The store keeps statistics by whole minutes, each in parts of ten seconds.
-const SPAN: Width = Width::Minute;
-const PART: Width = Width::TenSeconds;
-const PARTS: usize = (SPAN.seconds() / PART.seconds()) as usize;
 
 /// The most requests without a claim that a worker can report in one call. It is far more than a worker can handle
 /// between two calls.
 pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
-
-/// One counter for each `Statistic`, indexed by the statistic's position.
-type Numbers = [u64; Statistic::COUNT];
-
-/// The request statistics of one rule and client in one minute.
-#[derive(Debug)]
-struct Tally {
-    parts: [Numbers; PARTS],
-    /// The counts that have already been added to the hourly totals.
-    in_hour: Numbers,
-}
-
-type ByName<T> = HashMap<Arc<str>, T>;
 
 /// This server's request statistics, which it counts in memory and flushes to the store.
 #[derive(Debug)]
@@ -69,22 +40,6 @@ pub struct Statistics {
     /// An id that separates this server's stored statistics from other servers', and from its own before a restart.
     server: u64,
 }
-
-/// This server's counts in one minute, by namespace, rule and client.
-#[derive(Debug, Default)]
-struct Span {
-    namespaces: ByName<ByName<ByName<Box<Tally>>>>,
-    sources: ByName<Sources>,
-    pairs: usize,
-    /// How many pairs of rule and client use the extra quota of rows for clients with a rejected request.
-    rejected: usize,
-    /// Whether the minute's counts have changed since the last write.
-    changed: bool,
-    /// Whether a flush has taken this minute with any client in it.
-    has_flushed_clients: bool,
-}
-
-// === impl Statistics ===
 
 impl Default for Statistics {
     fn default() -> Self {
@@ -107,8 +62,8 @@ impl Statistics {
     /// If the store cannot be reached.
     pub async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
         let _only_flush = self.flushing.lock().await;
-        loop {
-            let Some((start_s, text)) = self.changed(driver.moment().now) else { return Ok(()) };
+
+        while let Some((start_s, text)) = self.take_changed_minute(driver.moment().now) {
             let written = kept::write(driver, self.server, start_s, text).await;
             if let Err(error) = written {
                 if let Some(span) = self.lock().get_mut(&start_s) {
@@ -117,12 +72,13 @@ impl Statistics {
                 return Err(error);
             }
         }
+        Ok(())
     }
 
     /// Whether the store has none of the requests that this server has counted.
     pub fn awaits_first_flush(&self) -> bool {
         let spans = self.lock();
-        spans.values().any(|span| span.pairs > 0)
+        spans.values().any(Span::has_clients)
             && !spans.values().any(|span| span.has_flushed_clients)
     }
 
@@ -136,14 +92,16 @@ impl Statistics {
 
     /// Takes one minute of statistics with unflushed changes, and returns its start time and encoded totals. Also
     /// adds the new counts to the hourly totals.
-    fn changed(&self, now: StoreTime) -> Option<(u64, String)> {
+    fn take_changed_minute(&self, now: StoreTime) -> Option<(u64, String)> {
         let mut spans = self.lock();
         let (start_s, span) = spans.iter_mut().find(|(_, span)| span.changed)?;
-        (span.changed, span.has_flushed_clients) = (false, span.pairs > 0);
+        span.changed = false;
+        span.has_flushed_clients = span.has_clients();
+
         let text = span.text();
         self.hours.add(&hours::subject(*start_s), now, |hour| {
             hour.minute_bytes_max = hour.minute_bytes_max.max(text.len());
-            span.add_news_to(hour);
+            span.add_increments_to(hour);
         });
         Some((*start_s, text))
     }
@@ -154,28 +112,29 @@ impl Statistics {
             return;
         }
         self.count_for_metrics(notes, &[]);
+
         let at_s = seconds(now);
         let mut spans = self.lock();
-        let span = self.open(&mut spans, at_s);
-        for note @ Note { counted, what, .. } in notes {
-            let (names, time) = match counted {
+        let span = self.span_at(&mut spans, at_s);
+        for note in notes {
+            let (who, latency, upstream_failure) = match &note.counted {
                 CountedOperation::Claim(who) => {
-                    (who.names(), Some(Statistic::ClaimTime(bucket(took))))
+                    (who, Some(Statistic::ClaimTime(bucket(took))), None)
                 }
-                CountedOperation::Complete(who, _) => {
-                    (who.names(), Some(Statistic::CompleteTime(bucket(took))))
+                CountedOperation::Complete { who, upstream_failure } => {
+                    (who, Some(Statistic::CompleteTime(bucket(took))), *upstream_failure)
                 }
-                CountedOperation::Fail(who, _) => (who.names(), None),
+                CountedOperation::Fail { who, upstream_failure } => (who, None, *upstream_failure),
                 CountedOperation::Other => continue,
             };
-            for what in [*what, note.detail(), time].into_iter().flatten() {
-                span.add(at_s, names, what, 1);
+
+            for what in [note.what, note.detail(), latency].into_iter().flatten() {
+                span.add(at_s, who.names(), what, 1);
             }
-            if let CountedOperation::Complete(who, Some(failure))
-            | CountedOperation::Fail(who, Some(failure)) = counted
-                && what.is_some()
+            if let Some(failure) = upstream_failure
+                && note.what.is_some()
             {
-                span.add(at_s, who.names(), *failure, 1);
+                span.add(at_s, who.names(), failure, 1);
             }
         }
     }
@@ -184,8 +143,10 @@ impl Statistics {
     pub(crate) fn note_waits(&self, now: StoreTime, notes: &[Note]) {
         for note in notes {
             let Some((who, what)) = note.seen_by_client() else { continue };
-            for what in [Some(what), note.detail()].into_iter().flatten() {
-                self.add(seconds(now), who.names(), what, 1);
+
+            self.add(seconds(now), who.names(), what, 1);
+            if let Some(detail) = note.detail() {
+                self.add(seconds(now), who.names(), detail, 1);
             }
         }
     }
@@ -201,13 +162,10 @@ impl Statistics {
                 IncidentKind::UnknownResult => Statistic::UnknownResults,
                 IncidentKind::SuspectedDuplicate => Statistic::Duplicates,
             };
-            self.add(
-                seconds(now),
-                [&incident.namespace, &incident.rule, &incident.client],
-                what,
-                1,
-            );
+            let names: Names<'_> = [&incident.namespace, &incident.rule, &incident.client];
+            self.add(seconds(now), names, what, 1);
         }
+
         self.count_for_metrics(&[], incidents);
     }
 
@@ -216,9 +174,11 @@ impl Statistics {
     pub(crate) fn count_for_metrics(&self, notes: &[Note], incidents: &[Incident]) {
         for Note { counted, what, .. } in notes {
             if let CountedOperation::Claim(who) = counted {
-                self.incidents.claim(&who.rule, what.is_some_and(|it| GRANTED.contains(&it)));
+                let is_granted = what.is_some_and(|what| GRANTED.contains(&what));
+                self.incidents.claim(&who.rule, is_granted);
             }
         }
+
         for incident in incidents {
             self.incidents.add(incident);
         }
@@ -236,7 +196,7 @@ impl Statistics {
 
     /// Counts `what` another `n` times, at `at_s` by the store's clock.
     pub fn add(&self, at_s: u64, names: Names<'_>, what: Statistic, n: u64) {
-        self.open(&mut self.lock(), at_s).add(at_s, names, what, n);
+        self.span_at(&mut self.lock(), at_s).add(at_s, names, what, n);
     }
 
     /// Changes the sources of the minute that `at_s` is in.
@@ -246,13 +206,7 @@ impl Statistics {
         namespace: &str,
         change: impl FnOnce(&mut Sources),
     ) {
-        let mut spans = self.lock();
-        let span = self.open(&mut spans, at_s);
-        if span.sources.len() < NAMESPACES_MAX || span.sources.contains_key(namespace) {
-            span.namespaces.entry(Arc::from(namespace)).or_default();
-            change(span.sources.entry(Arc::from(namespace)).or_default());
-            span.changed = true;
-        }
+        self.span_at(&mut self.lock(), at_s).with_sources(namespace, change);
     }
 
     /// Counts a gateway's requests without a claim: those without a key, and those that could not
@@ -263,113 +217,29 @@ impl Statistics {
         namespace: &str,
         (unkeyed, state_failures): (u64, u64),
     ) {
-        let (at_s, names) = (seconds(now), [namespace, NO_RULE, OTHERS]);
+        let at_s = seconds(now);
+        let names = [namespace, NO_RULE, OTHERS];
+
         // Cap the reported request counts. The cap is more than any gateway can count between two calls to the server.
-        let counted = |n: u64| n.min(UNGUARDED_MAX);
-        self.add(at_s, names, Statistic::Unkeyed, counted(unkeyed));
-        self.add(at_s, names, Statistic::StateFailures, counted(state_failures));
+        self.add(at_s, names, Statistic::Unkeyed, unkeyed.min(UNGUARDED_MAX));
+        self.add(at_s, names, Statistic::StateFailures, state_failures.min(UNGUARDED_MAX));
     }
 
     /// The counters of the minute that `at_s` is in. At [`SPANS_MAX`], a new minute evicts the oldest.
-    fn open<'s>(&self, spans: &'s mut BTreeMap<u64, Span>, at_s: u64) -> &'s mut Span {
+    fn span_at<'s>(&self, spans: &'s mut BTreeMap<u64, Span>, at_s: u64) -> &'s mut Span {
         let start_s = SPAN.start(at_s);
-        if !spans.contains_key(&start_s)
-            && spans.len() >= SPANS_MAX
-            && spans.pop_first().is_some_and(|(_, oldest)| oldest.changed)
-        {
-            self.dropped_minutes.count_one();
+
+        if !spans.contains_key(&start_s) && spans.len() >= SPANS_MAX {
+            let evicted = spans.pop_first();
+            if evicted.is_some_and(|(_, oldest)| oldest.changed) {
+                self.dropped_minutes.count_one();
+            }
         }
+
         spans.entry(start_s).or_default()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Span>> {
         self.spans.lock()
-    }
-}
-
-// === impl Span ===
-
-impl Span {
-    fn add(&mut self, at_s: u64, names: Names<'_>, what: Statistic, n: u64) {
-        if n == 0 {
-            return;
-        }
-        let part = usize::try_from(at_s % SPAN.seconds() / PART.seconds()).unwrap_or(0);
-        let is_further =
-            self.pairs >= NAMED_MAX && self.rejected < PAIRS_MAX && what.needs_client();
-        let names @ [namespace, rule, client] = if is_further { names } else { self.place(names) };
-        if !self.has(names) {
-            *if is_further { &mut self.rejected } else { &mut self.pairs } += 1;
-            let rules = self.namespaces.entry(Arc::from(namespace)).or_default();
-            let clients = rules.entry(Arc::from(rule)).or_default();
-            clients
-                .insert(Arc::from(client), Box::new(Tally { parts: [[0; _]; _], in_hour: [0; _] }));
-        }
-        let tally =
-            self.namespaces.get_mut(namespace).and_then(|it| it.get_mut(rule)?.get_mut(client));
-        let count =
-            tally.and_then(|it| it.parts.get_mut(part)).and_then(|it| it.get_mut(what.position()));
-        if let Some(count) = count {
-            *count = count.saturating_add(n);
-            self.changed = true;
-        }
-    }
-
-    /// The row that counts a namespace, rule and client: their own, or an overflow row if the minute has too many rows.
-    fn place<'n>(&self, names @ [namespace, rule, _]: Names<'n>) -> Names<'n> {
-        if self.has(names) || self.pairs < NAMED_MAX {
-            names
-        } else if self.has([namespace, rule, OTHERS]) || self.pairs < PAIRS_MAX - 1 {
-            [namespace, rule, OTHERS]
-        } else {
-            ["", NO_RULE, OTHERS]
-        }
-    }
-
-    fn has(&self, [namespace, rule, client]: Names<'_>) -> bool {
-        self.namespaces.get(namespace).and_then(|it| it.get(rule)?.get(client)).is_some()
-    }
-
-    /// Adds the statistics that were counted since the last call to the hourly totals in `hour`.
-    fn add_news_to(&mut self, hour: &mut Hour) {
-        for (namespace, rules) in &mut self.namespaces {
-            for (rule, clients) in rules {
-                for (client, tally) in clients {
-                    let news = tally.take_news();
-                    if !news.is_empty() {
-                        hour.add([namespace, rule, client], news);
-                    }
-                }
-            }
-        }
-        hour.trim();
-    }
-
-    fn text(&self) -> String {
-        let mut pairs = Vec::new();
-        for (namespace, rules) in &self.namespaces {
-            pairs.push(kept::heading(namespace, self.sources.get(namespace)));
-            for (rule, clients) in rules {
-                pairs.extend(
-                    clients.iter().map(|(client, tally)| kept::pair(rule, client, &tally.parts)),
-                );
-            }
-        }
-        kept::text(&pairs)
-    }
-}
-
-impl Tally {
-    /// Takes the counts that are not in the hourly totals yet, as pairs of a statistic's id and its increase.
-    fn take_news(&mut self) -> Vec<(u8, u64)> {
-        let mut news = Vec::new();
-        for (position, in_hour) in self.in_hour.iter_mut().enumerate() {
-            let total = self.parts.iter().map(|part| part[position]).fold(0, u64::saturating_add);
-            if total > *in_hour {
-                news.push((position as u8, total - *in_hour));
-                *in_hour = total;
-            }
-        }
-        news
     }
 }

@@ -43,15 +43,17 @@ impl Hour {
     /// Adds counts, keyed by each statistic's numeric id, to the row for the namespace, rule and client in `names`.
     /// Call [`Self::trim`] after the last row.
     pub(super) fn add(&mut self, names: Names<'_>, numbers: impl IntoIterator<Item = (u8, u64)>) {
-        let found =
-            self.rows.binary_search_by(|row| row.names.each_ref().map(String::as_str).cmp(&names));
-        let place = found.unwrap_or_else(|place| {
-            self.rows
-                .insert(place, Row { names: names.map(str::to_owned), numbers: BTreeMap::new() });
-            place
-        });
+        let index = match self.rows.binary_search_by(|row| row.names().cmp(&names)) {
+            Ok(index) => index,
+            Err(index) => {
+                let row = Row { names: names.map(str::to_owned), numbers: BTreeMap::new() };
+                self.rows.insert(index, row);
+                index
+            }
+        };
+
         for (position, number) in numbers {
-            let sum = self.rows[place].numbers.entry(position).or_default();
+            let sum = self.rows[index].numbers.entry(position).or_default();
             *sum = sum.saturating_add(number);
         }
     }
@@ -59,13 +61,14 @@ impl Hour {
     /// Merges surplus clients into overflow rows. The clients with the most errors keep their own rows, and then the
     /// busiest ones. No sum changes.
     pub(super) fn trim(&mut self) {
-        let mut named: Vec<_> = self.rows.extract_if(.., |row| row.names[2] != OTHERS).collect();
+        let mut named: Vec<_> = self.rows.extract_if(.., |row| row.client() != OTHERS).collect();
         named.sort_by_cached_key(|row| Reverse(row.weight()));
-        for (rank, Row { names: [namespace, rule, client], numbers }) in
-            named.into_iter().enumerate()
-        {
-            self.add([&namespace, &rule, if rank < NAMED_MAX { &client } else { OTHERS }], numbers);
+        for (rank, row) in named.into_iter().enumerate() {
+            let [namespace, rule, client] = &row.names;
+            let client = if rank < NAMED_MAX { client } else { OTHERS };
+            self.add([namespace, rule, client], row.numbers);
         }
+
         // Merge surplus rows into one overflow row, because gateways can report any number of rules.
         for row in self.rows.split_off(self.rows.len().min(PAIRS_MAX)) {
             self.add(["", NO_RULE, OTHERS], row.numbers);
@@ -74,8 +77,18 @@ impl Hour {
 }
 
 impl Row {
+    fn names(&self) -> Names<'_> {
+        self.names.each_ref().map(String::as_str)
+    }
+
+    fn client(&self) -> &str {
+        &self.names[2]
+    }
+
+    /// The sort key for [`Hour::trim`]: the sum of the rejections, and then the sum of all counts.
     fn weight(&self) -> (u64, u64) {
-        let (mut rejections, mut all) = (0_u64, 0_u64);
+        let mut rejections = 0_u64;
+        let mut all = 0_u64;
         for (position, number) in &self.numbers {
             if Statistic::at((*position).into()).is_some_and(Statistic::needs_client) {
                 rejections = rejections.saturating_add(*number);
@@ -92,8 +105,8 @@ impl Mergeable for Hour {
 
     fn merge(&mut self, later: &Self, _: StoreTime) {
         self.minute_bytes_max = self.minute_bytes_max.max(later.minute_bytes_max);
-        for Row { names, numbers } in &later.rows {
-            self.add(names.each_ref().map(String::as_str), numbers.clone());
+        for row in &later.rows {
+            self.add(row.names(), row.numbers.clone());
         }
         self.trim();
     }
@@ -121,8 +134,10 @@ pub(super) async fn read(
     let first_s = Width::Hour.start(range.start).max(Width::Hour.oldest(now));
     let end_s = range.end.min(seconds(now) + Width::Hour.seconds());
     let starts: Vec<u64> = (first_s..end_s).step_by(Width::Hour.seconds() as usize).collect();
-    let hours =
-        read_stored(driver.side_data(), starts.iter().map(|start_s| subject(*start_s))).await?;
+
+    let subjects = starts.iter().map(|start_s| subject(*start_s));
+    let hours = read_stored(driver.side_data(), subjects).await?;
+
     Ok(starts.into_iter().zip(hours).filter_map(|(start_s, hour)| Some((start_s, hour?))).collect())
 }
 
@@ -137,8 +152,10 @@ pub async fn each_hour(
 ) -> Result<(), StoreError> {
     for (at_s, hour) in read(driver, range).await? {
         for Row { names: [namespace, rule, client], numbers } in &hour.rows {
-            let count = |(&position, &number)| Count { part: 0, position, number };
-            let counts: Vec<_> = numbers.iter().map(count).collect();
+            let counts: Vec<_> = numbers
+                .iter()
+                .map(|(&position, &number)| Count { part: 0, position, number })
+                .collect();
             visit(Counted { at_s, namespace, rule, client, counts: &counts });
         }
     }

@@ -40,6 +40,7 @@ impl Incidents {
         if let Some(counts) = rules.get_mut(rule) {
             return change(counts);
         }
+
         let rule = if rules.len() < RULES_MAX { rule } else { NO_RULE };
         change(rules.entry(rule.to_owned()).or_default());
     }

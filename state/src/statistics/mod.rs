@@ -17,8 +17,10 @@ mod hours;
 mod incidents;
 mod kept;
 mod note;
+mod query;
 mod results;
 mod sources;
+mod span;
 #[cfg(test)]
 mod tests;
 
@@ -32,14 +34,15 @@ use crate::collections::{HOURS_KEPT_US, STATISTICS_KEPT_US};
 
 pub use crate::incidents::{NO_RULE, RULES_MAX};
 pub use counted::Counted;
-pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
+pub use gathered::{SPANS_MAX, Statistics};
 pub use hours::each_hour;
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
-pub use kept::{Entry, StoredSources, each, each_entry, read};
 pub(crate) use note::{CountedOperation, Note, Waiting, Who, is_not_done_without_error};
+pub use query::{Entry, StoredSources, each, each_entry, read};
 pub(crate) use results::{Report, ResultCount};
 pub use sources::{MissKind, Sources, WorkerActivity};
+pub use span::PAIRS_MAX;
 
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use latchkey_core::budget::Scope;
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
-    Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
+    Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::{Sealed, Strangers, Subject};
 use latchkey_core::transition::stored_error::is_other_error;
@@ -16,9 +16,12 @@ use super::{Names, Statistic};
 /// The statistics that count granted claims.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
 
-/// The length of an encrypted outcome that has nothing but a status: 5 bytes, and the cipher's tag. The server cannot
-/// decrypt it, so this is a guess for the seconds until the gateway reports: see `Sums::true_replays`.
-const SEALED_STATUS_BYTES: usize = 5 + 16;
+/// The protobuf encoding of an outcome with only a status: the outcome's tag and length, the
+/// status's tag, and two bytes for the status.
+const STATUS_ONLY_PLAINTEXT_BYTES: usize = 5;
+
+/// What ChaCha20-Poly1305 adds to the length of a plaintext.
+const AUTHENTICATION_TAG_BYTES: usize = 16;
 
 /// The details of an operation that statistics need. They are kept while the store applies the operation.
 #[derive(Debug)]
@@ -26,9 +29,9 @@ pub(crate) enum CountedOperation {
     /// A claim.
     Claim(Who),
     /// A final outcome, and how the upstream failed if it did.
-    Complete(Who, Option<Statistic>),
+    Complete { who: Who, upstream_failure: Option<Statistic> },
     /// An execution that ended without a final outcome, and how the upstream failed if it did.
-    Fail(Who, Option<Statistic>),
+    Fail { who: Who, upstream_failure: Option<Statistic> },
     /// An operation that the statistics ignore.
     Other,
 }
@@ -46,7 +49,8 @@ pub(crate) struct Who {
     pub(crate) request_id: String,
     pub(crate) ttl_us: u64,
     pub(crate) held_ttl_us: u64,
-    pub(crate) strangers: Option<Strangers>,
+    /// The rule's limits, if the sender may be unauthenticated.
+    pub(crate) unauthenticated: Option<Strangers>,
     /// The status of a final error other than a declined payment, or of an attempt that was not done.
     pub(crate) error_status: Option<u16>,
     pub(crate) is_not_done_without_error: bool,
@@ -80,53 +84,64 @@ pub(crate) struct Note {
 impl CountedOperation {
     /// Extracts the details of `operation` that statistics need.
     pub(crate) fn of(operation: &Operation) -> Self {
-        match &operation.event {
-            Event::Filter { event, .. } => match event {
-                FilterEvent::Claim(claim) => {
-                    let Subject { key, label, request, request_id, .. } = &claim.subject;
-                    // A rule without the setting `store.request` stores no request details, so omit even the key's
-                    // prefix.
-                    let key = if request.is_empty() { "" } else { key };
-                    Self::Claim(Who {
-                        key_start: key_start(key).to_owned(),
-                        label: label.clone(),
-                        request: request.clone(),
-                        request_id: request_id.clone(),
-                        ttl_us: claim.terms.ttl_us,
-                        held_ttl_us: claim.terms.held_ttl_us,
-                        strangers: claim.terms.strangers,
-                        ..Who::of(operation.identity, &claim.subject)
-                    })
-                }
-                FilterEvent::Complete { ticket, outcome } => {
-                    // Do not flag error responses that need no operator: the upstream is expected to reject forged
-                    // webhooks, and a `one_at_a_time` rule never replays an error to a retry.
-                    let is_error = is_other_error(outcome)
-                        && !ticket.terms.allows_forged_events()
-                        && !ticket.subject.is_session;
-                    let error_status = is_error.then_some(outcome.status);
-                    let who = Who {
-                        error_status,
-                        is_not_done_without_error: is_not_done_without_error(Ok(outcome)),
-                        ..Who::of(operation.identity, &ticket.subject)
-                    };
-                    Self::Complete(who, upstream_error(Some(outcome.status)))
-                }
-                // Skip a failure that came after the timeout: the timeout has already counted as the failure.
-                FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
-                FilterEvent::Fail(fail) => {
-                    let error_status = fail.status.filter(|_| fail.kind == FailKind::NotDone);
-                    let who = Who {
-                        error_status,
-                        is_not_done_without_error: is_not_done_without_error(Err(fail)),
-                        ..Who::of(operation.identity, &fail.subject)
-                    };
-                    Self::Fail(who, failure(fail))
-                }
-                FilterEvent::Renew(_) => Self::Other,
-            },
-            Event::Operator { .. } => Self::Other,
+        let Event::Filter { event, .. } = &operation.event else {
+            return Self::Other;
+        };
+
+        match event {
+            FilterEvent::Claim(claim) => Self::of_claim(operation.identity, claim),
+            FilterEvent::Complete { ticket, outcome } => {
+                Self::of_completion(operation.identity, ticket, outcome)
+            }
+            // Skip a failure that came after the timeout: the timeout has already counted as the failure.
+            FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
+            FilterEvent::Fail(fail) => Self::of_failure(operation.identity, fail),
+            FilterEvent::Renew(_) => Self::Other,
         }
+    }
+
+    fn of_claim(identity: Identity, claim: &Claim) -> Self {
+        let Subject { key, label, request, request_id, .. } = &claim.subject;
+        // A rule without the setting `store.request` stores no request details, so omit even the key's
+        // prefix.
+        let key = if request.is_empty() { "" } else { key };
+
+        Self::Claim(Who {
+            key_start: key_start(key).to_owned(),
+            label: label.clone(),
+            request: request.clone(),
+            request_id: request_id.clone(),
+            ttl_us: claim.terms.ttl_us,
+            held_ttl_us: claim.terms.held_ttl_us,
+            unauthenticated: claim.terms.strangers,
+            ..Who::of(identity, &claim.subject)
+        })
+    }
+
+    fn of_completion(identity: Identity, ticket: &Ticket, outcome: &Sealed) -> Self {
+        // Do not flag error responses that need no operator: the upstream is expected to reject forged
+        // webhooks, and a `one_at_a_time` rule never replays an error to a retry.
+        let is_error = is_other_error(outcome)
+            && !ticket.terms.allows_forged_events()
+            && !ticket.subject.is_session;
+
+        let who = Who {
+            error_status: is_error.then_some(outcome.status),
+            is_not_done_without_error: is_not_done_without_error(Ok(outcome)),
+            ..Who::of(identity, &ticket.subject)
+        };
+        Self::Complete { who, upstream_failure: upstream_error(Some(outcome.status)) }
+    }
+
+    fn of_failure(identity: Identity, fail: &Fail) -> Self {
+        let error_status = if fail.kind == FailKind::NotDone { fail.status } else { None };
+
+        let who = Who {
+            error_status,
+            is_not_done_without_error: is_not_done_without_error(Err(fail)),
+            ..Who::of(identity, &fail.subject)
+        };
+        Self::Fail { who, upstream_failure: upstream_failure(fail) }
     }
 
     /// The statistic that counts this operation if it gets `reply`.
@@ -134,11 +149,13 @@ impl CountedOperation {
         match (self, reply) {
             (Self::Claim(_), Reply::Claimed(claimed)) => granted(claimed),
             (Self::Claim(_), Reply::NotClaimed(verdict)) => refused(verdict),
-            (Self::Complete(..), Reply::Reported) => Some(Statistic::Completions),
-            (Self::Fail(..), Reply::Reported) => Some(Statistic::Failures),
-            (Self::Complete(..) | Self::Fail(..), Reply::Fenced(_)) => Some(Statistic::Fenced),
+            (Self::Complete { .. }, Reply::Reported) => Some(Statistic::Completions),
+            (Self::Fail { .. }, Reply::Reported) => Some(Statistic::Failures),
+            (Self::Complete { .. } | Self::Fail { .. }, Reply::Fenced(_)) => {
+                Some(Statistic::Fenced)
+            }
             (
-                Self::Claim(_) | Self::Complete(..) | Self::Fail(..) | Self::Other,
+                Self::Claim(_) | Self::Complete { .. } | Self::Fail { .. } | Self::Other,
                 Reply::Claimed(_)
                 | Reply::NotClaimed(_)
                 | Reply::NeedsRetryToken(_)
@@ -152,6 +169,29 @@ impl CountedOperation {
                 | Reply::Void
                 | Reply::Operator(_),
             ) => None,
+        }
+    }
+
+    /// The statistic that counts a part of [`Self::counts_as`], if one applies.
+    fn detail(&self, reply: &Reply) -> Option<Statistic> {
+        if replays_only_status(reply) {
+            return Some(Statistic::StatusOnly);
+        }
+
+        match self {
+            Self::Fail { who: Who { error_status: Some(500..), .. }, .. } => {
+                Some(Statistic::NotDone5xx)
+            }
+            Self::Complete { who, .. } | Self::Fail { who, .. } => {
+                who.is_not_done_without_error.then_some(Statistic::NotDoneWithoutError)
+            }
+            Self::Claim(_) | Self::Other => {
+                let is_over_rule_budget = matches!(
+                    reply,
+                    Reply::NotClaimed(Verdict::OverBudget { scope: Scope::Rule, .. })
+                );
+                is_over_rule_budget.then_some(Statistic::OverRuleBudget)
+            }
         }
     }
 }
@@ -171,7 +211,7 @@ impl Who {
             request_id: String::new(),
             ttl_us: 0,
             held_ttl_us: 0,
-            strangers: None,
+            unauthenticated: None,
             error_status: None,
             is_not_done_without_error: false,
         }
@@ -193,31 +233,21 @@ impl Note {
         } else {
             None
         };
-        let detail = if has_only_status(reply) {
-            Some(Statistic::StatusOnly)
-        } else if matches!(
-            counted,
-            CountedOperation::Fail(Who { error_status: Some(500..), .. }, _)
-        ) {
-            Some(Statistic::NotDone5xx)
-        } else if let CountedOperation::Complete(who, _) | CountedOperation::Fail(who, _) = &counted
-        {
-            who.is_not_done_without_error.then_some(Statistic::NotDoneWithoutError)
-        } else {
-            matches!(reply, Reply::NotClaimed(Verdict::OverBudget { scope: Scope::Rule, .. }))
-                .then_some(Statistic::OverRuleBudget)
-        };
+        let detail = counted.detail(reply);
+
         Self { counted, what, stored_status, detail }
     }
 
     /// Leaves a claim's reply out of the statistics if the gateway does not pass it on to its `waiting` client.
     pub(crate) fn of_client_that(self, waiting: Waiting) -> Self {
-        let is_heard = |what: &Statistic| match waiting {
+        let Some(what) = self.what else { return self };
+
+        let counts_now = match waiting {
             Waiting::No => true,
             Waiting::IfUndecided => !matches!(what, Statistic::Conflicts | Statistic::Asking),
-            Waiting::Already => GRANTED.contains(what),
+            Waiting::Already => GRANTED.contains(&what),
         };
-        Self { what: self.what.filter(is_heard), ..self }
+        Self { what: counts_now.then_some(what), ..self }
     }
 
     /// The statistics for a `claim` whose client waited for its key's outcome, and got `result` with `status`.
@@ -227,6 +257,7 @@ impl Note {
         status: u16,
     ) -> Option<Self> {
         let CountedOperation::Claim(who) = CountedOperation::of(claim) else { return None };
+
         let what = match result {
             WaitResult::Replay => Statistic::Replays,
             WaitResult::OrderCompleted => Statistic::OrderCompleted,
@@ -239,9 +270,11 @@ impl Note {
             WaitResult::OverBudget => Statistic::OverBudget,
             WaitResult::Unspecified => return None,
         };
+
         let stored_status = (result == WaitResult::Replay).then_some(status);
         // Only a client's own retry budget answers 429, so any other status means the rule's budget.
         let is_over_rule_budget = result == WaitResult::OverBudget && status != 429;
+
         Some(Self {
             counted: CountedOperation::Claim(who),
             what: Some(what),
@@ -271,7 +304,7 @@ impl Note {
 
     /// The key, rule and client of the operation, if it has stored a final outcome.
     pub(crate) fn completion(&self) -> Option<&Who> {
-        let CountedOperation::Complete(who, _) = &self.counted else { return None };
+        let CountedOperation::Complete { who, .. } = &self.counted else { return None };
         (self.what == Some(Statistic::Completions)).then_some(who)
     }
 
@@ -280,9 +313,8 @@ impl Note {
         let what = self.what?;
         match &self.counted {
             CountedOperation::Claim(who) => Some((who, what)),
-            CountedOperation::Complete(who, failure) | CountedOperation::Fail(who, failure) => {
-                Some((who, (*failure)?))
-            }
+            CountedOperation::Complete { who, upstream_failure }
+            | CountedOperation::Fail { who, upstream_failure } => Some((who, (*upstream_failure)?)),
             CountedOperation::Other => None,
         }
     }
@@ -303,18 +335,29 @@ pub(crate) fn is_not_done_without_error(report: Result<&Sealed, &Fail>) -> bool 
     status.is_some_and(|status| meaning.is_not_done_without_error(status))
 }
 
-fn has_only_status(reply: &Reply) -> bool {
+/// Whether `reply` answers a retry with a result of which only the status was kept.
+fn replays_only_status(reply: &Reply) -> bool {
     if let Reply::NotClaimed(Verdict::Completed(outcome)) = reply {
-        return outcome.text.len() == SEALED_STATUS_BYTES;
+        return is_probably_status_only(outcome);
     }
     matches!(reply, Reply::NotClaimed(Verdict::Observed { .. }))
+}
+
+/// Guesses from its length whether `outcome` has nothing but a status. The server cannot decrypt
+/// an outcome, and no plain field says whether the response was kept.
+///
+/// The guess misses an outcome that also has a `Location`, and it matches a kept response without
+/// headers or body. It serves for the seconds until the gateway reports what its client got: see
+/// `Sums::true_replays`.
+fn is_probably_status_only(outcome: &Sealed) -> bool {
+    outcome.text.len() == STATUS_ONLY_PLAINTEXT_BYTES + AUTHENTICATION_TAG_BYTES
 }
 
 fn upstream_error(status: Option<u16>) -> Option<Statistic> {
     matches!(status, None | Some(429 | 500..)).then_some(Statistic::UpstreamErrors)
 }
 
-fn failure(fail: &Fail) -> Option<Statistic> {
+fn upstream_failure(fail: &Fail) -> Option<Statistic> {
     match fail.kind {
         // Count an unsent request only if its claim was granted, which gave it a fencing token. Otherwise the
         // gateway gave up before it tried the upstream.
@@ -329,9 +372,12 @@ fn failure(fail: &Fail) -> Option<Statistic> {
 
 /// The statistic for a granted claim. `None` if the claim was resent after a lost reply, so it counts once.
 fn granted(claimed: &Claimed) -> Option<Statistic> {
-    let first = claimed.attempt == 1;
-    let what = if first { Statistic::FirstExecutions } else { Statistic::ReExecutions };
-    (!claimed.repeated).then_some(what)
+    if claimed.repeated {
+        return None;
+    }
+
+    let is_first = claimed.attempt == 1;
+    Some(if is_first { Statistic::FirstExecutions } else { Statistic::ReExecutions })
 }
 
 fn refused(verdict: &Verdict) -> Option<Statistic> {
@@ -355,8 +401,11 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
 fn key_start(key: &str) -> &str {
     let letters = key.bytes().take_while(u8::is_ascii_lowercase).count();
     let Some((start, rest)) = key.split_at_checked(letters + 1) else { return "" };
-    let is_word = letters <= 16 && start.bytes().take(letters).any(|it| !it.is_ascii_hexdigit());
-    if is_word && start.ends_with(['-', '_', ':', '.']) && !rest.is_empty() { start } else { "" }
+
+    let may_be_hex = start.bytes().take(letters).all(|letter| letter.is_ascii_hexdigit());
+    let is_word = letters <= 16 && !may_be_hex;
+    let has_separator = start.ends_with(['-', '_', ':', '.']);
+    if is_word && has_separator && !rest.is_empty() { start } else { "" }
 }
 
 #[cfg(test)]

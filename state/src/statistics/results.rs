@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use latchkey_core::request::misses::Reason;
 use latchkey_statistics::Sums;
 
-use super::{MissKind, NO_RULE, RULES_MAX, RequestResult, Statistic, Statistics};
+use super::{MissKind, NO_RULE, Names, RULES_MAX, RequestResult, Statistic, Statistics};
 
 /// One Envoy worker's request counts for a few seconds.
 #[derive(Debug)]
@@ -40,55 +40,72 @@ pub struct RuleTotals {
 
 impl Report {
     pub(crate) fn guarded_requests(&self) -> u64 {
-        let is_guarded =
-            |count: &&ResultCount| count.rule != NO_RULE && !count.result.is_unguarded();
-        self.counts.iter().filter(is_guarded).map(|count| count.requests).sum()
+        self.counts
+            .iter()
+            .filter(|count| count.rule != NO_RULE && !count.result.is_unguarded())
+            .map(|count| count.requests)
+            .sum()
     }
 }
 
 impl Statistics {
-    /// A late report counts at a later time than `began_s`.
-    pub(crate) fn note_report(
-        &self,
-        Report { namespace, at_s, counts, misses }: &Report,
-        began_s: u64,
-    ) {
-        for count in counts {
-            let add = |what, requests| {
-                self.add(*at_s, [namespace, &count.rule, &count.client], what, requests);
-                self.with_totals(&count.rule, |totals| totals.sums.add(what, requests));
-            };
-            // Conflicts come first, because they can earn their client a row of its own.
-            add(Statistic::FoundRunning, count.conflicts);
-            for what in [Statistic::Result(count.result)].into_iter().chain(count.headline) {
-                add(what, count.requests);
-            }
-            if count.is_fixed_client {
-                self.with_sources(*at_s, namespace, |sources| {
-                    sources.add_fixed_client(&count.rule)
-                });
-            }
+    /// Counts a worker's `report`. `began_s` is its original time: the endpoint moves
+    /// [`Report::at_s`] forward if a report is late.
+    pub(crate) fn note_report(&self, report: &Report, began_s: u64) {
+        for count in &report.counts {
+            self.note_result(report, count);
         }
-        for (miss @ (kind, _), requests) in misses {
-            self.with_sources(*at_s, namespace, |sources| {
-                sources.add_miss(*at_s, miss.clone(), *requests);
-                if kind.reason == Reason::NoServer.name() {
-                    sources.passed_since_s =
-                        Some(sources.passed_since_s.unwrap_or(began_s).min(began_s));
-                }
+        for (miss, requests) in &report.misses {
+            self.note_miss(report, miss, *requests, began_s);
+        }
+    }
+
+    fn note_result(&self, report: &Report, count: &ResultCount) {
+        let names: Names<'_> = [&report.namespace, &count.rule, &count.client];
+
+        // Conflicts come first, because they can earn their client a row of its own.
+        self.add_with_totals(report.at_s, names, Statistic::FoundRunning, count.conflicts);
+        self.add_with_totals(report.at_s, names, Statistic::Result(count.result), count.requests);
+        if let Some(headline) = count.headline {
+            self.add_with_totals(report.at_s, names, headline, count.requests);
+        }
+
+        if count.is_fixed_client {
+            self.with_sources(report.at_s, &report.namespace, |sources| {
+                sources.add_fixed_client(&count.rule);
             });
-            if let Some(reason) = Reason::named(&kind.reason) {
-                self.with_totals(&kind.rule, |totals| {
-                    *totals.missed.entry(reason).or_default() += requests
-                });
-            }
         }
+    }
+
+    fn note_miss(&self, report: &Report, miss: &(MissKind, String), requests: u64, began_s: u64) {
+        let (kind, _path) = miss;
+        self.with_sources(report.at_s, &report.namespace, |sources| {
+            sources.add_miss(report.at_s, miss.clone(), requests);
+            if kind.reason == Reason::NoServer.name() {
+                let known_since_s = sources.passed_since_s.unwrap_or(began_s);
+                sources.passed_since_s = Some(known_since_s.min(began_s));
+            }
+        });
+
+        if let Some(reason) = Reason::named(&kind.reason) {
+            self.with_totals(&kind.rule, |totals| {
+                *totals.missed.entry(reason).or_default() += requests;
+            });
+        }
+    }
+
+    /// Counts `requests` both in the stored statistics and in their rule's totals for metrics.
+    fn add_with_totals(&self, at_s: u64, names: Names<'_>, what: Statistic, requests: u64) {
+        self.add(at_s, names, what, requests);
+
+        let [_namespace, rule, _client] = names;
+        self.with_totals(rule, |totals| totals.sums.add(what, requests));
     }
 
     fn with_totals(&self, rule: &str, change: impl FnOnce(&mut RuleTotals)) {
         let mut totals = self.totals.lock();
-        let rule =
-            if totals.len() < RULES_MAX || totals.contains_key(rule) { rule } else { NO_RULE };
+        let has_room = totals.len() < RULES_MAX || totals.contains_key(rule);
+        let rule = if has_room { rule } else { NO_RULE };
         change(totals.entry(rule.to_owned()).or_default());
     }
 

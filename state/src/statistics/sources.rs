@@ -72,20 +72,22 @@ impl Sources {
     pub(crate) fn add_miss(&mut self, at_s: u64, miss: (MissKind, String), requests: u64) {
         if self.misses.len() >= ENTRIES_MAX {
             keep_leading(&mut self.misses, PATHS_MAX);
-            // Only a gateway that makes up rules has this many.
+            // Only a gateway that makes up rule names still has too many counters now.
             while self.misses.len() > ENTRIES_MAX / 2 {
                 self.misses.pop_last();
             }
         }
+
         let part = at_s % Width::Minute.seconds() / Width::TenSeconds.seconds();
         self.misses.entry(miss).or_default()[part as usize] += requests;
     }
 
     pub(crate) fn add_call(&mut self, at_s: u64, node: &str, worker: u32, requests: u64) {
-        let call =
-            WorkerActivity::from([at_s, at_s, if requests > 0 { at_s } else { 0 }, requests]);
-        if let Some(known) = self.workers.get_mut(node).and_then(|workers| workers.get_mut(&worker))
-        {
+        let last_request_s = if requests > 0 { at_s } else { 0 };
+        let call = WorkerActivity { first_s: at_s, last_s: at_s, last_request_s, requests };
+
+        let known = self.workers.get_mut(node).and_then(|workers| workers.get_mut(&worker));
+        if let Some(known) = known {
             known.join(call);
         } else if self.worker_count < ENTRIES_MAX {
             self.worker_count += 1;
@@ -130,7 +132,7 @@ impl From<WorkerActivity> for [u64; 4] {
     }
 }
 
-/// JSON has only texts as keys.
+/// Stores the map of misses as a list of pairs, because a JSON object's keys must be strings.
 mod as_list {
     use serde::{Deserialize as _, Deserializer, Serializer};
 

@@ -72,7 +72,8 @@ pub(super) struct Histories(BTreeMap<String, History>);
 impl Histories {
     pub(super) fn add(&mut self, now: StoreTime, note: &Note) {
         let Some((who, what)) = note.seen_by_client() else { return };
-        let Some(history) = self.of(&who.namespace) else { return };
+        let Some(history) = self.history_mut(&who.namespace) else { return };
+
         history.add(now, what, who);
         // The server counts this retry as a replay, but the gateway has no response for it, and answers 409.
         if note.detail() == Some(Statistic::StatusOnly) {
@@ -81,17 +82,18 @@ impl Histories {
     }
 
     pub(super) fn add_errors(&mut self, now: StoreTime, namespace: &str, errors: &ResultCount) {
-        if let Some(history) = self.of(namespace) {
+        if let Some(history) = self.history_mut(namespace) {
             history.count(now, Statistic::Result(errors.result), errors.requests);
         }
     }
 
     pub(super) fn joined(&self, wanted: impl Fn(&str) -> bool, now: StoreTime) -> History {
         let mut all = History::default();
-        self.0
-            .iter()
-            .filter(|(namespace, _)| wanted(namespace))
-            .for_each(|(_, it)| all.merge(it, now));
+        for (namespace, history) in &self.0 {
+            if wanted(namespace) {
+                all.merge(history, now);
+            }
+        }
         all
     }
 
@@ -99,7 +101,7 @@ impl Histories {
         self.0.into_keys().collect()
     }
 
-    fn of(&mut self, namespace: &str) -> Option<&mut History> {
+    fn history_mut(&mut self, namespace: &str) -> Option<&mut History> {
         if !self.0.contains_key(namespace) && self.0.len() < NAMESPACES_MAX {
             self.0.insert(namespace.to_owned(), History::default());
         }
@@ -115,17 +117,21 @@ impl Mergeable for Histories {
     const KIND: &str = "history";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
-        self.0.retain(|_, it| {
-            it.merge(&History::default(), now);
-            !it.days.is_empty()
+        self.0.retain(|_, history| {
+            history.drop_expired(now);
+            !history.days.is_empty()
         });
+
         for (namespace, later) in &later.0 {
-            self.of(namespace).into_iter().for_each(|it| it.merge(later, now));
+            if let Some(history) = self.history_mut(namespace) {
+                history.merge(later, now);
+            }
         }
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
-        now.plus(if self.has_rejections() { HISTORY_DAYS } else { IDLE_DAYS } * DAY_US)
+        let days = if self.has_rejections() { HISTORY_DAYS } else { IDLE_DAYS };
+        now.plus(days * DAY_US)
     }
 
     fn delay_s(&self) -> u64 {
@@ -140,13 +146,15 @@ impl History {
     }
 
     fn has_rejections(&self) -> bool {
-        let mut counted = self
-            .days
+        if self.examples.values().any(|examples| !examples.is_empty()) {
+            return true;
+        }
+
+        self.days
             .values()
             .flat_map(BTreeMap::keys)
-            .filter_map(|position| Statistic::at(*position));
-        self.examples.values().any(|examples| !examples.is_empty())
-            || counted.any(Statistic::is_rejection)
+            .filter_map(|position| Statistic::at(*position))
+            .any(Statistic::is_rejection)
     }
 
     fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
@@ -170,7 +178,7 @@ impl History {
             count: 1,
             last_at_us: now.0,
         };
-        self.show(reason.position(), example);
+        self.insert_example(reason.position(), example);
     }
 
     fn add_latest(&mut self, identity: String) {
@@ -181,7 +189,7 @@ impl History {
         }
     }
 
-    fn show(&mut self, reason: usize, mut example: Example) {
+    fn insert_example(&mut self, reason: usize, mut example: Example) {
         let examples = self.examples.entry(reason).or_default();
         for earlier in examples.extract_if(.., |known| known.identity == example.identity) {
             example.count += earlier.count;
@@ -189,27 +197,41 @@ impl History {
             example.earlier_request_ids.extend(earlier.earlier_request_ids);
         }
         example.earlier_request_ids.truncate(EARLIER_IDS_MAX);
+
         // Always make room for the newest key among the examples, so that its count of rejections can grow.
         examples.truncate(EXAMPLES_MAX - 1);
         examples.insert(0, example);
-        examples.sort_by_key(|it| Reverse((it.last_at_us / DAY_US, it.count)));
+        examples.sort_by_key(|example| Reverse((example.last_at_us / DAY_US, example.count)));
     }
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
         for (day, numbers) in &later.days {
             let sums = self.days.entry(*day).or_default();
-            numbers.iter().for_each(|(what, n)| *sums.entry(*what).or_default() += n);
+            for (position, number) in numbers {
+                *sums.entry(*position).or_default() += number;
+            }
         }
+
         for (reason, examples) in &later.examples {
-            examples.iter().rev().for_each(|it| self.show(*reason, it.clone()));
+            for example in examples.iter().rev() {
+                self.insert_example(*reason, example.clone());
+            }
         }
+
         for identity in &later.latest {
             self.add_latest(identity.clone());
         }
-        let is_kept = |day: u64| day + HISTORY_DAYS > seconds(now) / DAY_S;
+
+        self.drop_expired(now);
+    }
+
+    fn drop_expired(&mut self, now: StoreTime) {
+        let today = seconds(now) / DAY_S;
+        let is_kept = |day: u64| day + HISTORY_DAYS > today;
+
         self.days.retain(|day, _| is_kept(*day));
         for examples in self.examples.values_mut() {
-            examples.retain(|it| is_kept(it.last_at_us / DAY_US));
+            examples.retain(|example| is_kept(example.last_at_us / DAY_US));
         }
     }
 }
@@ -223,7 +245,10 @@ mod tests {
         let days = |history: &Histories| history.until(StoreTime(0)).0 / DAY_US;
         let mut history = Histories::default();
         assert_eq!(days(&history), 3);
-        history.of("prod").unwrap().show(Statistic::Held.position(), Example::default());
+        history
+            .history_mut("prod")
+            .unwrap()
+            .insert_example(Statistic::Held.position(), Example::default());
         assert_eq!(days(&history), 90);
     }
 }

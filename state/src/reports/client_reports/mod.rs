@@ -20,7 +20,7 @@ const HISTORY_US: u64 = HISTORY_DAYS * DAY_US;
 #[derive(Debug, Default)]
 pub struct ClientReports {
     clients: Buffered<Histories>,
-    strangers_clients: Allowances,
+    unauthenticated_clients: Allowances,
     /// Limits how many distinct clients are tracked from gateways' error reports. A request that is rejected
     /// without a claim can carry any client name.
     rejected_clients: Allowances,
@@ -40,8 +40,11 @@ impl ClientReports {
     /// Adds the error counts in a gateway's `report` to each client's daily request outcomes.
     pub(crate) fn note_results(&self, now: StoreTime, report: &Report) {
         let Report { namespace, counts, .. } = report;
-        for count in counts.iter().filter(|count| count.result.is_error() && count.client != OTHERS)
-        {
+        for count in counts {
+            if !count.result.is_error() || count.client == OTHERS {
+                continue;
+            }
+
             let share = Share { namespace, rule: &count.rule, lifetime_us: HISTORY_US };
             let client = count.client.as_bytes();
             if self.rejected_clients.admit(share, client, KEYS_MAX_DEFAULT, now) {
@@ -56,11 +59,11 @@ impl ClientReports {
     fn may_have_history(&self, now: StoreTime, who: &Who) -> bool {
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: HISTORY_US };
         let client = who.client.as_bytes();
-        match who.strangers {
-            Some(_) => self.strangers_clients.admit(share, client, KEYS_MAX_DEFAULT, now),
+        match who.unauthenticated {
+            Some(_) => self.unauthenticated_clients.admit(share, client, KEYS_MAX_DEFAULT, now),
             // Only claims say whether the sender is authenticated. So skip any other operation if the quota for
             // unauthenticated clients has no room for its client.
-            None => !self.strangers_clients.excludes(share, client, KEYS_MAX_DEFAULT),
+            None => !self.unauthenticated_clients.excludes(share, client, KEYS_MAX_DEFAULT),
         }
     }
 

@@ -59,18 +59,26 @@ impl Clashes {
             clash.last_at_us = clash.last_at_us.max(earlier.last_at_us);
         }
         self.0.insert(identity, clash);
-        if self.0.len() > CLASHES_MAX {
-            // Evict the oldest key, but suspected duplicates last: they matter more than conflicts.
-            let oldest = self.0.iter().min_by_key(|(_, it)| (it.duplicates > 0, it.last_at_us));
-            oldest.map(|(identity, _)| identity.clone()).map(|it| self.0.remove(&it));
+
+        if self.0.len() > CLASHES_MAX
+            && let Some(evicted) = self.identity_to_evict()
+        {
+            self.0.remove(&evicted);
         }
+    }
+
+    /// The oldest key, but suspected duplicates last: they matter more than conflicts.
+    fn identity_to_evict(&self) -> Option<String> {
+        let (identity, _) =
+            self.0.iter().min_by_key(|(_, clash)| (clash.duplicates > 0, clash.last_at_us))?;
+        Some(identity.clone())
     }
 
     /// The rejected keys: suspected duplicates first, then the keys with the most rejections.
     pub(super) fn list(self) -> Vec<(String, Clash)> {
         let mut list: Vec<_> = self.0.into_iter().collect();
-        list.sort_by_key(|(_, it)| {
-            Reverse((it.duplicates, it.conflicts + it.mismatches, it.last_at_us))
+        list.sort_by_key(|(_, clash)| {
+            Reverse((clash.duplicates, clash.conflicts + clash.mismatches, clash.last_at_us))
         });
         list
     }
@@ -80,8 +88,10 @@ impl Mergeable for Clashes {
     const KIND: &str = "clashes";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
-        self.0.retain(|_, it| now.since(StoreTime(it.last_at_us)) <= KEPT_US);
-        later.0.iter().for_each(|(identity, clash)| self.put(identity.clone(), clash.clone()));
+        self.0.retain(|_, clash| now.since(StoreTime(clash.last_at_us)) <= KEPT_US);
+        for (identity, clash) in &later.0 {
+            self.put(identity.clone(), clash.clone());
+        }
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
@@ -89,7 +99,7 @@ impl Mergeable for Clashes {
     }
 
     fn delay_s(&self) -> u64 {
-        if self.0.values().any(|it| it.duplicates > 0) { 0 } else { 5 }
+        if self.0.values().any(|clash| clash.duplicates > 0) { 0 } else { 5 }
     }
 }
 

@@ -21,7 +21,7 @@ use clashes::Clashes;
 pub struct Conflicts {
     clashes: Buffered<Clashes>,
     keys: Buffered<Blocked>,
-    strangers_keys: Allowances,
+    unauthenticated_quota: Allowances,
 }
 
 impl Conflicts {
@@ -51,41 +51,48 @@ impl Conflicts {
         who: &Who,
         lifetime_us: u64,
     ) -> bool {
-        let Some(strangers) = who.strangers else { return true };
+        let Some(limits) = who.unauthenticated else { return true };
+
         // The quota for unauthenticated senders exempts a stuck key if its sender might be authenticated: that key is
         // never evicted, and operators need to know whether its client waits.
         let is_stuck = matches!(what, Statistic::Held | Statistic::Asking | Statistic::Exhausted);
-        let stays = !strangers.is_certain && is_stuck;
+        if is_stuck && !limits.is_certain {
+            return true;
+        }
+
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us };
-        stays || self.strangers_keys.admit(share, &who.identity.0, strangers.keys_max, now)
+        self.unauthenticated_quota.admit(share, &who.identity.0, limits.keys_max, now)
     }
 
     fn note_key(&self, now: StoreTime, what: Statistic, who: &Who) {
-        let [conflicts, mismatches] =
-            [Statistic::Conflicts, Statistic::Mismatches].map(|it| u64::from(it == what));
+        let is_mismatch = what == Statistic::Mismatches;
         let is_held = matches!(what, Statistic::Held | Statistic::Asking);
         let lifetime_us = if is_held { who.held_ttl_us } else { who.ttl_us };
-        let until_us = now.plus(lifetime_us).0;
-        let blocked = Blocked { mismatches, retries: 1 - mismatches, last_at_us: now.0, until_us };
+
         if self.may_count_for_key(now, what, who, lifetime_us) {
-            self.keys.add(&who.identity.0, now, |it| it.merge(&blocked, now));
-        }
-        if conflicts + mismatches > 0 {
-            // Omit the label of a request that reused the key: it would name an operation that never ran.
-            let label = if mismatches > 0 { String::new() } else { who.label.clone() };
-            let [namespace, rule, client] = who.names().map(str::to_owned);
-            let last_at_us = now.0;
-            let clash = Clash {
-                namespace,
-                rule,
-                client,
-                label,
-                conflicts,
-                mismatches,
-                duplicates: 0,
-                last_at_us,
+            let rejection = Blocked {
+                mismatches: u64::from(is_mismatch),
+                retries: u64::from(!is_mismatch),
+                last_at_us: now.0,
+                until_us: now.plus(lifetime_us).0,
             };
-            self.clashes.add(&[], now, |it| it.add(who.identity, clash));
+            self.keys.add(&who.identity.0, now, |blocked| blocked.merge(&rejection, now));
+        }
+
+        if is_mismatch || what == Statistic::Conflicts {
+            // Omit the label of a request that reused the key: it would name an operation that never ran.
+            let label = if is_mismatch { String::new() } else { who.label.clone() };
+            let clash = Clash {
+                namespace: who.namespace.clone(),
+                rule: who.rule.clone(),
+                client: who.client.clone(),
+                label,
+                conflicts: u64::from(!is_mismatch),
+                mismatches: u64::from(is_mismatch),
+                duplicates: 0,
+                last_at_us: now.0,
+            };
+            self.clashes.add(&[], now, |clashes| clashes.add(who.identity, clash));
         }
     }
 
@@ -94,7 +101,7 @@ impl Conflicts {
         let last_at_us = now.0;
         let clash =
             Clash { namespace, rule, client, label, duplicates: 1, last_at_us, ..Clash::default() };
-        self.clashes.add(&[], now, |it| it.add(identity, clash));
+        self.clashes.add(&[], now, |clashes| clashes.add(identity, clash));
     }
 
     pub(crate) fn dropped_clashes(&self) -> Dropped {

@@ -25,5 +25,7 @@ pub async fn payments(
     let name =
         Sha256::new().chain_update(Sha256::digest(namespace)).chain_update(order.0).finalize();
     let table = Table::<PastOrder>::new(driver.side_data(), Collection::Observed);
-    Ok(table.get(Name(name.into())).await?.map_or(0, |order| order.payments))
+
+    let past_order = table.get(Name(name.into())).await?;
+    Ok(past_order.map_or(0, |order| order.payments))
 }

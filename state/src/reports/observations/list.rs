@@ -67,7 +67,6 @@ pub struct Listed {
 impl Listed {
     pub(super) fn new(what: What, subject: &Subject, now: StoreTime) -> Self {
         let Subject { namespace, rule, client, request, request_id, .. } = subject.clone();
-        let [other_request_id, rejected, code] = Default::default();
         Self {
             what,
             namespace,
@@ -75,9 +74,9 @@ impl Listed {
             client,
             request,
             request_id,
-            other_request_id,
-            rejected,
-            code,
+            other_request_id: String::new(),
+            rejected: String::new(),
+            code: String::new(),
             resent: false,
             count: 1,
             withdrawn: 0,
@@ -94,6 +93,25 @@ impl Listed {
 /// The findings of observe mode: an entry for each request, or for all rejected requests of a client with the same path
 /// and reason.
 pub(super) type List = LatestList<Listed>;
+
+/// Which of the two stored [`List`]s is meant.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ListName {
+    /// What enforcing would have done with requests.
+    Findings,
+    /// The requests whose result observe mode cannot predict. Older servers do not read this list.
+    CannotTell,
+}
+
+impl ListName {
+    /// The list's lookup key in the write buffer, from which its name in the store is derived.
+    pub(super) const fn subject(self) -> &'static [u8] {
+        match self {
+            Self::Findings => b"",
+            Self::CannotTell => b"cannot tell",
+        }
+    }
+}
 
 // === impl What ===
 
@@ -131,6 +149,7 @@ impl List {
         let texts = [namespace, rule, client, rejected, code].map(String::as_bytes);
         let kind = [what.statistic().position() as u8, u8::from(*resent)];
         let key = framed_digest([&kind, name].into_iter().chain(texts));
+
         self.put(hex::encode(&key[..12]), listed);
     }
 
@@ -154,7 +173,10 @@ impl ListEntry for Listed {
     fn merged_with(self, later: Self) -> Self {
         let count = self.count.saturating_add(later.count);
         let withdrawn = self.withdrawn + later.withdrawn;
-        Self { count, withdrawn, ..if later.count > 0 { later } else { self } }
+
+        // A mere withdrawal does not replace the details of the last request.
+        let details = if later.count > 0 { later } else { self };
+        Self { count, withdrawn, ..details }
     }
 
     /// The list of observe mode's findings evicts rejections first: clients can cause them on any number of paths,

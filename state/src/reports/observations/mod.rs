@@ -12,7 +12,7 @@ mod tally;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::observe;
@@ -24,7 +24,8 @@ pub use latest::LISTED_MAX;
 pub use list::{Listed, What};
 pub use orders::ListedOrder;
 
-use tally::{CANNOT_TELL, Lists, Tally};
+use list::ListName;
+use tally::{Lists, Tally};
 
 use crate::statistics::Statistics;
 use crate::tables::dropped::Dropped;
@@ -61,7 +62,7 @@ impl Observations {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
-        Ok(self.0.findings.read(driver.side_data(), &[]).await?.list())
+        self.read_findings(driver, ListName::Findings).await
     }
 
     /// The last day's requests whose result observe mode cannot predict, with the reason in `rejected`.
@@ -69,7 +70,16 @@ impl Observations {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn cannot_tell(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
-        Ok(self.0.findings.read(driver.side_data(), CANNOT_TELL).await?.list())
+        self.read_findings(driver, ListName::CannotTell).await
+    }
+
+    async fn read_findings(
+        &self,
+        driver: &Driver,
+        name: ListName,
+    ) -> Result<Vec<Listed>, StoreError> {
+        let findings = self.0.findings.read(driver.side_data(), name.subject()).await?;
+        Ok(findings.list())
     }
 
     /// The orders that were paid again in the last day, the latest first.
@@ -86,7 +96,8 @@ impl Observations {
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
         let orders = self.0.orders.flush(driver.side_data(), is_last).await;
-        self.0.findings.flush(driver.side_data(), is_last).await.and(orders)
+        let findings = self.0.findings.flush(driver.side_data(), is_last).await;
+        findings.and(orders)
     }
 
     /// Stores and counts the requests that a gateway let pass in observe mode.
@@ -96,16 +107,12 @@ impl Observations {
         statistics: &Statistics,
         reported: Reported,
     ) -> Result<(), StoreError> {
-        let (namespace, now) = (&reported.namespace, driver.moment().now);
-        let mut tally = Tally {
-            lists: &self.0,
-            statistics,
-            namespace,
-            now,
-            duplicates: Vec::new(),
-            counted: BTreeSet::new(),
-        };
-        let (mut observations, mut all_runs) = (Vec::new(), Vec::new());
+        let namespace = &reported.namespace;
+        let now = driver.moment().now;
+        let mut tally = Tally::new(&self.0, statistics, namespace, now);
+
+        let mut observations = Vec::new();
+        let mut all_runs = Vec::new();
         for (observation, run) in reported.observations {
             let runs = if let Some(mut run) = run {
                 tally.add_response(&run);
@@ -115,20 +122,22 @@ impl Observations {
                 let execution = ExecutionId(fastrand::u128(1..).to_be_bytes());
                 observe::deprecated::runs(&observation, namespace, execution, now)
             };
-            tally.add_observation(
-                &observation,
-                runs.last().map(|(name, run)| (*name, &run.claim.subject)),
-            );
+
+            let key = runs.last().map(|(identity, run)| (*identity, &run.claim.subject));
+            tally.add_observation(&observation, key);
             all_runs.extend(runs);
             observations.push(observation);
         }
+
         for (rule, count) in reported.lost {
             tally.add_lost(rule, count);
         }
+
         for (identity, noted) in driver.observe(all_runs).await {
             tally.add_noted(identity, noted);
         }
         driver.bookkeeping().duplicates.note(std::mem::take(&mut tally.duplicates)).await;
+
         alike::note(driver, &tally, &observations).await
     }
 }

@@ -36,13 +36,19 @@ const REQUEST_IDS_MAX: usize = 8;
 impl ListedOrder {
     pub(super) fn of(order: &Record, now: StoreTime) -> Self {
         let Journal { base, runs } = order.journal.as_deref().cloned().unwrap_or_default();
-        let earlier =
-            base.iter().flat_map(Record::tries).filter(|tried| tried.has_stored_success());
-        let latest =
+        let earlier_payments = base
+            .iter()
+            .flat_map(Record::tries)
+            .filter(|tried| tried.has_stored_success())
+            .map(|tried| &tried.subject);
+        let latest_payments =
             runs.iter().filter(|run| run.fate() == Fate::Succeeded).map(|run| &run.claim.subject);
-        let payments = earlier.map(|tried| &tried.subject).chain(latest);
-        let request_ids =
-            payments.take(REQUEST_IDS_MAX).map(|subject| subject.request_id.clone()).collect();
+        let request_ids = earlier_payments
+            .chain(latest_payments)
+            .take(REQUEST_IDS_MAX)
+            .map(|subject| subject.request_id.clone())
+            .collect();
+
         let Subject { namespace, rule, client, label, .. } = order.subject.clone();
         let payments = order.payments() as u64;
         Self { namespace, rule, client, order: label, payments, request_ids, last_at_us: now.0 }

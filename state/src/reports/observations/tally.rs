@@ -7,22 +7,19 @@ use latchkey_core::hex;
 use latchkey_core::http::problem::Kind;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::journal::{CannotTell, ObservedRun};
-use latchkey_core::record::{ExecutionId, Subject};
+use latchkey_core::record::{ExecutionId, Record, Subject};
 use latchkey_core::time::{SECOND_US, StoreTime};
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_core::transition::observed::{Answer, Finding, Forecast, News};
 use latchkey_core::wire::state_v1::Observation;
 
-use super::list::{List, Listed, What};
+use super::list::{List, ListName, Listed, What};
 use super::orders::{ListedOrder, OrderList};
 use crate::allowances::{Allowances, Share};
 use crate::driver::Noted;
 use crate::incidents::duplicates::Duplicate;
-use crate::statistics::{Statistic, Statistics, is_not_done_without_error, seconds};
+use crate::statistics::{Names, Statistic, Statistics, is_not_done_without_error, seconds};
 use crate::tables::buffered::Buffered;
-
-/// The name of the list of requests whose result observe mode cannot predict. Older servers do not read it.
-pub(super) const CANNOT_TELL: &[u8] = b"cannot tell";
 
 /// The most duplicates of a rule in observe mode that a server lists for operators in a day. Retry budgets do
 /// not limit clients in observe mode.
@@ -33,50 +30,68 @@ const DAILY_DUPLICATES_MAX: u32 = 10_000;
 pub(super) struct Lists {
     pub(super) findings: Buffered<List>,
     pub(super) orders: Buffered<OrderList>,
-    pub(super) strangers: Allowances,
+    pub(super) unauthenticated_quota: Allowances,
     retries: Allowances,
 }
 
 /// Collects the statistics, findings and duplicates from one gateway's report of requests in observe mode.
 pub(super) struct Tally<'a> {
     pub(super) lists: &'a Lists,
-    pub(super) statistics: &'a Statistics,
+    statistics: &'a Statistics,
     pub(super) namespace: &'a str,
     pub(super) now: StoreTime,
     pub(super) duplicates: Vec<Duplicate>,
     /// The statistics already counted for each request. It counts once, even if its forecast changes.
-    pub(super) counted: BTreeSet<(ExecutionId, Statistic)>,
+    counted: BTreeSet<(ExecutionId, Statistic)>,
 }
 
-impl Tally<'_> {
-    /// Counts the findings of observe mode that need no key record: rejections and Envoy's own retries. `named` has
+impl<'a> Tally<'a> {
+    pub(super) fn new(
+        lists: &'a Lists,
+        statistics: &'a Statistics,
+        namespace: &'a str,
+        now: StoreTime,
+    ) -> Self {
+        Self { lists, statistics, namespace, now, duplicates: Vec::new(), counted: BTreeSet::new() }
+    }
+
+    /// Counts the findings of observe mode that need no key record: rejections and Envoy's own retries. `key` has
     /// the key's identity and the request's details, if the request has a record.
     pub(super) fn add_observation(
         &mut self,
         observation: &Observation,
-        named: Option<(Identity, &Subject)>,
+        key: Option<(Identity, &Subject)>,
     ) {
         let subject = observation.subject(self.namespace);
         self.count(&subject, Statistic::Observed, 1);
         if let Some(statistic) = Statistic::of_observed_headline(&observation.headline) {
             self.count(&subject, statistic, 1);
         }
+
         if !observation.rejected.is_empty() {
-            let kind = Kind::ALL.into_iter().find(|kind| kind.outcome() == observation.rejected);
-            let (rejected, code) =
-                (observation.rejected.clone(), kind.map_or("", Kind::slug).to_owned());
-            let listed = Listed { rejected, code, ..self.entry(What::Rejected, observation) };
-            self.add(&[], listed, &[Statistic::ObservedRejected, Statistic::ObservedStopped]);
+            self.add_rejection(observation);
         }
+
         if observation.resent {
             let what = if observation.may_resend { What::Allowed } else { What::Prevented };
             let listed = Listed { resent: true, ..self.entry(what, observation) };
             // Envoy also retries after a failed connection. So this is no known duplicate, but somebody should check it.
-            self.add(&observation.name, listed, &[Statistic::ObservedResent]);
-            let (identity, subject) = named.unwrap_or((Identity([0; 32]), &subject));
+            self.add_finding(&observation.name, listed, &[Statistic::ObservedResent]);
+
+            let (identity, subject) = key.unwrap_or((Identity([0; 32]), &subject));
             let at = StoreTime(self.now.0.saturating_sub(observation.ago_us));
             self.add_duplicate(identity, subject, Cause::UnknownOutcome, at, at);
         }
+    }
+
+    fn add_rejection(&self, observation: &Observation) {
+        let kind = Kind::ALL.into_iter().find(|kind| kind.outcome() == observation.rejected);
+        let listed = Listed {
+            rejected: observation.rejected.clone(),
+            code: kind.map_or("", Kind::slug).to_owned(),
+            ..self.entry(What::Rejected, observation)
+        };
+        self.add_finding(&[], listed, &[Statistic::ObservedRejected, Statistic::ObservedStopped]);
     }
 
     pub(super) fn add_response(&self, run: &ObservedRun) {
@@ -91,77 +106,98 @@ impl Tally<'_> {
         let count = count.min(u32::MAX.into());
         self.count(&subject, Statistic::Observed, count);
         self.count(&subject, Statistic::ObservedCannotTell, count);
-        self.list(
-            CANNOT_TELL,
-            &[],
-            Listed { count, ..self.unknown(&subject, CannotTell::ReportLost) },
-        );
+
+        let listed = Listed { count, ..self.cannot_tell_entry(&subject, CannotTell::ReportLost) };
+        self.add_to_list(ListName::CannotTell, &[], listed);
     }
 
     /// Adds to the statistics and findings what enforce mode would have done with the observed requests that were
     /// just stored in the record of `identity`.
-    pub(super) fn add_noted(
-        &mut self,
-        identity: Identity,
-        Noted { news, record, payments_before }: Noted,
-    ) {
+    pub(super) fn add_noted(&mut self, identity: Identity, noted: Noted) {
+        let Noted { news, record, payments_before } = noted;
+
         for News { mut forecast, replaces } in news {
             if replaces.is_none() && self.may_exceed_budget(&forecast) {
                 forecast.cannot_tell.get_or_insert(CannotTell::RetryBudget);
             }
-            for (list, listed) in replaces.iter().flat_map(|replaced| self.entries(replaced)) {
-                self.list(list, &identity.0, listed.withdrawal());
-            }
-            for (list, listed) in self.entries(&forecast) {
-                self.list(list, &identity.0, listed);
-            }
-            self.counted.extend(
-                replaces.iter().flat_map(statistics).map(|counted| (forecast.execution, counted)),
-            );
-            for statistic in statistics(&forecast) {
-                if self.counted.insert((forecast.execution, statistic)) {
-                    self.count(&forecast.subject, statistic, 1);
-                }
-            }
-            if let Some(cause) = cause(&forecast)
-                && replaces.as_ref().and_then(self::cause).is_none()
+
+            let replaced = replaces.as_ref();
+            self.list_forecast(identity, &forecast, replaced);
+            self.count_forecast(&forecast, replaced);
+
+            // A request enters the list of duplicates once, even if its forecast changes.
+            if let Some(cause) = duplicate_cause(&forecast)
+                && replaced.and_then(duplicate_cause).is_none()
             {
-                let created_at = record
-                    .iter()
-                    .flat_map(|record| record.tries())
-                    .map(|tried| tried.created_at)
-                    .min();
+                let created_at = record.as_ref().and_then(first_try_at).unwrap_or(self.now);
                 self.add_duplicate(
                     identity,
                     &forecast.subject,
                     cause,
-                    created_at.unwrap_or(self.now),
+                    created_at,
                     forecast.began_at,
                 );
             }
         }
-        if let Some(order) =
-            record.filter(|order| order.is_order() && order.payments() > payments_before.max(1))
-        {
-            if payments_before < 2 {
-                self.count(&order.subject, Statistic::ObservedOrdersPaidTwice, 1);
-            }
-            let (key, listed) = (hex::encode(&identity.0[..12]), ListedOrder::of(&order, self.now));
-            self.lists.orders.add(&[], self.now, |list| list.put(key, listed));
+
+        if let Some(record) = &record {
+            self.add_order_if_paid_again(identity, record, payments_before);
         }
     }
 
-    /// Adds a finding of observe mode to the list for operators, and counts it in these `statistics`.
-    pub(super) fn add(&self, name: &[u8], listed: Listed, statistics: &[Statistic]) {
-        for statistic in statistics {
-            self.statistics.add(
-                seconds(self.now),
-                [self.namespace, &listed.rule, &listed.client],
-                *statistic,
-                1,
-            );
+    /// Lists the findings of `forecast`, and withdraws those of the `replaced` forecast.
+    fn list_forecast(&self, identity: Identity, forecast: &Forecast, replaced: Option<&Forecast>) {
+        if let Some(replaced) = replaced {
+            for (list, listed) in self.entries(replaced) {
+                self.add_to_list(list, &identity.0, listed.withdrawal());
+            }
         }
-        self.list(&[], name, listed);
+
+        for (list, listed) in self.entries(forecast) {
+            self.add_to_list(list, &identity.0, listed);
+        }
+    }
+
+    /// Counts the statistics of `forecast` under which its request has not counted yet.
+    fn count_forecast(&mut self, forecast: &Forecast, replaced: Option<&Forecast>) {
+        if let Some(replaced) = replaced {
+            for statistic in statistics_of(replaced) {
+                self.counted.insert((forecast.execution, statistic));
+            }
+        }
+
+        for statistic in statistics_of(forecast) {
+            let is_new = self.counted.insert((forecast.execution, statistic));
+            if is_new {
+                self.count(&forecast.subject, statistic, 1);
+            }
+        }
+    }
+
+    fn add_order_if_paid_again(&self, identity: Identity, record: &Record, payments_before: usize) {
+        let is_paid_again = record.is_order() && record.payments() > payments_before.max(1);
+        if !is_paid_again {
+            return;
+        }
+
+        // An order counts once, however often it is paid.
+        if payments_before < 2 {
+            self.count(&record.subject, Statistic::ObservedOrdersPaidTwice, 1);
+        }
+
+        let key = hex::encode(&identity.0[..12]);
+        let listed = ListedOrder::of(record, self.now);
+        self.lists.orders.add(&[], self.now, |list| list.put(key, listed));
+    }
+
+    /// Adds a finding of observe mode to the list for operators, and counts it in these `statistics`.
+    pub(super) fn add_finding(&self, name: &[u8], listed: Listed, statistics: &[Statistic]) {
+        let names: Names<'_> = [self.namespace, &listed.rule, &listed.client];
+        for statistic in statistics {
+            self.statistics.add(seconds(self.now), names, *statistic, 1);
+        }
+
+        self.add_to_list(ListName::Findings, name, listed);
     }
 
     pub(super) fn entry(&self, what: What, observation: &Observation) -> Listed {
@@ -170,25 +206,30 @@ impl Tally<'_> {
 
     /// The findings that show what enforce mode would have done with a request, each with the name of the list of
     /// findings that it belongs in.
-    fn entries(&self, forecast: &Forecast) -> Vec<(&'static [u8], Listed)> {
-        let Forecast { subject, cannot_tell, finding, .. } = forecast;
-        let mut entries =
-            Vec::from_iter(cannot_tell.map(|reason| (CANNOT_TELL, self.unknown(subject, reason))));
-        // If enforce mode would stop the request and no other finding applies, report it as a prevented duplicate.
-        if let Some(finding) = finding.or(code(forecast).map(|_| Finding::Prevented)) {
-            let (code, other_request_id) = (
-                code(forecast).unwrap_or_default().to_owned(),
-                forecast.earlier_request_id.clone(),
-            );
-            entries.push((
-                &[],
-                Listed { code, other_request_id, ..Listed::new(finding.into(), subject, self.now) },
-            ));
+    fn entries(&self, forecast: &Forecast) -> Vec<(ListName, Listed)> {
+        let subject = &forecast.subject;
+        let mut entries = Vec::new();
+
+        if let Some(reason) = forecast.cannot_tell {
+            entries.push((ListName::CannotTell, self.cannot_tell_entry(subject, reason)));
         }
+
+        // If enforce mode would stop the request and no other finding applies, report it as a prevented duplicate.
+        let code = stop_code(forecast);
+        let default_finding = code.is_some().then_some(Finding::Prevented);
+        if let Some(finding) = forecast.finding.or(default_finding) {
+            let listed = Listed {
+                code: code.unwrap_or_default().to_owned(),
+                other_request_id: forecast.earlier_request_id.clone(),
+                ..Listed::new(finding.into(), subject, self.now)
+            };
+            entries.push((ListName::Findings, listed));
+        }
+
         entries
     }
 
-    fn unknown(&self, subject: &Subject, reason: CannotTell) -> Listed {
+    fn cannot_tell_entry(&self, subject: &Subject, reason: CannotTell) -> Listed {
         Listed {
             rejected: reason.name().to_owned(),
             ..Listed::new(What::Rejected, subject, self.now)
@@ -196,24 +237,27 @@ impl Tally<'_> {
     }
 
     /// Whether this server has seen more retries in one window than a retry budget's `min_per_s` guarantees.
-    fn may_exceed_budget(&self, Forecast { answer, subject, execution, .. }: &Forecast) -> bool {
+    fn may_exceed_budget(&self, forecast: &Forecast) -> bool {
+        let Forecast { answer, subject, execution, .. } = forecast;
         let Some(Answer::Runs(Budget { rule, client })) = answer else { return false };
-        let exceeds = |Limits { min_per_s, window_s, .. }: Limits, account: &str| {
-            let share = Share {
-                namespace: self.namespace,
-                rule: account,
-                lifetime_us: u64::from(window_s) * SECOND_US,
-            };
-            !self.lists.retries.admit(
-                share,
-                &execution.0,
-                min_per_s.saturating_mul(window_s),
-                self.now,
-            )
-        };
-        client
-            .is_some_and(|limits| exceeds(limits, &format!("{} {}", subject.rule, subject.client)))
-            || rule.is_some_and(|limits| exceeds(limits, &subject.rule))
+
+        if let Some(limits) = *client {
+            let account = format!("{} {}", subject.rule, subject.client);
+            if !self.admit_retry(*execution, &account, limits) {
+                return true;
+            }
+        }
+
+        rule.is_some_and(|limits| !self.admit_retry(*execution, &subject.rule, limits))
+    }
+
+    /// Counts a retry against `account`, and returns whether it is within the guaranteed minimum.
+    fn admit_retry(&self, execution: ExecutionId, account: &str, limits: Limits) -> bool {
+        let lifetime_us = u64::from(limits.window_s) * SECOND_US;
+        let share = Share { namespace: self.namespace, rule: account, lifetime_us };
+
+        let guaranteed = limits.min_per_s.saturating_mul(limits.window_s);
+        self.lists.retries.admit(share, &execution.0, guaranteed, self.now)
     }
 
     fn add_duplicate(
@@ -226,6 +270,7 @@ impl Tally<'_> {
     ) {
         let Subject { namespace, rule, client, label, request_id, key, order, .. } =
             subject.clone();
+
         self.duplicates.push(Duplicate {
             identity: identity.to_hex(),
             namespace,
@@ -234,7 +279,7 @@ impl Tally<'_> {
             label,
             // In observe mode, the upstream got the client's own key. Store that key only if it belongs to an order:
             // any other key can decrypt its stored response.
-            upstream_key: order.map(|_| key).unwrap_or_default(),
+            upstream_key: if order.is_some() { key } else { String::new() },
             request_id,
             earlier_request_id: None,
             created_at_us: created_at.0,
@@ -249,37 +294,41 @@ impl Tally<'_> {
     }
 
     fn count(&self, subject: &Subject, statistic: Statistic, count: u64) {
-        self.statistics.add(
-            seconds(self.now),
-            [self.namespace, &subject.rule, &subject.client],
-            statistic,
-            count,
-        );
+        let names: Names<'_> = [self.namespace, &subject.rule, &subject.client];
+        self.statistics.add(seconds(self.now), names, statistic, count);
     }
 
-    fn list(&self, list: &[u8], name: &[u8], listed: Listed) {
-        self.lists.findings.add(list, self.now, |list| list.add(name, listed));
+    fn add_to_list(&self, list: ListName, name: &[u8], listed: Listed) {
+        self.lists.findings.add(list.subject(), self.now, |findings| findings.add(name, listed));
     }
 }
 
-fn code(forecast: &Forecast) -> Option<&'static str> {
-    forecast.answer.filter(|_| forecast.cannot_tell.is_none())?.code()
+/// What enforcing would have answered in place of running the request: an error's code, or
+/// `replay`. `None` if the request would have run, or if observe mode cannot tell.
+fn stop_code(forecast: &Forecast) -> Option<&'static str> {
+    if forecast.cannot_tell.is_some() {
+        return None;
+    }
+    forecast.answer?.code()
 }
 
-fn statistics(forecast: &Forecast) -> impl Iterator<Item = Statistic> {
+fn statistics_of(forecast: &Forecast) -> impl Iterator<Item = Statistic> {
     let finding = forecast.finding.map(|finding| What::from(finding).statistic());
-    let stopped = code(forecast).map(|_| Statistic::ObservedStopped);
-    [finding, stopped, forecast.cannot_tell.map(|_| Statistic::ObservedCannotTell)]
-        .into_iter()
-        .flatten()
+    let stopped = stop_code(forecast).is_some().then_some(Statistic::ObservedStopped);
+    let cannot_tell = forecast.cannot_tell.is_some().then_some(Statistic::ObservedCannotTell);
+    [finding, stopped, cannot_tell].into_iter().flatten()
+}
+
+fn first_try_at(record: &Record) -> Option<StoreTime> {
+    record.tries().map(|tried| tried.created_at).min()
 }
 
 /// Why the request belongs in the list of duplicates, if it does.
-fn cause(forecast: &Forecast) -> Option<Cause> {
-    let has_run_twice = matches!(forecast.finding, Some(Finding::Prevented | Finding::Allowed));
+fn duplicate_cause(forecast: &Forecast) -> Option<Cause> {
     if forecast.pays_again {
-        Some(Cause::OrderPaidTwice)
-    } else {
-        has_run_twice.then_some(Cause::UnknownOutcome)
+        return Some(Cause::OrderPaidTwice);
     }
+
+    let has_run_twice = matches!(forecast.finding, Some(Finding::Prevented | Finding::Allowed));
+    has_run_twice.then_some(Cause::UnknownOutcome)
 }

@@ -1,0 +1,184 @@
+//! Reads the stored minutes of statistics within a time range, page by page.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::counted::Counted;
+use super::kept::{self, MinuteRow};
+use super::{Row, Sources, Width, hours, seconds};
+use crate::{Collection, Driver, StoreError};
+
+/// About how many bytes of statistics are read at once. Usually that is a whole day, so a time range needs one read.
+const PAGE_BYTES: usize = 8 << 20;
+
+/// The most statistics entries that are read at once. At one per server and minute, a day of 22 servers.
+const PAGE_ENTRIES_MAX: usize = 32_768;
+
+/// The assumed size of one server's statistics for a minute, until a real size is known. It fits 1,000 clients.
+const UNKNOWN_ENTRY_BYTES: usize = 128 << 10;
+
+/// The number of servers that the first page of statistics is sized for. The store's `list` takes no end
+/// cursor, so a larger page would read past the wanted time range.
+const USUAL_SERVERS: usize = 8;
+
+/// A part of a stored minute.
+#[derive(Clone, Copy, Debug)]
+pub enum Entry<'a> {
+    /// The numbers of a rule and a client.
+    Counted(Counted<'a>),
+    /// The sources of a namespace's requests.
+    Sources(StoredSources<'a>),
+}
+
+/// [`Sources`] that are not parsed yet, because most readers skip them.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredSources<'a> {
+    /// When their minute begins, in s. That can be before the range that is read.
+    pub start_s: u64,
+    /// Their namespace.
+    pub namespace: &'a str,
+    text: &'a str,
+}
+
+impl StoredSources<'_> {
+    /// Unreadable sources count as none.
+    #[must_use]
+    pub fn parse(&self) -> Sources {
+        serde_json::from_str(self.text).unwrap_or_default()
+    }
+}
+
+/// Calls `visit` with each row of statistics within `range`, minute by minute. `range` is in s.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn each(
+    driver: &Driver,
+    range: Range<u64>,
+    mut visit: impl FnMut(Counted<'_>),
+) -> Result<(), StoreError> {
+    each_entry(driver, range, |entry| {
+        if let Entry::Counted(counted) = entry {
+            visit(counted);
+        }
+    })
+    .await
+}
+
+/// The same as [`each`], with the sources of each minute.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn each_entry(
+    driver: &Driver,
+    range: Range<u64>,
+    mut visit: impl FnMut(Entry<'_>),
+) -> Result<(), StoreError> {
+    let oldest_s = Width::Minute.oldest(driver.moment().now);
+    let range = range.start.max(oldest_s)..range.end;
+
+    // A cursor just before the entries of the range's first minute.
+    let mut cursor = Some(kept::name(Width::Minute.start(range.start).saturating_sub(1), u64::MAX));
+    let mut entry_bytes = largest_entry(driver, &range).await?;
+    let mut servers = USUAL_SERVERS;
+
+    while let Some(after) = cursor
+        && let Some(left_s) = range.end.checked_sub(kept::start_of(&after) + 1)
+    {
+        let reaches_present = range.end > seconds(driver.moment().now);
+        let entries_needed = if reaches_present {
+            usize::MAX
+        } else {
+            let minutes_left = left_s as usize / 60 + 1;
+            minutes_left.saturating_mul(servers)
+        };
+        let limit = entries_per_page(entry_bytes).min(entries_needed);
+        let page = driver.side_data().texts(Collection::Statistics, cursor, limit).await?;
+
+        // Only a full page has a successor. If that is needed, size it for more servers.
+        cursor = page.get(limit - 1).map(|(name, _)| *name);
+        entry_bytes = entry_bytes.max(page.iter().map(|(_, text)| text.len()).max());
+        servers = servers.saturating_mul(USUAL_SERVERS);
+
+        for (name, text) in &page {
+            let start_s = kept::start_of(name);
+            if start_s < range.end {
+                visit_minute(start_s, text, &range, &mut visit);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// How many entries fit in a page, if the largest one has `entry_bytes`.
+fn entries_per_page(entry_bytes: Option<usize>) -> usize {
+    let entry_bytes = entry_bytes.unwrap_or(UNKNOWN_ENTRY_BYTES).max(1);
+    (PAGE_BYTES / entry_bytes).clamp(2, PAGE_ENTRIES_MAX)
+}
+
+/// Calls `visit` with the sources of one stored minute, and with its counts within `range`.
+fn visit_minute(start_s: u64, text: &str, range: &Range<u64>, visit: &mut impl FnMut(Entry<'_>)) {
+    let rows: Vec<MinuteRow> = serde_json::from_str(text).unwrap_or_default();
+
+    let mut namespace = "";
+    for row in &rows {
+        match row {
+            MinuteRow::Heading { namespace: next_namespace, sources } => {
+                namespace = next_namespace;
+                visit(Entry::Sources(StoredSources { start_s, namespace, text: &sources.0 }));
+            }
+            MinuteRow::Pair { rule, client, counts } => {
+                for counts in counts.chunk_by(|count, next| count.part == next.part) {
+                    let part = counts.first().map_or(0, |count| u64::from(count.part));
+                    let at_s = start_s + part * Width::TenSeconds.seconds();
+                    if range.contains(&at_s) {
+                        visit(Entry::Counted(Counted { at_s, namespace, rule, client, counts }));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The size of the largest stored minute of statistics within a long `range`. Servers up to 0.5.0 do not record it.
+async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usize>, StoreError> {
+    if range.end.saturating_sub(range.start) <= Width::Hour.seconds() {
+        return Ok(None);
+    }
+
+    let hours = hours::read(driver, range.clone()).await?;
+    Ok(hours.iter().map(|(_, hour)| hour.minute_bytes_max).max())
+}
+
+/// All servers' statistics in `from_s..to_s`, summed in time buckets of `width`, the oldest first. Buckets past
+/// their retention are left out.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn read(
+    driver: &Driver,
+    width: Width,
+    from_s: u64,
+    to_s: u64,
+) -> Result<Vec<Row>, StoreError> {
+    let from_s = from_s.max(width.oldest(driver.moment().now));
+
+    let mut sums = BTreeMap::<_, u64>::new();
+    each(driver, from_s..to_s, |counted| {
+        let start_s = width.start(counted.at_s);
+        for (what, n) in counted.numbers() {
+            let key = (start_s, counted.rule.to_owned(), counted.client.to_owned(), what);
+            *sums.entry(key).or_default() += n;
+        }
+    })
+    .await?;
+
+    let rows = sums.into_iter().map(|((start_s, rule, client, what), n)| Row {
+        start_s,
+        rule,
+        client,
+        what,
+        n,
+    });
+    Ok(rows.collect())
+}
