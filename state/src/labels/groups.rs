@@ -16,7 +16,7 @@ use crate::formats::records;
 use crate::incidents::duplicates::{Duplicate, Duplicates};
 use crate::labels::{Labels, SeenHistories};
 use crate::tables::side_data::SideData;
-use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
+use crate::{Collection, Name, StoreError, Swapped, Write};
 
 /// Detects that two keys with the same label have both paid.
 ///
@@ -27,6 +27,13 @@ pub struct LabelGroups {
     side_data: SideData,
     labels: Arc<Labels>,
     paid_twice: AtomicU64,
+}
+
+/// Another key with the same label.
+struct OtherKey {
+    peer: LabelPeer,
+    /// `None` if the record is gone, or has another label by now.
+    record: Option<Record>,
 }
 
 impl LabelGroups {
@@ -48,7 +55,7 @@ impl LabelGroups {
         seen: &SeenHistories,
     ) -> Result<Vec<LabelPeer>, StoreError> {
         let keys = self.keys_with_records(own, subject, seen).await?;
-        Ok(keys.into_iter().map(|(key, _)| key).collect())
+        Ok(keys.into_iter().map(|key| key.peer).collect())
     }
 
     async fn keys_with_records(
@@ -56,21 +63,27 @@ impl LabelGroups {
         own: Identity,
         subject: &Subject,
         seen: &SeenHistories,
-    ) -> Result<Vec<(LabelPeer, Option<Record>)>, StoreError> {
+    ) -> Result<Vec<OtherKey>, StoreError> {
         let mut notes = Vec::new();
         for history in self.labels.histories_in_batch(&[subject], seen).await {
-            for note in history?.keys.into_iter().filter(|note| note.client == subject.client) {
-                let identity =
-                    Identity::from_hex(&note.identity).filter(|identity| *identity != own);
-                notes.extend(identity.map(|identity| (identity, note)));
+            for note in history?.keys {
+                if note.client == subject.client
+                    && let Some(identity) = Identity::from_hex(&note.identity)
+                    && identity != own
+                {
+                    notes.push((identity, note));
+                }
             }
         }
+
         let identities: Vec<_> = notes.iter().map(|(identity, _)| *identity).collect();
+        let records = self.live_records(&identities).await?;
+
         let mut keys = Vec::new();
-        for ((identity, note), record) in notes.into_iter().zip(self.records(&identities).await?) {
+        for ((identity, note), record) in notes.into_iter().zip(records) {
             // The record is more recent than the label's history, unless the key has since got another label.
             let record = record.filter(|record| record.subject.has_label_of(subject));
-            let key = match &record {
+            let peer = match &record {
                 Some(record) => LabelPeer {
                     note: LabelledKey::of(identity, record),
                     is_open: record.unresolved(),
@@ -80,31 +93,35 @@ impl LabelGroups {
                     is_open: false,
                 },
             };
-            keys.push((key, record));
+            keys.push(OtherKey { peer, record });
         }
         Ok(keys)
     }
 
-    async fn records(&self, identities: &[Identity]) -> Result<Vec<Option<Record>>, StoreError> {
+    /// Reads the record of each of `identities`. `None` if it is missing or has expired.
+    async fn live_records(
+        &self,
+        identities: &[Identity],
+    ) -> Result<Vec<Option<Record>>, StoreError> {
         if identities.is_empty() {
             return Ok(Vec::new());
         }
+
         let reads = identities.iter().map(|identity| Write::read(Name(identity.0), None)).collect();
         let answers = self.side_data.store.swap(Collection::Records, reads).await;
         let moment = self.side_data.moment();
-        let mut found = Vec::new();
+
+        let mut live_records = Vec::new();
         for (identity, answer) in identities.iter().zip(answers) {
-            let record = match answer? {
-                SwapResult { result: Swapped::Changed(Some(value)), .. } => {
-                    records::read(&Name(identity.0), &value)?.record()
-                }
-                SwapResult { .. } => None,
+            let record = match answer?.result {
+                Swapped::Changed(Some(value)) => records::read(&Name(identity.0), &value)?.record(),
+                Swapped::Changed(None) | Swapped::Done | Swapped::Void => None,
             };
-            found.push(
-                record.filter(|record| !record.has_expired(moment.now, moment.is_clock_in_doubt)),
-            );
+            let live =
+                record.filter(|record| !record.has_expired(moment.now, moment.is_clock_in_doubt));
+            live_records.push(live);
         }
-        Ok(found)
+        Ok(live_records)
     }
 
     /// Adds to the list of duplicates the double payments that were found since the last call.
@@ -117,6 +134,8 @@ impl LabelGroups {
                     other => other,
                 };
             }
+
+            // After a failure, keep this key and all further ones for the next call.
             if result.is_err() {
                 self.labels.compare_later(identity);
             }
@@ -129,17 +148,20 @@ impl LabelGroups {
         identity: Identity,
         duplicates: &Duplicates,
     ) -> Result<(), StoreError> {
-        let Some(Some(record)) = self.records(&[identity]).await?.pop() else { return Ok(()) };
+        let record = self.live_records(&[identity]).await?.pop().flatten();
+        let Some(record) = record else { return Ok(()) };
+
         let others =
             self.keys_with_records(identity, &record.subject, &SeenHistories::default()).await?;
         let mut keys = vec![(LabelledKey::of(identity, &record), Some(&record))];
-        keys.extend(others.iter().map(|(key, record)| (key.note.clone(), record.as_ref())));
+        keys.extend(others.iter().map(|other| (other.peer.note.clone(), other.record.as_ref())));
 
         let findings = second_successes(&record.subject.rule, &keys, self.side_data.moment().now);
         let entries = findings
             .into_iter()
             .map(|success| Duplicate::new(success.identity, success.record, success.finding));
         let added = duplicates.write_new(entries.collect()).await?;
+
         if added > 0 {
             self.paid_twice.fetch_add(added, Ordering::Relaxed);
             let Subject { rule, request_id, .. } = &record.subject;

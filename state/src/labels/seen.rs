@@ -16,9 +16,13 @@ impl SeenHistories {
     /// Prefetches the labels' key histories with these `names`, which must be distinct. Other readers wait
     /// for the prefetch, and retry a read that failed.
     pub(super) async fn read_ahead(&self, side_data: &SideData, names: &[Name]) {
-        let mut seen = self.0.lock().await;
-        for (name, value) in names.iter().zip(side_data.values(Collection::Labels, names).await) {
-            seen.extend(value.map(|value| (*name, value)));
+        let mut cache = self.0.lock().await;
+        let values = side_data.values(Collection::Labels, names).await;
+
+        for (name, value) in names.iter().zip(values) {
+            if let Ok(value) = value {
+                cache.insert(*name, value);
+            }
         }
     }
 
@@ -28,22 +32,30 @@ impl SeenHistories {
         side_data: &SideData,
         names: &[Name],
     ) -> BTreeMap<Name, Result<Option<Value>, StoreError>> {
-        let (mut found, mut missing) = (BTreeMap::new(), Vec::new());
-        let seen = self.0.lock().await;
+        let mut found = BTreeMap::new();
+        let mut missing = Vec::new();
+
+        let cache = self.0.lock().await;
         for name in names {
-            match seen.get(name) {
-                Some(value) => _ = found.insert(*name, Ok(value.clone())),
-                None => missing.push(*name),
+            if let Some(value) = cache.get(name) {
+                found.insert(*name, Ok(value.clone()));
+            } else {
+                missing.push(*name);
             }
         }
-        drop(seen);
-        if !missing.is_empty() {
-            let values = side_data.values(Collection::Labels, &missing).await;
-            let mut seen = self.0.lock().await;
-            for (name, value) in missing.into_iter().zip(values) {
-                seen.extend(value.clone().map(|value| (name, value)));
-                found.insert(name, value);
+        drop(cache);
+
+        if missing.is_empty() {
+            return found;
+        }
+
+        let values = side_data.values(Collection::Labels, &missing).await;
+        let mut cache = self.0.lock().await;
+        for (name, value) in missing.into_iter().zip(values) {
+            if let Ok(value) = &value {
+                cache.insert(name, value.clone());
             }
+            found.insert(name, value);
         }
         found
     }
