@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use latchkey_core::operation::Claim;
+use latchkey_core::record::Subject;
 use latchkey_core::retention::strangers::Leftover;
 use latchkey_core::time::{SECOND_US, StoreTime};
 use tracing::{info, warn};
@@ -17,15 +18,27 @@ use crate::StoreError;
 
 /// How often a rule's webhook events with an unknown outcome are recounted while they are at their limit, in
 /// µs. Counting reads all of their records.
-const LOOK_EVERY_US: u64 = 5 * SECOND_US;
+const RECOUNT_INTERVAL_US: u64 = 5 * SECOND_US;
 
 /// The storage name and version of each webhook event whose record has changed or expired since it was queued
 /// for eviction.
-pub(super) type Outdated = BTreeSet<(Vec<u8>, u64)>;
+#[derive(Default)]
+pub(super) struct Outdated(BTreeSet<(Vec<u8>, u64)>);
+
+impl Outdated {
+    fn insert(&mut self, item: &Item) {
+        self.0.insert((item.name.clone(), item.version));
+    }
+
+    pub(super) fn contains(&self, item: &Item) -> bool {
+        // The set is usually empty, which saves cloning the name.
+        !self.0.is_empty() && self.0.contains(&(item.name.clone(), item.version))
+    }
+}
 
 /// When a rule was found at its limit of webhook events with an unknown outcome, and how many it had.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Look {
+pub(super) struct HeldCount {
     at: StoreTime,
     held: u32,
 }
@@ -34,16 +47,18 @@ impl Strangers {
     /// Whether the rule has too many webhook events with an unknown outcome for `claim` to create a key. Uses the
     /// claim's limit, which may have been raised since the events were counted.
     pub(crate) fn is_full(&self, claim: &Claim) -> bool {
-        let limit = claim.terms.strangers.filter(|it| it.refuses_when_full(Leftover::Held));
-        limit.is_some_and(|limit| {
-            let id = QueueId::of(&claim.subject, Queue::Keys(Leftover::Held));
-            self.lock().full.get(&id).is_some_and(|look| look.held >= limit.keys_max)
-        })
+        let Some(limits) = claim.terms.strangers else { return false };
+        if !limits.refuses_when_full(Leftover::Held) {
+            return false;
+        }
+
+        let id = QueueId::of(&claim.subject, Queue::Keys(Leftover::Held));
+        self.lock().full.get(&id).is_some_and(|count| count.held >= limits.keys_max)
     }
 
     /// Whether a recent count found this queue of webhook events with an unknown outcome at its limit.
     pub(super) fn was_just_full(&self, id: QueueId, now: StoreTime) -> bool {
-        self.lock().full.get(&id).is_some_and(|look| now.since(look.at) < LOOK_EVERY_US)
+        self.lock().full.get(&id).is_some_and(|count| now.since(count.at) < RECOUNT_INTERVAL_US)
     }
 
     /// Records whether a rule's queue of webhook events with an unknown outcome is at its limit. Returns the
@@ -56,39 +71,56 @@ impl Strangers {
         now: StoreTime,
     ) -> Result<Outdated, StoreError> {
         let items: Vec<&Item> = entries.iter().flat_map(|entry| &entry.batch.items).collect();
-        let (mut outdated, mut held, mut subject) = (Outdated::new(), 0, None);
-        let may_be_full = items.len() >= items_max as usize;
-        for step in items.chunks(STEP_ITEMS).filter(|_| may_be_full) {
+        if items.len() < items_max as usize {
+            self.mark_not_full(id);
+            return Ok(Outdated::default());
+        }
+
+        let mut outdated = Outdated::default();
+        let mut held = 0;
+        let mut first_held_subject = None;
+        for step in items.chunks(STEP_ITEMS) {
             let names = step.iter().filter_map(|item| name_from(&item.name));
             let records = self.read_records(names.collect()).await?;
+
             for item in step {
-                let stored = name_from(&item.name).and_then(|name| records.get(&name));
-                match stored.filter(|it| item.is_of(it.version) && now <= it.record.expires_at()) {
-                    Some(stored) => {
-                        held += 1;
-                        subject.get_or_insert_with(|| stored.record.subject.clone());
-                    }
-                    None => drop(outdated.insert((item.name.clone(), item.version))),
+                if let Some(name) = name_from(&item.name)
+                    && let Some(stored) = records.get(&name)
+                    && item.matches_version(stored.version)
+                    && now <= stored.record.expires_at()
+                {
+                    held += 1;
+                    first_held_subject.get_or_insert_with(|| stored.record.subject.clone());
+                } else {
+                    outdated.insert(item);
                 }
             }
         }
-        match subject.filter(|_| held >= items_max) {
-            Some(subject) => {
-                if self.lock().full.insert(id, Look { at: now, held }).is_none() {
-                    warn!(
-                        namespace = subject.namespace,
-                        rule = subject.rule,
-                        held,
-                        "new events get 503, because their rule has `stranger_keys_max` held events. Decide them"
-                    );
-                }
+
+        match first_held_subject {
+            Some(subject) if held >= items_max => {
+                self.mark_full(id, HeldCount { at: now, held }, &subject);
             }
-            None => self.note_room(id),
+            Some(_) | None => self.mark_not_full(id),
         }
         Ok(outdated)
     }
 
-    pub(super) fn note_room(&self, id: QueueId) {
+    /// Remembers that a queue is full. `subject` names its namespace and rule in the log.
+    fn mark_full(&self, id: QueueId, count: HeldCount, subject: &Subject) {
+        let was_full = self.lock().full.insert(id, count).is_some();
+        if !was_full {
+            warn!(
+                namespace = subject.namespace,
+                rule = subject.rule,
+                held = count.held,
+                "new events get 503, because their rule has `stranger_keys_max` held events. \
+                 Decide them"
+            );
+        }
+    }
+
+    pub(super) fn mark_not_full(&self, id: QueueId) {
         if self.lock().full.remove(&id).is_some() {
             info!("a rule that had too many held events takes new events again");
         }

@@ -74,20 +74,22 @@ pub struct DroppedKeys {
 pub struct Strangers {
     side_data: SideData,
     labels: Arc<Labels>,
-    notes: Mutex<Notes>,
+    state: Mutex<EvictionState>,
     /// Limits how many keys of unauthenticated senders enter the search index.
-    indexed: Allowances,
+    index_quota: Allowances,
 }
 
+/// What this server keeps in memory about the eviction queues.
 #[derive(Debug, Default)]
-struct Notes {
+struct EvictionState {
     unwritten: WriteBuffer<Batches, UNWRITTEN_MAX>,
     /// How many items this server has appended to each eviction queue since it last scheduled a trim of it.
     growth: BTreeMap<QueueId, usize>,
     /// The eviction queues that may be over their limits.
     due: BTreeSet<QueueId>,
     /// The per-rule queues of webhook events with an unknown outcome that were at their limit at the last check.
-    full: BTreeMap<QueueId, full::Look>,
+    full: BTreeMap<QueueId, full::HeldCount>,
+    /// How many keys this server has evicted, by rule and kind.
     dropped: BTreeMap<String, BTreeMap<Leftover, u64>>,
 }
 
@@ -103,15 +105,15 @@ impl ItemCount for Batches {
 
 impl Strangers {
     pub(crate) fn new(side_data: SideData, labels: Arc<Labels>) -> Self {
-        Self { side_data, labels, notes: Mutex::default(), indexed: Allowances::default() }
+        Self { side_data, labels, state: Mutex::default(), index_quota: Allowances::default() }
     }
 
     /// Adds an unauthenticated sender's record to its eviction queue while the record is being written. If the
     /// write fails, the queued version matches no record.
     pub(crate) fn note_record(&self, name: Name, version: Version, record: &Record) {
-        let (Some(leftover), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
-            return;
-        };
+        let Some(leftover) = record.leftover() else { return };
+        let Some(limits) = record.terms.strangers else { return };
+
         let label = label::history_name(&record.subject).map(|history| ItemLabel {
             history: history.to_vec(),
             fence: record.fence.0,
@@ -127,11 +129,12 @@ impl Strangers {
             keys: Vec::new(),
         };
         let id = QueueId::of(&record.subject, Queue::Keys(leftover));
-        let mut notes = self.lock();
-        notes.add(id, strangers.keys_max, item);
-        notes.set_refusing(id, strangers.refuses_when_full(leftover));
+
+        let mut state = self.lock();
+        state.add(id, limits.keys_max, item);
+        state.set_refusing(id, limits.refuses_when_full(leftover));
         // Start the metric of evicted keys at 0, or Prometheus would miss its first increase.
-        notes.count_dropped(&record.subject.rule, leftover, 0);
+        state.count_dropped(&record.subject.rule, leftover, 0);
     }
 
     /// Queues for eviction a pointer that `claim` has written: the store entry `name`, which points to the key
@@ -144,7 +147,8 @@ impl Strangers {
         moved_to: Identity,
         now: StoreTime,
     ) {
-        let Some(strangers) = claim.terms.strangers else { return };
+        let Some(limits) = claim.terms.strangers else { return };
+
         let keys = BTreeSet::from([Identity::of(&claim.subject), moved_to]);
         let item = Item {
             name: name.0.to_vec(),
@@ -154,27 +158,28 @@ impl Strangers {
             keys: keys.into_iter().map(|key| key.0.to_vec()).collect(),
             label: None,
         };
+
         // Allow three times the key limit: that limit applies to each of three kinds of unauthenticated keys,
         // and the pointers of all kinds share one eviction queue.
-        self.lock().add(
-            QueueId::of(&claim.subject, Queue::Placeholders),
-            3 * strangers.keys_max,
-            item,
-        );
+        let items_max = 3 * limits.keys_max;
+        let id = QueueId::of(&claim.subject, Queue::Placeholders);
+        self.lock().add(id, items_max, item);
     }
 
     /// Whether a completed key may enter the search index. A quota applies to unauthenticated senders' keys that
     /// the upstream has not confirmed with a success.
     pub(crate) fn may_index(&self, name: Name, record: &Record) -> bool {
-        let (Some(_), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
+        if record.leftover().is_none() {
             return true;
-        };
+        }
+        let Some(limits) = record.terms.strangers else { return true };
+
         let share = Share {
             namespace: &record.subject.namespace,
             rule: &record.subject.rule,
             lifetime_us: record.expires_at().since(record.changed_at),
         };
-        self.indexed.admit(share, &name.0, strangers.keys_max, record.changed_at)
+        self.index_quota.admit(share, &name.0, limits.keys_max, record.changed_at)
     }
 
     /// Adds unauthenticated senders' new keys and key pointers to the eviction queues in the store.
@@ -183,21 +188,16 @@ impl Strangers {
     /// If the store cannot be reached. The next call writes the rest.
     pub async fn flush(&self) -> Result<(), StoreError> {
         let Batches(unwritten) = self.lock().unwritten.take();
+
         let mut result = Ok(());
         for (id, mut batch) in unwritten {
-            let count = batch.items.len();
+            let count_before = batch.items.len();
             let written = self.append_to_queue(id, &mut batch).await;
-            let mut notes = self.lock();
-            let growth = notes.growth.entry(id).or_default();
-            *growth += count - batch.items.len();
-            if *growth > batch.items_max as usize / GROWTH_DIVISOR {
-                notes.growth.remove(&id);
-                notes.due.insert(id);
-            }
-            for item in batch.items {
-                notes.add(id, batch.items_max, item);
-            }
-            notes.set_refusing(id, batch.refuses_when_full);
+            let appended = count_before - batch.items.len();
+
+            let mut state = self.lock();
+            state.add_growth(id, appended, batch.items_max);
+            state.put_back(id, batch);
             result = result.and(written);
         }
         result
@@ -209,6 +209,7 @@ impl Strangers {
     /// If the store cannot be reached. The next call goes on.
     pub async fn trim_grown(&self) -> Result<(), StoreError> {
         let due = std::mem::take(&mut self.lock().due);
+
         let mut result = Ok(());
         for id in due {
             let trimmed = self.trim_queue(id).await;
@@ -246,18 +247,38 @@ impl Strangers {
         self.lock().unwritten.dropped("stranger_queues")
     }
 
-    fn lock(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock()
+    fn lock(&self) -> MutexGuard<'_, EvictionState> {
+        self.state.lock()
     }
 }
 
-impl Notes {
+impl EvictionState {
     fn add(&mut self, id: QueueId, items_max: u32, item: Item) {
         if let Some(Batches(batches)) = self.unwritten.admit() {
             let batch = batches.entry(id).or_default();
             batch.items_max = items_max;
             batch.items.push(item);
         }
+    }
+
+    /// Counts the items that this server has `appended` to a queue, and schedules a trim once they
+    /// are many.
+    fn add_growth(&mut self, id: QueueId, appended: usize, items_max: u32) {
+        let growth = self.growth.entry(id).or_default();
+        *growth += appended;
+
+        if *growth > items_max as usize / GROWTH_DIVISOR {
+            self.growth.remove(&id);
+            self.due.insert(id);
+        }
+    }
+
+    /// Returns to the buffer the items that a flush could not write.
+    fn put_back(&mut self, id: QueueId, batch: Batch) {
+        for item in batch.items {
+            self.add(id, batch.items_max, item);
+        }
+        self.set_refusing(id, batch.refuses_when_full);
     }
 
     fn set_refusing(&mut self, id: QueueId, refuses_when_full: bool) {

@@ -1,4 +1,4 @@
-//! Requests of unauthenticated senders (*strangers*) can store *placeholders*: pointers to a key's record. This file
+//! Requests of unauthenticated senders can store *placeholders*: pointers to a key's record. This file
 //! deletes those that leave their eviction queue, unless their keys still need them.
 
 use std::collections::BTreeMap;
@@ -9,8 +9,9 @@ use latchkey_core::time::{SECOND_US, StoreTime};
 
 use super::queue::Item;
 use super::records::name_from;
-use super::trim::Taken;
+use super::trim::DequeuedItem;
 use super::{GONE_US, Strangers};
+use crate::formats::records::VersionedRecord;
 use crate::{Change, Name, StoreError, Swapped, Version, Write};
 
 /// How long eviction waits at least before it rechecks a key pointer that was still needed, in µs.
@@ -32,36 +33,37 @@ impl Strangers {
     /// its next check.
     pub(super) async fn drop_placeholders(
         &self,
-        placeholders: &[&Taken],
-    ) -> Result<Vec<Taken>, StoreError> {
+        placeholders: &[&DequeuedItem],
+    ) -> Result<Vec<DequeuedItem>, StoreError> {
         let keys = placeholders.iter().flat_map(|placeholder| &placeholder.item.keys);
         let records = self.read_records(keys.filter_map(|key| name_from(key)).collect()).await?;
+
         // A key pointer may be queued several times, but only its latest version can still be in the store.
-        let latest: BTreeMap<Name, &Taken> =
+        let latest: BTreeMap<Name, &DequeuedItem> =
             placeholders.iter().map(|placeholder| (placeholder.name, *placeholder)).collect();
-        let (mut asked, mut writes) = (Vec::new(), Vec::new());
+
+        let mut sent = Vec::new();
+        let mut writes = Vec::new();
         for placeholder in latest.into_values() {
             let now = self.side_data.clocks.estimate(&placeholder.name).now;
-            let mut placeholder_use = PlaceholderUse::None;
-            for key in &placeholder.item.keys {
-                if let Some(stored) = name_from(key).and_then(|key| records.get(&key)) {
-                    placeholder_use = placeholder_use.max(PlaceholderUse::by(&stored.record, now));
-                }
-            }
+            let placeholder_use = PlaceholderUse::longest(&placeholder.item, &records, now);
+
             let expected = Some(Version(placeholder.item.version));
-            writes.push(match placeholder_use {
+            let write = match placeholder_use {
                 PlaceholderUse::None => {
                     Write::decided_at(now, placeholder.name, expected, Change::Delete)
                 }
                 PlaceholderUse::Until(_) => Write::check(placeholder.name, expected),
                 PlaceholderUse::Lasting => continue,
-            });
-            asked.push((placeholder, placeholder_use));
+            };
+            writes.push(write);
+            sent.push((placeholder, placeholder_use));
         }
+
+        let answers = self.swap_records(writes).await;
+
         let mut needed = Vec::new();
-        for ((placeholder, placeholder_use), answer) in
-            asked.into_iter().zip(self.swap_records(writes).await)
-        {
+        for ((placeholder, placeholder_use), answer) in sent.into_iter().zip(answers) {
             let answer = answer?;
             match (answer.result, placeholder_use) {
                 (Swapped::Void, _) => return Err(StoreError::void_write()),
@@ -69,7 +71,7 @@ impl Strangers {
                     let droppable_from_us = answer.now.plus(PLACEHOLDER_PAUSE_US).0;
                     let item =
                         Item { droppable_from_us, due_at_us: due_at.0, ..placeholder.item.clone() };
-                    needed.push(Taken { entry: placeholder.entry, name: placeholder.name, item });
+                    needed.push(DequeuedItem { item, ..*placeholder });
                 }
                 (Swapped::Done | Swapped::Changed(_), _) => {}
             }
@@ -79,6 +81,23 @@ impl Strangers {
 }
 
 impl PlaceholderUse {
+    /// The longest use that any of its keys has for `placeholder`.
+    fn longest(
+        placeholder: &Item,
+        records: &BTreeMap<Name, VersionedRecord>,
+        now: StoreTime,
+    ) -> Self {
+        let mut longest = Self::None;
+        for key in &placeholder.keys {
+            if let Some(name) = name_from(key)
+                && let Some(stored) = records.get(&name)
+            {
+                longest = longest.max(Self::by(&stored.record, now));
+            }
+        }
+        longest
+    }
+
     fn by(record: &Record, now: StoreTime) -> Self {
         let is_running = matches!(record.state, State::InProgress { .. });
         if is_running && record.terms.strangers.is_some() {

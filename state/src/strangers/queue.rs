@@ -12,6 +12,7 @@ use latchkey_core::time::StoreTime;
 use prost::Message as _;
 
 use super::Strangers;
+use crate::formats::records::unlisted_version;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
 
 /// The format version, which is the first byte of an eviction queue's store entry. A server skips entries with
@@ -112,12 +113,24 @@ impl QueueId {
         Self(name.first_chunk().copied().unwrap_or_default())
     }
 
-    fn entry(self, written_at: StoreTime, number: u64) -> Name {
+    fn entry_name(self, written_at: StoreTime, number: u64) -> Name {
         let mut name = [0; 32];
         name[..ID_BYTES].copy_from_slice(&self.0);
         name[ID_BYTES..24].copy_from_slice(&written_at.0.to_be_bytes());
         name[24..].copy_from_slice(&number.to_be_bytes());
         Name(name)
+    }
+}
+
+impl Item {
+    pub(super) fn is_record(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Whether the record with this `version` is still the one that was queued for eviction.
+    pub(super) fn matches_version(&self, version: Version) -> bool {
+        let queued = Version(self.version);
+        version == queued || version == unlisted_version(queued)
     }
 }
 
@@ -142,15 +155,19 @@ impl Strangers {
         id: QueueId,
         batch: &mut Batch,
     ) -> Result<(), StoreError> {
-        let (written_at, mut number) =
-            (self.side_data.moment().now, fastrand::u64(1..u64::MAX / 2));
+        let written_at = self.side_data.moment().now;
+        let mut number = fastrand::u64(1..u64::MAX / 2);
+
         while !batch.items.is_empty() {
             let count = batch.items.len().min(BATCH_ITEMS_MAX);
             let part = Batch { items: batch.items[..count].to_vec(), ..*batch };
-            let write = self.queue_write(id.entry(written_at, number), None, &part);
-            if self.side_data.ask(Collection::Strangers, write).await?.1 == Swapped::Void {
+            let write = self.queue_write(id.entry_name(written_at, number), None, &part);
+
+            let (_, swapped) = self.side_data.ask(Collection::Strangers, write).await?;
+            if swapped == Swapped::Void {
                 return Err(StoreError::void_write());
             }
+
             batch.items.drain(..count);
             number += 1;
         }
@@ -164,10 +181,10 @@ impl Strangers {
     ) -> Result<Vec<bool>, StoreError> {
         let mut are_replaced = Vec::new();
         for page in entries.chunks(PAGE_ENTRIES) {
-            let write = |entry: &StoredBatch| {
-                self.queue_write(entry.name, Some(entry.version), &entry.batch)
-            };
-            let writes = page.iter().map(write).collect();
+            let writes = page
+                .iter()
+                .map(|entry| self.queue_write(entry.name, Some(entry.version), &entry.batch))
+                .collect();
             for answer in self.side_data.store.swap(Collection::Strangers, writes).await {
                 are_replaced.push(answer?.result == Swapped::Done);
             }
@@ -177,17 +194,21 @@ impl Strangers {
 
     /// All entries of a queue, oldest first.
     pub(super) async fn read_queue(&self, id: QueueId) -> Result<Vec<StoredBatch>, StoreError> {
-        let (mut entries, mut after) = (Vec::new(), id.entry(StoreTime(0), 0));
+        let mut entries = Vec::new();
+        let mut after = id.entry_name(StoreTime(0), 0);
+
         loop {
             let mut page =
                 self.side_data.store.list(Collection::Strangers, Some(after), PAGE_ENTRIES).await?;
             page.retain(|(name, _)| QueueId::of_entry(*name) == id);
+
             for (name, value) in &page {
                 after = *name;
                 if let Some(batch) = Batch::read(value) {
                     entries.push(StoredBatch { name: *name, version: value.version, batch });
                 }
             }
+
             if page.len() < PAGE_ENTRIES {
                 return Ok(entries);
             }
@@ -196,13 +217,16 @@ impl Strangers {
 
     /// The eviction queues that have entries in the store.
     pub(super) async fn queue_ids(&self) -> Result<Vec<QueueId>, StoreError> {
-        let (mut ids, mut after) = (Vec::new(), None);
+        let mut ids = Vec::new();
+        let mut after = None;
+
         while let Some((name, _)) =
             self.side_data.store.list(Collection::Strangers, after, 1).await?.pop()
         {
             let id = QueueId::of_entry(name);
             ids.push(id);
-            after = Some(id.entry(StoreTime(u64::MAX), u64::MAX));
+            // Skip the rest of this queue.
+            after = Some(id.entry_name(StoreTime(u64::MAX), u64::MAX));
         }
         Ok(ids)
     }

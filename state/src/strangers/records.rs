@@ -1,4 +1,4 @@
-//! Reads and writes the records of unauthenticated senders (*strangers*), and pointers to them, for their eviction.
+//! Reads and writes the records of unauthenticated senders, and pointers to them, for their eviction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,10 @@ impl Strangers {
         names: BTreeSet<Name>,
     ) -> Result<BTreeMap<Name, VersionedRecord>, StoreError> {
         let checks = names.iter().map(|name| Write::check(*name, None)).collect();
+        let answers = self.swap_records(checks).await;
+
         let mut records = BTreeMap::new();
-        for (name, answer) in names.into_iter().zip(self.swap_records(checks).await) {
+        for (name, answer) in names.into_iter().zip(answers) {
             if let Swapped::Changed(Some(value)) = answer?.result
                 && let Some(record) = VersionedRecord::read(&name, &value)
             {

@@ -1,4 +1,4 @@
-//! Limits what unauthenticated senders (*strangers*) leave in the store. Takes the oldest and the expired items out of
+//! Limits what unauthenticated senders leave in the store. Takes the oldest and the expired items out of
 //! an eviction queue, and deletes their records or placeholders (pointers to records).
 //!
 //! Every delete compares the item's version, so several servers can trim one queue at once. Items leave
@@ -27,16 +27,16 @@ pub(super) enum Length {
 
 /// An item that leaves its eviction queue.
 #[derive(Debug)]
-pub(super) struct Taken {
+pub(super) struct DequeuedItem {
     /// The index in [`Plan::changed_entries`] of the stored batch that contained this eviction queue item.
-    pub(super) entry: usize,
+    pub(super) entry_index: usize,
     pub(super) name: Name,
     pub(super) item: Item,
 }
 
 /// What a trim removes from an eviction queue.
 struct Plan {
-    taken: Vec<Taken>,
+    dequeued: Vec<DequeuedItem>,
     /// The eviction queue's stored batches that lose items, with the items that stay.
     changed_entries: Vec<StoredBatch>,
     length: Length,
@@ -45,36 +45,41 @@ struct Plan {
 impl Plan {
     /// Plans which items leave an eviction queue: the expired or `outdated`, and the oldest beyond `items_max`.
     fn new(entries: Vec<StoredBatch>, items_max: u32, outdated: &Outdated, now: StoreTime) -> Self {
-        let items: usize = entries.iter().map(|entry| entry.batch.items.len()).sum();
-        let mut excess = items.saturating_sub(items_max as usize);
-        let mut plan =
-            Self { taken: Vec::new(), changed_entries: Vec::new(), length: Length::WithinLimit };
+        let item_count: usize = entries.iter().map(|entry| entry.batch.items.len()).sum();
+        let mut excess = item_count.saturating_sub(items_max as usize);
+
+        let mut dequeued = Vec::new();
+        let mut changed_entries = Vec::new();
+        let mut length = Length::WithinLimit;
         for mut entry in entries {
             let count_before = entry.batch.items.len();
+
             for item in std::mem::take(&mut entry.batch.items) {
                 let is_excess = excess > 0;
                 excess = excess.saturating_sub(1);
-                let should_go = is_excess
-                    || now.0 > item.due_at_us
-                    || (!outdated.is_empty()
-                        && outdated.contains(&(item.name.clone(), item.version)));
+
+                let should_go = is_excess || now.0 > item.due_at_us || outdated.contains(&item);
                 let may_go = now.0 >= item.droppable_from_us;
                 if should_go && may_go {
                     if let Some(name) = name_from(&item.name) {
-                        plan.taken.push(Taken { entry: plan.changed_entries.len(), name, item });
+                        let entry_index = changed_entries.len();
+                        dequeued.push(DequeuedItem { entry_index, name, item });
                     }
                     continue;
                 }
+
                 if is_excess {
-                    plan.length = Length::TooLong;
+                    length = Length::TooLong;
                 }
                 entry.batch.items.push(item);
             }
+
             if entry.batch.items.len() < count_before {
-                plan.changed_entries.push(entry);
+                changed_entries.push(entry);
             }
         }
-        plan
+
+        Self { dequeued, changed_entries, length }
     }
 }
 
@@ -84,37 +89,44 @@ impl Strangers {
         if self.was_just_full(id, now) {
             return Ok(Length::TooLong);
         }
+
         let entries = self.read_queue(id).await?;
         let items_max = entries.last().map_or(0, |entry| entry.batch.items_max);
-        let plan = if entries.last().is_some_and(|entry| entry.batch.refuses_when_full) {
+        let refuses_when_full = entries.last().is_some_and(|entry| entry.batch.refuses_when_full);
+
+        let plan = if refuses_when_full {
             let outdated = self.count_held(id, &entries, items_max, now).await?;
+            // Such a queue never evicts an item for its length.
             Plan::new(entries, u32::MAX, &outdated, now)
         } else {
-            self.note_room(id);
-            Plan::new(entries, items_max, &Outdated::new(), now)
+            self.mark_not_full(id);
+            Plan::new(entries, items_max, &Outdated::default(), now)
         };
+
         let mut needed_placeholders = Vec::new();
-        for group in plan.taken.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
+        for group in plan.dequeued.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
             let steps: Vec<_> =
                 group.chunks(STEP_ITEMS).map(|step| self.drop_items(step)).collect();
             needed_placeholders.extend(try_join_all(steps).await?.into_iter().flatten());
         }
+
         let are_replaced = self.replace_batches(&plan.changed_entries).await?;
-        let mut notes = self.lock();
+        let mut state = self.lock();
         for placeholder in needed_placeholders {
             // Queue the key pointer again only if this server removed it from the eviction queue. If another
             // server was first, that server queues the pointer.
-            if are_replaced.get(placeholder.entry) == Some(&true) {
-                notes.add(id, items_max, placeholder.item);
+            if are_replaced.get(placeholder.entry_index) == Some(&true) {
+                state.add(id, items_max, placeholder.item);
             }
         }
-        Ok(if notes.full.contains_key(&id) { Length::TooLong } else { plan.length })
+
+        Ok(if state.full.contains_key(&id) { Length::TooLong } else { plan.length })
     }
 
     /// Evicts the records and key pointers in `step`. Returns the pointers that their keys still need.
-    async fn drop_items(&self, step: &[Taken]) -> Result<Vec<Taken>, StoreError> {
+    async fn drop_items(&self, step: &[DequeuedItem]) -> Result<Vec<DequeuedItem>, StoreError> {
         let (keys, placeholders): (Vec<_>, Vec<_>) =
-            step.iter().partition(|taken| taken.item.keys.is_empty());
+            step.iter().partition(|dequeued| dequeued.item.is_record());
         self.drop_keys(&keys).await?;
         self.drop_placeholders(&placeholders).await
     }
