@@ -1,6 +1,7 @@
 //! *Incidents*, such as an unknown outcome or a suspected duplicate. The driver finds them, and statistics count them.
 
 pub mod duplicates;
+mod entry;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FailKind, FilterEvent, Operation, Timing};
@@ -61,12 +62,17 @@ impl Incident {
     pub(crate) fn all_in_step(operation: &Operation, step: &Step) -> Vec<Self> {
         let mut incidents = Vec::new();
         let Some(record) = &step.record else { return incidents };
-        let incident = |kind| Self::new(operation.identity, &record.subject, kind);
+        let subject = &record.subject;
+
         if step.changed && (reports_unknown_outcome(operation) || finds_lost_lease(step, record)) {
-            incidents.push(incident(IncidentKind::UnknownResult));
+            incidents.push(Self::new(operation.identity, subject, IncidentKind::UnknownResult));
         }
         if step.counts.suspected_duplicates > 0 {
-            incidents.push(incident(IncidentKind::SuspectedDuplicate));
+            incidents.push(Self::new(
+                operation.identity,
+                subject,
+                IncidentKind::SuspectedDuplicate,
+            ));
         }
         incidents
     }

@@ -15,10 +15,12 @@ impl SearchIndex {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn aliased(&self, namespace: &str, key: &str) -> Result<Vec<Identity>, StoreError> {
-        let (namespace, key) = (namespace.to_owned(), key.to_owned());
-        let alias = Name(Identity::of(&Subject { namespace, key, ..Subject::default() }).0);
+        let subject =
+            Subject { namespace: namespace.to_owned(), key: key.to_owned(), ..Subject::default() };
+        let alias = Name(Identity::of(&subject).0);
+
         let text = self.side_data().text(Collection::Aliases, alias).await?.unwrap_or_default();
         let expiries: BTreeMap<String, u64> = serde_json::from_str(&text).unwrap_or_default();
-        Ok(expiries.keys().filter_map(|it| Identity::from_hex(it)).collect())
+        Ok(expiries.keys().filter_map(|identity| Identity::from_hex(identity)).collect())
     }
 }

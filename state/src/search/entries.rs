@@ -40,7 +40,7 @@ pub(super) struct Item {
 
 /// A partition of the search index, identified by the prefix of its entries' storage names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Page([u8; 2]);
+pub(super) struct Partition([u8; 2]);
 
 /// An entry of the search index, as read from the store.
 pub(super) struct IndexEntry {
@@ -55,14 +55,14 @@ struct EntryChange {
     change: Change,
 }
 
-pub(super) fn tag(name: &str) -> Tag {
-    Sha256::digest(name.to_lowercase()).first_chunk().copied().unwrap_or_default()
+pub(super) fn tag(term: &str) -> Tag {
+    Sha256::digest(term.to_lowercase()).first_chunk().copied().unwrap_or_default()
 }
 
 impl Item {
-    pub(super) fn new(name: &str, identity: &[u8; 32], until: StoreTime) -> Self {
+    pub(super) fn new(term: &str, identity: &[u8; 32], until: StoreTime) -> Self {
         let mut bytes = [0; TAG_BYTES + 32];
-        bytes[..TAG_BYTES].copy_from_slice(&tag(name));
+        bytes[..TAG_BYTES].copy_from_slice(&tag(term));
         bytes[TAG_BYTES..].copy_from_slice(identity);
         Self { until, bytes }
     }
@@ -76,13 +76,18 @@ impl Item {
     }
 }
 
-impl Page {
+impl Partition {
     /// The index partition for new entries, which are not sorted by search term yet.
-    pub(super) const FRESH: Self = Self([0xff, 1]);
+    pub(super) const UNSORTED: Self = Self([0xff, 1]);
 
     /// The index partition for the search terms whose digests begin with `first_byte`.
     pub(super) const fn sorted(first_byte: u8) -> Self {
         Self([first_byte, 0])
+    }
+
+    /// The index partition for the search term with this `tag`.
+    pub(super) const fn of_tag(tag: Tag) -> Self {
+        Self::sorted(tag[0])
     }
 
     /// The cursor from which a scan returns this index partition's entries that expire at `until` or later.
@@ -132,7 +137,8 @@ impl Entries {
     ) -> Result<Vec<IndexEntry>, StoreError> {
         let mut entries = Vec::new();
         for (name, value) in self.0.store.list(Collection::Index, Some(after), limit).await? {
-            if name.0[..2] == after.0[..2] {
+            let is_in_partition = name.0[..2] == after.0[..2];
+            if is_in_partition {
                 entries.push(IndexEntry { name, value });
             }
         }
@@ -143,27 +149,30 @@ impl Entries {
     pub(super) async fn add(
         &self,
         items: &[Item],
-        page_of: fn(&Item) -> Page,
+        partition_of: fn(&Item) -> Partition,
     ) -> Result<usize, StoreError> {
-        let mut groups = BTreeMap::<(Page, u64), Vec<&Item>>::new();
+        let mut groups = BTreeMap::<(Partition, u64), Vec<&Item>>::new();
         for item in items {
             let period = item.until.0 >> PERIOD_BITS;
-            groups.entry((page_of(item), period)).or_default().push(item);
+            groups.entry((partition_of(item), period)).or_default().push(item);
         }
+
         let mut changes = Vec::new();
-        for ((page, _period), items) in groups {
+        for ((partition, _period), items) in groups {
             let mut until = StoreTime(0);
             let mut bytes = vec![FORMAT];
             for item in items {
                 until = until.max(item.until);
                 bytes.extend(item.bytes);
             }
+
             changes.push(EntryChange {
-                name: page.entry_name(until, fastrand::u64(1..)),
+                name: partition.entry_name(until, fastrand::u64(1..)),
                 expected: None,
                 change: Change::Put(Value::new(bytes), Kept::Listed),
             });
         }
+
         self.change(&changes).await?;
         Ok(changes.len())
     }
@@ -184,6 +193,7 @@ impl Entries {
                 let now = self.0.clocks.estimate(name).now;
                 writes.push(Write::decided_at(now, *name, *expected, change.clone()));
             }
+
             for answer in self.0.store.swap(Collection::Index, writes).await {
                 if answer?.result == Swapped::Void {
                     return Err(StoreError::void_write());

@@ -6,7 +6,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 
 use super::SearchIndex;
-use super::entries::{CHUNK, Item, Page, Tag, tag};
+use super::entries::{CHUNK, Item, Partition, Tag, tag};
 use crate::StoreError;
 
 /// What a search reads at most: the search terms of about 400 million keys.
@@ -23,9 +23,9 @@ pub struct Indexed {
 
 /// The keys that a search has found so far, by their expiry.
 #[derive(Default)]
-struct Found(BTreeSet<(StoreTime, Identity)>);
+struct Matches(BTreeSet<(StoreTime, Identity)>);
 
-impl Found {
+impl Matches {
     /// Adds a search result. Keeps up to `most + 1` keys: the extra key shows that the results are truncated.
     fn add(&mut self, item: &Item, most: usize) {
         self.0.insert((item.until, Identity(item.identity())));
@@ -34,9 +34,9 @@ impl Found {
         }
     }
 
-    fn indexed(&self, most: usize, is_cut: bool) -> Indexed {
+    fn indexed(&self, most: usize, is_truncated: bool) -> Indexed {
         let identities = self.0.iter().map(|(_, identity)| *identity).collect();
-        Indexed { identities, more: is_cut || self.0.len() > most }
+        Indexed { identities, more: is_truncated || self.0.len() > most }
     }
 }
 
@@ -53,9 +53,10 @@ impl SearchIndex {
         most: usize,
     ) -> Result<Indexed, StoreError> {
         let tags: BTreeSet<_> = names.iter().map(|name| tag(name)).collect();
-        let mut found = Found::default();
-        let is_cut = self.visit(&tags, since, |item| found.add(item, most)).await?;
-        Ok(found.indexed(most, is_cut))
+
+        let mut matches = Matches::default();
+        let is_truncated = self.visit(&tags, since, |item| matches.add(item, most)).await?;
+        Ok(matches.indexed(most, is_truncated))
     }
 
     /// Searches the completed keys for each search term in `names` separately. An empty term matches no key.
@@ -65,14 +66,16 @@ impl SearchIndex {
     pub async fn find_each(&self, names: &[&str], most: usize) -> Result<Vec<Indexed>, StoreError> {
         let tags: BTreeSet<_> =
             names.iter().filter(|name| !name.is_empty()).map(|name| tag(name)).collect();
-        let mut found_by_tag = BTreeMap::<Tag, Found>::new();
-        let add = |item: &Item| found_by_tag.entry(item.tag()).or_default().add(item, most);
-        let is_cut = self.visit(&tags, StoreTime(0), add).await?;
+
+        let mut matches_by_tag = BTreeMap::<Tag, Matches>::new();
+        let add = |item: &Item| matches_by_tag.entry(item.tag()).or_default().add(item, most);
+        let is_truncated = self.visit(&tags, StoreTime(0), add).await?;
+
         let mut results = Vec::with_capacity(names.len());
         for name in names {
-            results.push(match found_by_tag.get(&tag(name)) {
-                Some(found) => found.indexed(most, is_cut),
-                None => Indexed { identities: Vec::new(), more: is_cut && !name.is_empty() },
+            results.push(match matches_by_tag.get(&tag(name)) {
+                Some(matches) => matches.indexed(most, is_truncated),
+                None => Indexed { identities: Vec::new(), more: is_truncated && !name.is_empty() },
             });
         }
         Ok(results)
@@ -90,32 +93,36 @@ impl SearchIndex {
             return Ok(false);
         }
         let since = since.max(self.side_data().moment().now);
-        let is_wanted = |item: &Item| tags.contains(&item.tag());
-        // An index item moves from memory to an unsorted entry, and from there to a sorted page. The search looks in
-        // the same order, so it misses no item that moves meanwhile.
+
+        // An index item moves from memory to an unsorted entry, and from there to a sorted
+        // partition. The search looks in the same order, so it misses no item that moves meanwhile.
         for item in self.unwritten.lock().items() {
-            if is_wanted(item) {
+            if tags.contains(&item.tag()) {
                 add(item);
             }
         }
-        let sorted_pages: BTreeSet<Page> = tags.iter().map(|tag| Page::sorted(tag[0])).collect();
+
+        let sorted: BTreeSet<Partition> = tags.iter().copied().map(Partition::of_tag).collect();
         let mut read_bytes = 0;
-        for page in [Page::FRESH].into_iter().chain(sorted_pages) {
-            let mut after = page.start(since);
+        for partition in [Partition::UNSORTED].into_iter().chain(sorted) {
+            let mut after = partition.start(since);
             while read_bytes < READ_BYTES_MAX {
                 let entries = self.entries.list(after, CHUNK).await?;
+
                 for entry in &entries {
                     after = entry.name;
                     read_bytes += entry.value.bytes.len();
-                    for item in entry.items().filter(is_wanted) {
+                    for item in entry.items().filter(|item| tags.contains(&item.tag())) {
                         add(&item);
                     }
                 }
+
                 if entries.len() < CHUNK {
                     break;
                 }
             }
         }
+
         Ok(read_bytes >= READ_BYTES_MAX)
     }
 }

@@ -13,22 +13,22 @@ mod find;
 mod orders;
 mod stored_errors;
 mod successes;
+mod terms;
 
 use std::collections::BTreeSet;
 
-use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::{HOUR_US, StoreTime};
 use parking_lot::Mutex;
 
+use crate::StoreError;
 use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
 use crate::tables::write_buffer::WriteBuffer;
-use crate::{Name, StoreError};
-use entries::{Entries, IndexEntry, Item, Page};
-use successes::IndexedSuccess;
+use entries::{Entries, IndexEntry, Item, Partition};
 
 pub use find::Indexed;
 pub use successes::PastSuccess;
+pub(crate) use terms::KeyNames;
 
 /// The most search terms that are buffered for the store, and the most in one unsorted index entry.
 const UNWRITTEN_MAX: usize = 400_000;
@@ -67,58 +67,6 @@ struct Replayed {
     kept_until_us: u64,
 }
 
-/// The search terms of one completed key.
-pub(crate) struct KeyNames(Vec<Item>);
-
-impl KeyNames {
-    /// The search terms of a completed `record`. It no longer has the client's `key`, so the caller supplies that.
-    pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
-        let Subject { label, request_id, .. } = &record.subject;
-        let mut names = vec![key, label, request_id, &record.candidate.derived_key];
-        // Also index the previous key that tried to pay the order: if that key ended without a result, it is not
-        // indexed yet. A paid order outlives its older keys' search terms, so index all its keys again. Doing that
-        // after every key would take quadratic space.
-        let earlier_max = if record.has_stored_success() { usize::MAX } else { 1 };
-        for earlier in record.tries().rev().skip(1).take(earlier_max) {
-            let Subject { key, request_id, .. } = &earlier.subject;
-            names.extend([key, request_id, &earlier.candidate.derived_key].map(String::as_str));
-        }
-        let mut items = Vec::new();
-        for name in names {
-            if !name.is_empty() {
-                items.push(Item::new(name, &identity.0, record.expires_at()));
-            }
-        }
-        if let Some(success) = IndexedSuccess::of(&identity.0, record) {
-            items.push(Item::new(&success.name, &success.bytes, success.until));
-        }
-        items.extend(stored_errors::item(&identity.0, record));
-        Self(items)
-    }
-
-    /// The record's search terms, plus the keys and ids of the observe mode `requests`, which need not be the record's
-    /// latest attempt.
-    pub(crate) fn with_observed<'s>(
-        identity: Name,
-        record: &Record,
-        requests: impl Iterator<Item = &'s Subject>,
-    ) -> Self {
-        let Self(mut items) = Self::of(identity, record, "");
-        let names = requests
-            .flat_map(|request| [&request.key, &request.request_id])
-            .filter(|name| !name.is_empty());
-        items.extend(names.map(|name| Item::new(name, &identity.0, record.expires_at())));
-        items.sort_unstable();
-        items.dedup();
-        Self(items)
-    }
-
-    /// Only the search term for the key's rule and status. `None` unless the key has a stored error.
-    pub(crate) fn of_stored_error(identity: Name, record: &Record) -> Option<Self> {
-        stored_errors::item(&identity.0, record).map(|item| Self(vec![item]))
-    }
-}
-
 impl SearchIndex {
     pub(crate) fn new(side_data: SideData) -> Self {
         Self {
@@ -137,7 +85,8 @@ impl SearchIndex {
 
     /// Indexes a replayed key that a version without the search index may have completed, once for all its replays.
     pub(crate) fn add_replayed(&self, names: KeyNames, now: StoreTime) {
-        let Some(first_name) = names.0.first() else { return };
+        let Some(first_term) = names.0.first() else { return };
+
         let mut replayed = self.replayed.lock();
         if replayed.keys.len() >= REPLAYED_MAX {
             if now.0 < replayed.kept_until_us {
@@ -148,7 +97,8 @@ impl SearchIndex {
         if replayed.keys.is_empty() {
             replayed.kept_until_us = now.plus(REPLAYED_PERIOD_US).0;
         }
-        if replayed.keys.insert(*first_name) {
+
+        if replayed.keys.insert(*first_term) {
             self.add(names);
         }
     }
@@ -159,32 +109,36 @@ impl SearchIndex {
     /// If the store cannot be reached. The next call writes the rest.
     pub async fn flush(&self) -> Result<(), StoreError> {
         let mut unsorted_entries = self.unsorted_entries.lock().await;
+
         let chunks = self.unwritten.lock().items().len().div_ceil(ITEMS_MAX);
         for _ in 0..chunks {
             // The search terms stay in memory until the store has them, so that searches find them meanwhile.
             let chunk: Vec<_> =
                 self.unwritten.lock().items().iter().take(ITEMS_MAX).copied().collect();
-            *unsorted_entries += self.entries.add(&chunk, |_| Page::FRESH).await?;
+            *unsorted_entries += self.entries.add(&chunk, |_| Partition::UNSORTED).await?;
             self.unwritten.lock().items_mut().drain(..chunk.len());
         }
+
         if *unsorted_entries >= SORTED_AT_ONCE {
-            self.sort_fresh_entries().await?;
+            self.sort_entries().await?;
             *unsorted_entries = 0;
         }
         Ok(())
     }
 
     /// Moves the search terms from all servers' unsorted index entries to the search index's hash partitions.
-    async fn sort_fresh_entries(&self) -> Result<(), StoreError> {
+    async fn sort_entries(&self) -> Result<(), StoreError> {
         loop {
-            let start = Page::FRESH.start(StoreTime(0));
-            let mut fresh = self.entries.list(start, SORTED_AT_ONCE).await?;
+            let start = Partition::UNSORTED.start(StoreTime(0));
+            let mut unsorted = self.entries.list(start, SORTED_AT_ONCE).await?;
             // Leave entries with an unknown format to a newer server.
-            fresh.retain(IndexEntry::has_known_format);
-            let items: Vec<_> = fresh.iter().flat_map(IndexEntry::items).collect();
-            self.entries.add(&items, |item| Page::sorted(item.tag()[0])).await?;
-            self.entries.delete(&fresh).await?;
-            if fresh.len() < SORTED_AT_ONCE {
+            unsorted.retain(IndexEntry::has_known_format);
+
+            let items: Vec<_> = unsorted.iter().flat_map(IndexEntry::items).collect();
+            self.entries.add(&items, |item| Partition::of_tag(item.tag())).await?;
+            self.entries.delete(&unsorted).await?;
+
+            if unsorted.len() < SORTED_AT_ONCE {
                 return Ok(());
             }
         }
@@ -195,11 +149,13 @@ impl SearchIndex {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn sweep(&self, pages: impl Iterator<Item = u8>) -> Result<(), StoreError> {
-        for page in pages.map(Page::sorted).chain([Page::FRESH]) {
+        for partition in pages.map(Partition::sorted).chain([Partition::UNSORTED]) {
             loop {
-                let mut oldest = self.entries.list(page.start(StoreTime(0)), SWEPT_AT_ONCE).await?;
+                let mut oldest =
+                    self.entries.list(partition.start(StoreTime(0)), SWEPT_AT_ONCE).await?;
                 oldest.retain(|entry| entry.until() < self.side_data().moment().now);
                 self.entries.delete(&oldest).await?;
+
                 if oldest.len() < SWEPT_AT_ONCE {
                     break;
                 }

@@ -35,6 +35,7 @@ impl SearchIndex {
         let (moment, result) =
             self.side_data().ask(Collection::Records, Write::read(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
+
         let stored = records::read(&name, &value)?;
         let has_expired = matches!(&stored, Stored::Record(record)
             if record.has_expired(moment.now, moment.is_clock_in_doubt));

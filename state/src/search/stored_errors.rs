@@ -16,13 +16,13 @@ use crate::StoreError;
 
 /// The index item that finds the key by its rule and status. `None` unless the key has a stored error.
 pub(super) fn item(identity: &[u8; 32], record: &Record) -> Option<Item> {
-    let name = index_name(&record.subject.rule, stored_error::status_of(record)?);
-    Some(Item::new(&name, identity, record.expires_at()))
+    let term = search_term(&record.subject.rule, stored_error::status_of(record)?);
+    Some(Item::new(&term, identity, record.expires_at()))
 }
 
 /// The internal search term for a rule's stored errors with `status`. Its line breaks keep it apart from every
 /// key, label and request id, so a user's search never finds it.
-fn index_name(rule: &str, status: u16) -> String {
+fn search_term(rule: &str, status: u16) -> String {
     format!("error\n{status}\n{rule}")
 }
 
@@ -39,7 +39,8 @@ impl SearchIndex {
         after: Option<Identity>,
         most: usize,
     ) -> Result<Indexed, StoreError> {
-        let tags = BTreeSet::from([tag(&index_name(rule, status))]);
+        let tags = BTreeSet::from([tag(&search_term(rule, status))]);
+
         let mut identities = BTreeSet::new();
         let mut has_more = false;
         let add = |item: &Item| {
@@ -52,7 +53,8 @@ impl SearchIndex {
                 has_more = true;
             }
         };
-        let is_cut = self.visit(&tags, StoreTime(0), add).await?;
-        Ok(Indexed { identities: identities.into_iter().collect(), more: has_more || is_cut })
+        let is_truncated = self.visit(&tags, StoreTime(0), add).await?;
+
+        Ok(Indexed { identities: identities.into_iter().collect(), more: has_more || is_truncated })
     }
 }

@@ -61,7 +61,7 @@ impl PastSuccess {
 
 /// What the search index keeps of a successful request with a label.
 pub(super) struct IndexedSuccess {
-    pub(super) name: String,
+    pub(super) term: String,
     pub(super) bytes: [u8; 32],
     pub(super) until: StoreTime,
 }
@@ -70,10 +70,11 @@ impl IndexedSuccess {
     /// What the search index keeps of a successful request. `None` unless the key has a label, and has
     /// either succeeded or got a redirect that may lead to a confirmation page.
     pub(super) fn of(identity: &[u8; 32], record: &Record) -> Option<Self> {
-        let name = index_name(&record.subject)?;
+        let term = search_term(&record.subject)?;
         if Standing::of(record) != Standing::Succeeded && !record.may_have_stored_receipt() {
             return None;
         }
+
         let success = PastSuccess {
             identity: *identity.first_chunk()?,
             client: short_digest(&record.subject.client),
@@ -81,14 +82,15 @@ impl IndexedSuccess {
             at: record.changed_at,
         };
         let until = record.changed_at.plus(record.terms.held_ttl_us);
-        Some(Self { name, bytes: success.to_bytes(), until })
+        Some(Self { term, bytes: success.to_bytes(), until })
     }
 }
 
 /// The internal search term for a label's successes. Its line break keeps it apart from every key, label
 /// and request id, so a user's search never finds it.
-fn index_name(subject: &Subject) -> Option<String> {
-    Some(format!("succeeded\n{}", latchkey_core::hex::encode(&label::history_name(subject)?)))
+fn search_term(subject: &Subject) -> Option<String> {
+    let history = label::history_name(subject)?;
+    Some(format!("succeeded\n{}", latchkey_core::hex::encode(&history)))
 }
 
 fn short_digest(name: &str) -> [u8; 8] {
@@ -105,12 +107,16 @@ impl SearchIndex {
         subjects: &[&Subject],
         most: usize,
     ) -> Result<Vec<Vec<PastSuccess>>, StoreError> {
-        let names: Vec<_> = subjects.iter().map(|it| index_name(it).unwrap_or_default()).collect();
-        let names: Vec<_> = names.iter().map(String::as_str).collect();
-        let mut successes = Vec::with_capacity(names.len());
-        for found in self.find_each(&names, most).await? {
-            successes
-                .push(found.identities.iter().map(|it| PastSuccess::from_bytes(&it.0)).collect());
+        let terms: Vec<_> =
+            subjects.iter().map(|subject| search_term(subject).unwrap_or_default()).collect();
+        let terms: Vec<_> = terms.iter().map(String::as_str).collect();
+
+        let mut successes = Vec::with_capacity(terms.len());
+        for found in self.find_each(&terms, most).await? {
+            // Under these terms, the index has an encoded success in place of each identity.
+            let decoded =
+                found.identities.iter().map(|Identity(bytes)| PastSuccess::from_bytes(bytes));
+            successes.push(decoded.collect());
         }
         Ok(successes)
     }
