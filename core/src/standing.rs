@@ -60,6 +60,7 @@ impl Standing {
         if record.known_success().is_some() {
             return Self::Succeeded;
         }
+
         match &record.state {
             State::InProgress { .. } => Self::Running,
             State::Held { .. } => Self::Unknown,
@@ -103,7 +104,9 @@ impl KeyStanding {
     /// What the client of this `record` learns: whether its request has taken effect, and its status.
     #[must_use]
     pub fn of(record: &Record) -> Self {
-        let (standing, status) = (Standing::of(record), record.last_status());
+        let standing = Standing::of(record);
+        let status = record.last_status();
+
         match (&record.state, record.known_success()) {
             (_, Some(success)) if !record.has_stored_success() => {
                 Self { standing, status: success.said_done.or(success.status) }
@@ -147,7 +150,7 @@ impl Sealed {
     /// the same request to another URL, such as a 307.
     #[must_use]
     pub const fn may_be_receipt(&self) -> bool {
-        self.is_success() || self.kind.may_be_receipt() && self.redirect.is_none()
+        self.is_success() || (self.kind.may_be_receipt() && self.redirect.is_none())
     }
 }
 
@@ -180,11 +183,11 @@ impl Record {
         if self.is_order() {
             // Also accept a redirect that the service reports when asked about the key. The client still needs that
             // redirect, as if it had been the response to its request.
-            let is_of_use = kind.is_success()
-                || kind.is_failure()
-                || is_answer && kind == FinalKind::Redirected;
-            return is_of_use.then_some(kind);
+            let is_reported_redirect = is_answer && kind == FinalKind::Redirected;
+            let is_accepted = kind.is_success() || kind.is_failure() || is_reported_redirect;
+            return is_accepted.then_some(kind);
         }
+
         // A person who records an error has found that the request failed.
         Some(if kind == FinalKind::Unclear && !is_answer { FinalKind::Declined } else { kind })
     }
@@ -192,21 +195,26 @@ impl Record {
     /// How many attempts of this order are known to have succeeded.
     #[must_use]
     pub fn payments(&self) -> usize {
-        let successes = |tried: &Self| {
-            tried
-                .attempts
-                .iter()
-                .filter(|attempt| attempt.counted_fate() == Fate::Succeeded)
-                .count()
-        };
-        self.tries().map(|tried| successes(tried).max(tried.has_stored_success().into())).sum()
+        self.tries().map(Self::successes_of_key).sum()
+    }
+
+    /// How many attempts of this one key are known to have succeeded.
+    fn successes_of_key(&self) -> usize {
+        let listed =
+            self.attempts.iter().filter(|attempt| attempt.counted_fate() == Fate::Succeeded);
+        // A first attempt that completes its key has no entry in `attempts`.
+        listed.count().max(usize::from(self.has_stored_success()))
     }
 
     /// When the key last changed state, or when the service said "done" about it, which can be much later.
     #[must_use]
     pub fn standing_since(&self) -> StoreTime {
-        let said_done = self.known_success().filter(|_| !self.has_stored_success());
-        said_done.map_or(self.changed_at, |attempt| attempt.at.max(self.changed_at))
+        if let Some(success) = self.known_success()
+            && !self.has_stored_success()
+        {
+            return success.at.max(self.changed_at);
+        }
+        self.changed_at
     }
 
     /// Whether retries get a stored success.
@@ -224,7 +232,8 @@ impl Record {
     /// Whether the key's result is a payment that may still succeed.
     #[must_use]
     pub fn is_pending(&self) -> bool {
-        matches!(&self.state, State::Completed { outcome, .. } if outcome.kind == FinalKind::Pending)
+        let State::Completed { outcome, .. } = &self.state else { return false };
+        outcome.kind == FinalKind::Pending
     }
 
     /// Whether the key's next attempt must first check that no other key with its label has paid.
@@ -278,7 +287,10 @@ impl Record {
     /// completed key.
     #[must_use]
     pub fn listens_until(&self) -> Option<StoreTime> {
-        self.attempts.iter().filter_map(Attempt::listens_until).max().filter(|_| self.unresolved())
+        if !self.unresolved() {
+            return None;
+        }
+        self.attempts.iter().filter_map(Attempt::listens_until).max()
     }
 
     /// Until when a gateway waits for a response after the timeout. `None` unless one is still waiting at `now`.
@@ -293,9 +305,11 @@ impl Record {
         if self.has_unseen_end(now) {
             return Some(self.session_ends_at());
         }
+
         let lost_at = self.lease_until(StoreTime(0)).filter(|lease_until| *lease_until <= now);
-        let after_loss = lost_at.map(|at| at.plus(SERVICE_WORKS_US));
-        self.attempts.iter().filter_map(Attempt::may_run_until).max().max(after_loss)
+        let lost_attempt_until = lost_at.map(|at| at.plus(SERVICE_WORKS_US));
+        let listed_attempts_until = self.attempts.iter().filter_map(Attempt::may_run_until).max();
+        listed_attempts_until.max(lost_attempt_until)
     }
 
     /// Until when a retry would duplicate a timed-out upstream call whose response a gateway still waits for.

@@ -126,15 +126,11 @@ impl Claim {
     /// Otherwise settings that ignore a header could match a different request, which lacks that header.
     #[must_use]
     pub fn is_request_of(&self, stored: &Candidate) -> bool {
-        let is_made_alike = |candidate: &Candidate| {
-            stored.recipe != 0
-                && candidate.recipe == stored.recipe
-                && candidate.is_comparable(stored)
-        };
-        let knows_recipe = self.candidates.iter().any(is_made_alike);
-        let mut deciding =
-            self.candidates.iter().filter(|candidate| !knows_recipe || is_made_alike(candidate));
-        deciding.any(|candidate| candidate.fingerprint == stored.fingerprint)
+        let knows_recipe = self.candidates.iter().any(|own| has_same_recipe(own, stored));
+        self.candidates
+            .iter()
+            .filter(|own| !knows_recipe || has_same_recipe(own, stored))
+            .any(|own| own.fingerprint == stored.fingerprint)
     }
 
     /// How the key is identified under its rule's current settings, and then under the rule's earlier settings.
@@ -158,6 +154,11 @@ impl Claim {
             is_late: false,
         }
     }
+}
+
+/// Whether `candidate` is known to be made with the same fingerprint settings as `stored`.
+fn has_same_recipe(candidate: &Candidate, stored: &Candidate) -> bool {
+    stored.recipe != 0 && candidate.recipe == stored.recipe && candidate.is_comparable(stored)
 }
 
 /// What an execution holds from its claim on: enough to restore the record if the store loses
@@ -222,17 +223,15 @@ impl Fail {
     /// The failure of a request that ran in observe mode, and so had no claim.
     #[must_use]
     pub fn observed(kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Self {
-        let (execution, subject, timing) =
-            (ExecutionId::OBSERVED, Subject::default(), Timing::InTime);
         Self {
-            execution,
+            execution: ExecutionId::OBSERVED,
             fence: None,
             fingerprint: None,
             kind,
             status,
             retry_after_us,
-            subject,
-            timing,
+            subject: Subject::default(),
+            timing: Timing::InTime,
         }
     }
 }

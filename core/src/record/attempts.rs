@@ -149,9 +149,11 @@ impl Attempt {
     /// Until when the service may still be working on this attempt. An operator's release does not shorten this time.
     #[must_use]
     pub fn may_run_until(&self) -> Option<StoreTime> {
+        if self.fate != Fate::MayRun || self.is_closed() {
+            return None;
+        }
         let last_contact = self.listens_until().unwrap_or(self.at);
-        (self.fate == Fate::MayRun && !self.is_closed())
-            .then(|| last_contact.plus(SERVICE_WORKS_US))
+        Some(last_contact.plus(SERVICE_WORKS_US))
     }
 
     /// Whether the gateway's call may still be open, even after the service has reported the attempt as not done.
@@ -176,6 +178,16 @@ impl Attempt {
     pub const fn counted_fate(&self) -> Fate {
         if self.cleared_by.is_some() { Fate::NoEffect } else { self.fate }
     }
+
+    /// A sort key that says how much the attempt matters. The strongest criterion comes first.
+    fn importance(&self) -> impl Ord + use<> {
+        (
+            self.fate == Fate::Succeeded,
+            self.contradicts_result,
+            self.counted_fate().may_be_success(),
+            self.counted_fate().may_have_acted(),
+        )
+    }
 }
 
 impl Attempts {
@@ -194,21 +206,15 @@ impl Attempts {
     /// attempts, evicts the least important one, oldest first.
     pub fn put(&mut self, attempt: Attempt) {
         self.remove(attempt.fence);
-        if self.list.len() >= HISTORY_MAX {
-            let weight = |listed: &Attempt| {
-                (
-                    listed.fate == Fate::Succeeded,
-                    listed.contradicts_result,
-                    listed.counted_fate().may_be_success(),
-                    listed.counted_fate().may_have_acted(),
-                )
-            };
-            if let Some(least) = self.list.iter().min_by_key(|listed| weight(listed)) {
-                self.remove(least.fence);
-            }
+
+        if self.list.len() >= HISTORY_MAX
+            && let Some(evicted) = self.list.iter().min_by_key(|listed| listed.importance())
+        {
+            self.remove(evicted.fence);
         }
-        let place = self.list.partition_point(|earlier| earlier.fence < attempt.fence);
-        self.list.insert(place, attempt);
+
+        let index = self.list.partition_point(|earlier| earlier.fence < attempt.fence);
+        self.list.insert(index, attempt);
     }
 
     pub(crate) fn remove(&mut self, fence: Fence) {
@@ -224,10 +230,10 @@ impl Attempts {
 
     /// Notes that `who` has said that the `chosen` attempts have had no effect.
     pub(crate) fn clear(&mut self, who: ClearedBy, chosen: impl Fn(&Attempt) -> bool) {
-        for attempt in
-            self.list.iter_mut().filter(|attempt| chosen(attempt) && !attempt.is_closed())
-        {
-            attempt.cleared_by = Some(who);
+        for attempt in &mut self.list {
+            if chosen(attempt) && !attempt.is_closed() {
+                attempt.cleared_by = Some(who);
+            }
         }
     }
 }

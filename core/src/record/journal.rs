@@ -93,8 +93,8 @@ impl Record {
     /// that the request still has an identifier.
     #[must_use]
     pub fn upstream_key(&self) -> &str {
-        let has_clients_key =
-            self.is_observed() && !(self.is_order() && self.subject.key.is_empty());
+        let is_order_without_key = self.is_order() && self.subject.key.is_empty();
+        let has_clients_key = self.is_observed() && !is_order_without_key;
         if has_clients_key { &self.subject.key } else { &self.candidate.derived_key }
     }
 
@@ -108,15 +108,21 @@ impl Record {
     /// The headers with a key that the service is known to have got, and their values. A session has none.
     #[must_use]
     pub fn sent_keys(&self) -> Vec<(&str, &str)> {
-        let (header, derived_key) =
-            (self.subject.key_header.as_deref(), self.candidate.derived_key.as_str());
+        if self.subject.is_session {
+            return Vec::new();
+        }
+
+        let header = self.subject.key_header.as_deref();
+        let derived_key = self.candidate.derived_key.as_str();
         let clients_key = (header.unwrap_or_default(), self.subject.key.as_str());
-        let mut sent = match self.terms.derives_key {
-            _ if self.subject.is_session => Vec::new(),
-            _ if self.is_observed() => vec![clients_key],
-            Some(false) => vec![clients_key, ("idempotency-operation", derived_key)],
-            Some(true) | None => vec![(header.unwrap_or("idempotency-key"), derived_key)],
+        let mut sent = if self.is_observed() {
+            vec![clients_key]
+        } else if self.terms.derives_key == Some(false) {
+            vec![clients_key, ("idempotency-operation", derived_key)]
+        } else {
+            vec![(header.unwrap_or("idempotency-key"), derived_key)]
         };
+
         sent.retain(|(header, value)| !header.is_empty() && !value.is_empty());
         sent
     }

@@ -198,7 +198,7 @@ impl Record {
     #[must_use]
     pub fn needs_decision(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         let is_lost = self.lease_until(resumed_at).is_some_and(|until| until <= now);
-        matches!(self.state, State::Held { .. }) || is_lost && self.terms.on_ambiguous.holds()
+        matches!(self.state, State::Held { .. }) || (is_lost && self.terms.on_ambiguous.holds())
     }
 
     /// Whether the key has no final outcome yet.

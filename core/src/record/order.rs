@@ -53,6 +53,7 @@ impl Identity {
     #[must_use]
     pub fn of(subject: &Subject) -> Self {
         let Some(OrderDigest(order)) = &subject.order else { return Self::of_plain_key(subject) };
+
         // Hash an empty string in place of the key. Keys are never empty, so an order's identity cannot equal a key's.
         subject.unmasked(Self(framed_digest([
             subject.namespace.as_bytes(),
@@ -118,7 +119,7 @@ impl Record {
     /// Whether the service has said that this key's payment has failed after all.
     #[must_use]
     pub fn is_reopened(&self) -> bool {
-        self.of_order.as_ref().is_some_and(|facts| facts.is_reopened)
+        self.of_order.as_ref().is_some_and(|fields| fields.is_reopened)
     }
 
     /// The record of the order's key whose attempt had the fencing token `fence`, or else `self`.
@@ -147,7 +148,7 @@ impl Record {
     /// operator only to block the order's other keys.
     #[must_use]
     pub fn own_state(&self) -> &State {
-        self.of_order.as_ref().and_then(|facts| facts.own_state.as_ref()).unwrap_or(&self.state)
+        self.of_order.as_ref().and_then(|fields| fields.own_state.as_ref()).unwrap_or(&self.state)
     }
 
     /// Whether `execution` has claimed this key, as its latest attempt or an earlier one.

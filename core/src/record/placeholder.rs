@@ -54,8 +54,12 @@ impl Placeholder {
     /// Whether this placeholder for a key's record has not expired, and applies to a key in `namespace`.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime) -> bool {
-        let is_foreign = matches!(&self.kind, PlaceholderKind::Observed { namespace: its, .. } if its != namespace);
-        now <= self.until && !is_foreign
+        if let PlaceholderKind::Observed { namespace: observed_in, .. } = &self.kind
+            && observed_in != namespace
+        {
+            return false;
+        }
+        now <= self.until
     }
 }
 

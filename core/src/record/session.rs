@@ -62,7 +62,8 @@ impl Unknown {
     /// The `locked_until` of a request that an operator has released, or has called failed.
     pub(crate) const RELEASED: Option<StoreTime> = Some(StoreTime(0));
 
-    /// Whether a following success pages people. Most errors that a shop answers itself have charged nothing.
+    /// Whether a later success raises an alarm. It does so only if nobody has seen this request's
+    /// end and no operator has released it: most errors that a shop returns have charged nothing.
     pub(crate) fn is_alarming(&self) -> bool {
         self.locked_until.is_some() && self.locked_until != Self::RELEASED
     }
@@ -85,7 +86,8 @@ impl Ended {
     }
 
     pub(crate) fn locks_at(&self, now: StoreTime) -> bool {
-        self.unknown.as_ref().and_then(|unknown| unknown.locked_until).is_some_and(|end| now <= end)
+        let locked_until = self.unknown.as_ref().and_then(|unknown| unknown.locked_until);
+        locked_until.is_some_and(|until| now <= until)
     }
 
     /// Whether the response has changed or deleted a cookie that `later` carries.
@@ -98,8 +100,12 @@ impl Ended {
 
     pub(crate) fn kept_until(&self) -> StoreTime {
         let kept_us = if self.is_unseen() { UNSEEN_KEPT_US } else { KEPT_US };
+        let retention_ends_at = self.at.plus(kept_us);
+
         let next_try_us = if self.unknown.is_some() { NEXT_TRY_US } else { 0 };
-        self.at.plus(kept_us).max(self.at.max(self.cooldown_until).plus(next_try_us))
+        let next_try_ends_at = self.at.max(self.cooldown_until).plus(next_try_us);
+
+        retention_ends_at.max(next_try_ends_at)
     }
 }
 
@@ -171,10 +177,13 @@ impl Record {
 
     /// Whether the session stops requests in a way that its state does not show.
     pub(crate) fn has_cooldown_or_guests_lock(&self) -> bool {
-        let is_active = |ended: &Ended| {
-            self.changed_at < ended.cooldown_until
-                || ended.fence != self.fence && ended.locks_at(self.changed_at)
-        };
-        self.subject.has_cooldown() || self.ended().iter().any(is_active)
+        if self.subject.has_cooldown() {
+            return true;
+        }
+        self.ended().iter().any(|ended| {
+            let is_cooling_down = self.changed_at < ended.cooldown_until;
+            let is_earlier_lock = ended.fence != self.fence && ended.locks_at(self.changed_at);
+            is_cooling_down || is_earlier_lock
+        })
     }
 }

@@ -18,7 +18,8 @@ impl Strangers {
     /// Merges the key's stored limits for unauthenticated requests with a claim's limits, and keeps the values that
     /// protect the key more.
     pub(crate) fn strictest(stored: Option<Self>, claimed: Option<Self>) -> Option<Self> {
-        let (stored, claimed) = (stored?, claimed?);
+        let stored = stored?;
+        let claimed = claimed?;
         Some(Self {
             keys_max: stored.keys_max,
             is_certain: stored.is_certain && claimed.is_certain,

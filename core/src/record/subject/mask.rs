@@ -39,17 +39,21 @@ impl Subject {
     /// identities that a gateway has supplied.
     pub fn apply_mask(&mut self) {
         let Some(mask) = self.mask.take() else { return };
-        let names = |subject: &Self| {
-            [Identity::of(subject)].into_iter().chain(subject.order.and(Identity::of_key(subject)))
-        };
-        let real = names(self);
+        let real_identities = self.identities();
+
         for (text, masked) in [(&mut self.client, mask.client), (&mut self.key, mask.key)] {
             if !masked.is_empty() && !text.is_empty() {
                 *text = masked;
             }
         }
-        let identities = names(self).zip(real).map(Into::into).collect();
+
+        let identities = self.identities().zip(real_identities).map(Into::into).collect();
         self.mask = Some(Box::new(Mask { identities, aliases: mask.aliases, ..Mask::default() }));
+    }
+
+    /// The identity of the record, and for an order also that of the client's key.
+    fn identities(&self) -> impl Iterator<Item = Identity> + use<> {
+        [Identity::of(self)].into_iter().chain(self.order.and(Identity::of_key(self)))
     }
 
     /// See [`Mask::aliases`].
