@@ -39,13 +39,15 @@ impl Answer {
             Timing::Late if fate == Fate::MayRun && fail.status.is_none() => Call::HungUp,
             Timing::InTime | Timing::Late => Call::Ended,
         };
-        if fate == Fate::MayRun && !env.holds(Safeguard::UnseenEndMayRun) {
+
+        if fate == Fate::MayRun && !env.is_enabled(Safeguard::UnseenEndMayRun) {
             fate = Fate::Unknown;
         }
         Self { fate, status: fail.status, call, is_final: false, may_be_receipt: false }
     }
 
-    fn is_news_for(self, attempt: &Attempt) -> bool {
+    /// Whether this answer says more than the stored `attempt` does.
+    fn adds_to(self, attempt: &Attempt) -> bool {
         let is_other_result = self.is_final && self.status != attempt.status;
         self.call.progress() > attempt.call.progress() || is_other_result
     }
@@ -76,19 +78,22 @@ impl Record {
     /// recorded.
     pub(super) fn note_answer(&mut self, fence: Fence, answer: Answer, env: &Env) -> bool {
         let mut attempt = self.attempt_with(fence, env);
-        if !answer.is_news_for(&attempt) {
+        if !answer.adds_to(&attempt) {
             return false;
         }
+
         let standing_before = Standing::of(self);
         attempt.contradicts_result |=
-            self.is_contradicted(&attempt, answer) && env.holds(Safeguard::ContradictionsKept);
+            self.is_contradicted(&attempt, answer) && env.is_enabled(Safeguard::ContradictionsKept);
         attempt.call = answer.call;
         attempt.status = answer.status;
         attempt.at = env.now;
         if attempt.fate != Fate::Succeeded {
             attempt.fate = answer.fate;
             // A possible success overrides an earlier "no effect" from an operator or the service.
-            attempt.cleared_by = attempt.cleared_by.filter(|_| !answer.may_be_receipt);
+            if answer.may_be_receipt {
+                attempt.cleared_by = None;
+            }
         }
         self.attempts.put(attempt);
 
@@ -105,17 +110,22 @@ impl Record {
     /// A decline of attempt 2 does not contradict the success of attempt 1. But it contradicts an operator's
     /// "paid" if no other attempt can have paid.
     fn is_contradicted(&self, attempt: &Attempt, answer: Answer) -> bool {
-        let result = match &self.state {
-            State::Completed { outcome, by } => Some((outcome.may_be_receipt(), *by)),
-            State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => None,
-        };
+        if answer.may_be_receipt {
+            let has_stored_failure = !self.unresolved() && !self.may_have_stored_receipt();
+            return has_stored_failure || attempt.is_closed();
+        }
+
         match answer.fate {
-            _ if answer.may_be_receipt => matches!(result, Some((false, _))) || attempt.is_closed(),
             Fate::Declined | Fate::NoEffect | Fate::Partial => {
+                let is_resolved_as_paid = matches!(
+                    &self.state,
+                    State::Completed { outcome, by: CompletedBy::Operator }
+                        if outcome.may_be_receipt()
+                );
+                let is_called_paid = attempt.said_done.is_some() || is_resolved_as_paid;
+
                 let mut others = self.attempts.iter().filter(|other| other.fence != attempt.fence);
                 let other_may_have_paid = others.any(|other| other.counted_fate().may_be_success());
-                let is_called_paid =
-                    attempt.said_done.is_some() || result == Some((true, CompletedBy::Operator));
                 is_called_paid && !other_may_have_paid
             }
             Fate::MayRun | Fate::Unknown | Fate::Succeeded => false,

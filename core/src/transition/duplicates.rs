@@ -92,8 +92,12 @@ impl Finding {
         step: &Step,
         now: StoreTime,
     ) -> Option<Self> {
-        // `session::Entry` finds the duplicates of a session.
-        let record = step.record.as_ref().filter(|record| !record.subject.is_session)?;
+        let record = step.record.as_ref()?;
+        if record.subject.is_session {
+            // `session::Entry` finds the duplicates of a session.
+            return None;
+        }
+
         if let Some(second_payment) = Self::of_order(record, now) {
             return Some(second_payment);
         }
@@ -106,25 +110,31 @@ impl Finding {
         if step.counts.suspected_duplicates == 0 {
             return Self::of_contradiction(event, record);
         }
-        let (cause, fence) = match event {
+
+        Some(match event {
             Event::Operator {
                 seen,
                 event: OperatorEvent::NoteDone { is_order_paid_twice, .. },
-            } => return Some(Self::of_done(seen.fence, *is_order_paid_twice, now)),
+            } => Self::of_done(seen.fence, *is_order_paid_twice, now),
             Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => {
-                (Cause::LateResponse, ticket.fence)
+                Self { cause: Cause::LateResponse, fence: ticket.fence, at: now }
             }
             // Every counted duplicate needs an entry in the list of duplicates.
-            Event::Filter { .. } | Event::Operator { .. } => (Cause::UnknownOutcome, record.fence),
-        };
-        Some(Self { cause, fence, at: now })
+            Event::Filter { .. } | Event::Operator { .. } => {
+                Self { cause: Cause::UnknownOutcome, fence: record.fence, at: now }
+            }
+        })
     }
 
     /// The possible double payment if one key has paid an order, and another may have too. That happens only after
     /// a wrong decision or a loss of data. Each operation on the order reports the same double payment.
     #[must_use]
     pub fn of_order(order: &Record, now: StoreTime) -> Option<Self> {
-        order.of_order.as_ref().filter(|current| !current.earlier.is_empty())?;
+        let earlier_tries = &order.of_order.as_ref()?.earlier;
+        if earlier_tries.is_empty() {
+            return None;
+        }
+
         let paid = order.paid_try()?;
         // Skip requests from observe mode: they enter the list of duplicates when their gateway reports them.
         let mut guarded = order.tries().filter(|tried| !tried.is_observed());
@@ -143,8 +153,11 @@ impl Finding {
             Event::Operator { seen, event: OperatorEvent::NoteDone { .. } } => seen.fence,
             Event::Filter { .. } | Event::Operator { .. } => return None,
         };
-        let attempt = record.try_with_fence(fence).attempts.get(fence);
-        let attempt = attempt.filter(|attempt| attempt.contradicts_result)?;
+
+        let attempt = record.try_with_fence(fence).attempts.get(fence)?;
+        if !attempt.contradicts_result {
+            return None;
+        }
         Some(Self { cause: Cause::Contradiction, fence, at: attempt.at })
     }
 
@@ -206,6 +219,7 @@ impl Finding {
                 record.subject.session_request().stranger_keys_max.unwrap_or(KEYS_MAX_DEFAULT);
             return Some(keys_max.div_ceil(KEYS_PER_DAILY_ENTRY));
         }
+
         let strangers = record.terms.strangers?;
         let is_retry = matches!(self.cause, Cause::UnknownOutcome | Cause::GatewayLost);
         if is_retry && strangers.limits(Leftover::Failed) {

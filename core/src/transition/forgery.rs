@@ -27,9 +27,11 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
 /// If the stored result refuses a webhook with another body than that of `claim`, returns a retryable copy of `record`.
 pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
     let State::Completed { outcome, .. } = &record.state else { return None };
-    if claim.deliveries.contains(outcome.only_for.as_deref()?) {
+    let refused_body = outcome.only_for.as_deref()?;
+    if claim.deliveries.contains(refused_body) {
         return None;
     }
+
     let status = Some(outcome.status);
     let mut freed = record.clone();
     let refused = record.attempt_with(record.fence, env);
@@ -37,6 +39,7 @@ pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Opti
     if freed.holds_on_ambiguous() && freed.may_have_succeeded() {
         return None;
     }
+
     // Completing the record erased the client's key, so take the key from the claim.
     freed.subject.key.clone_from(&claim.subject.key);
     freed.sent = freed.sent.saturating_sub(1);

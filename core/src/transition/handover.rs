@@ -23,36 +23,37 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
         return None;
     }
     let candidate = candidate_with_same_secret(record, claim)?;
+
     let mut handed_over =
         Record { subject: claim.subject.clone(), sent: 0, closed: 0, ..record.clone() };
-    if env.holds(Safeguard::FingerprintReplaced) {
+    if env.is_enabled(Safeguard::FingerprintReplaced) {
         handed_over.candidate = candidate.clone();
     }
-    if let State::Completed { outcome: redirect, .. } = &record.state {
-        let hop = Hop { candidate: record.candidate.clone(), outcome: redirect.clone() };
-        handed_over.trail.as_mut()?.hops.push(hop);
-        // A redirect that the client follows is not a success. Correct every attempt that got this redirect.
-        let (fate, status, call) =
-            (fate_once_followed(redirect), Some(redirect.status), Call::Ended);
-        if record.attempts.get(record.fence).is_none() {
-            handed_over.attempts.put(Attempt {
-                fate,
-                status,
-                call,
-                ..record.attempt_with(record.fence, env)
-            });
-        }
-        let got_redirect =
-            |attempt: &Attempt| attempt.status == status && attempt.fate.may_be_success();
-        handed_over.attempts.set_fate(fate, got_redirect);
-        handed_over.bind_to_request();
-        handed_over.state = State::Retryable {
-            last_status: Some(redirect.status),
-            not_before: env.now,
-            unknown: false,
-            released: false,
-        };
+    let State::Completed { outcome: redirect, .. } = &record.state else {
+        return Some(handed_over);
+    };
+
+    let hop = Hop { candidate: record.candidate.clone(), outcome: redirect.clone() };
+    handed_over.trail.as_mut()?.hops.push(hop);
+
+    // A redirect that the client follows is not a success. Correct every attempt that got this redirect.
+    let fate = fate_once_followed(redirect);
+    let status = Some(redirect.status);
+    if record.attempts.get(record.fence).is_none() {
+        let latest = record.attempt_with(record.fence, env);
+        handed_over.attempts.put(Attempt { fate, status, call: Call::Ended, ..latest });
     }
+    let got_redirect =
+        |attempt: &Attempt| attempt.status == status && attempt.fate.may_be_success();
+    handed_over.attempts.set_fate(fate, got_redirect);
+
+    handed_over.bind_to_request();
+    handed_over.state = State::Retryable {
+        last_status: status,
+        not_before: env.now,
+        unknown: false,
+        released: false,
+    };
     Some(handed_over)
 }
 
@@ -70,7 +71,7 @@ fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool
     }
     match &record.state {
         State::Retryable { unknown: false, .. } => {
-            !record.is_bound_to_request() || !env.holds(Safeguard::EffectsRemembered)
+            !record.is_bound_to_request() || !env.is_enabled(Safeguard::EffectsRemembered)
         }
         State::Completed { outcome, .. } => follows_redirect(outcome, trail, claim),
         State::Retryable { .. } | State::InProgress { .. } | State::Held { .. } => false,
@@ -79,8 +80,7 @@ fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool
 
 /// Whether `claim` is of a kind that can take a key from another request.
 fn may_take_key(record: &Record, claim: &Claim) -> bool {
-    let has_claimed_before =
-        record.execution == claim.execution || record.history.has(&claim.execution);
+    let has_claimed_before = record.knows(claim.execution);
     !has_claimed_before && !claim.waited && !claim.is_of_older_filter()
 }
 
@@ -100,6 +100,7 @@ fn follows_redirect(outcome: &Sealed, trail: &Trail, claim: &Claim) -> bool {
     if outcome.is_success() || !claim.deliveries.contains(&redirect.to) {
         return false;
     }
+
     // If `/a` leads to `/b` and `/b` back to `/a`, then `/a` must not run again.
     let earlier_redirects = trail.hops.iter().filter_map(|hop| hop.outcome.redirect.as_ref());
     let leads_back = earlier_redirects.chain([redirect]).any(|taken| taken.from == redirect.to);
@@ -107,18 +108,20 @@ fn follows_redirect(outcome: &Sealed, trail: &Trail, claim: &Claim) -> bool {
     !leads_back && has_room
 }
 
+/// Whether `state` has a result that a claim's `deliveries` are compared with.
+fn has_delivery_digest(state: &State) -> bool {
+    let State::Completed { outcome, .. } = state else { return false };
+    outcome.redirect.is_some() || outcome.only_for.is_some()
+}
+
 impl Record {
     /// Whether a claim on this record needs `deliveries`: the digests of its request's method, address and body.
     pub(super) fn needs_deliveries(&self) -> bool {
-        let names_delivery = |state: &State| {
-            matches!(state, State::Completed { outcome, .. }
-                if outcome.redirect.is_some() || outcome.only_for.is_some())
-        };
         self.tries().any(|tried| {
             tried.is_observed()
                 || !tried.hops().is_empty()
-                || names_delivery(&tried.state)
-                || names_delivery(tried.own_state())
+                || has_delivery_digest(&tried.state)
+                || has_delivery_digest(tried.own_state())
         })
     }
 
@@ -178,6 +181,6 @@ impl Record {
 
 /// Whether `event` is a claim that has left out its redirect digests, although `record` needs them to decide.
 pub(super) fn lacks_redirect_digests(record: Option<&Record>, event: &Event) -> bool {
-    matches!(event, Event::Filter { event: FilterEvent::Claim(claim), .. } if claim.omits_deliveries)
-        && record.is_some_and(Record::needs_deliveries)
+    let Event::Filter { event: FilterEvent::Claim(claim), .. } = event else { return false };
+    claim.omits_deliveries && record.is_some_and(Record::needs_deliveries)
 }

@@ -116,6 +116,7 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     if handover::lacks_redirect_digests(record.as_ref(), event) {
         return Step::unchanged(record, Reply::ClaimAgain(Detour::Deliveries));
     }
+
     let expiry_counts = record.as_ref().and_then(|record| expired(record, env));
     let mut record = if expiry_counts.is_some() { None } else { record };
     let observed_requests = observed::SetAside::take(&mut record, event);
@@ -131,6 +132,7 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         record => observed_requests.put_back(record),
     }
     observed::replay_only_stored_responses(&mut step.reply);
+
     if let Some(expiry_counts) = expiry_counts {
         // The expired record leaves the store, even if the event itself has changed nothing.
         step.changed = true;
@@ -166,7 +168,11 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
 /// refuses the claim or the report. A reported timeout also gets "running" if retries now wait for its late answer.
 #[must_use]
 pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
-    let record = step.record.as_ref().filter(|record| !record.subject.is_session)?;
+    let record = step.record.as_ref()?;
+    if record.subject.is_session {
+        return None;
+    }
+
     match (&step.reply, event) {
         (Reply::NotClaimed(verdict) | Reply::Fenced(verdict), Event::Filter { event, .. })
             if record.is_order() =>
@@ -192,12 +198,6 @@ pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
 /// What a request gets from this record if it does not own the key, such as a replay or "in progress". Changes nothing.
 #[must_use]
 pub fn verdict(record: &Record, env: &Env) -> Verdict {
-    // While a gateway listens for a late answer, a retry is a duplicate of a running request.
-    let open_call = || {
-        let until = record.open_call_until(env.now)?;
-        let age_us = env.now.since(StoreTime(record.fence.0));
-        Some(Verdict::InProgress { age_us, lease_left_us: until.since(env.now) })
-    };
     match &record.state {
         State::InProgress { claimed_at, .. } => Verdict::InProgress {
             age_us: env.now.since(*claimed_at),
@@ -211,15 +211,24 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
             Some(_) | None => Verdict::Completed(outcome.clone()),
         },
         State::Retryable { not_before, .. } => {
-            open_call().unwrap_or(Verdict::RetryLater { after_us: not_before.since(env.now) })
+            let retry_later = Verdict::RetryLater { after_us: not_before.since(env.now) };
+            verdict_of_open_call(record, env).unwrap_or(retry_later)
         }
         State::Held { last_status, .. } if record.is_being_asked_about(env.now, env.resumed_at) => {
-            Verdict::Asking { last_status: *last_status, has_open_call: open_call().is_some() }
+            let has_open_call = record.open_call_until(env.now).is_some();
+            Verdict::Asking { last_status: *last_status, has_open_call }
         }
         State::Held { last_status, .. } => {
-            open_call().unwrap_or(Verdict::Held { last_status: *last_status })
+            verdict_of_open_call(record, env).unwrap_or(Verdict::Held { last_status: *last_status })
         }
     }
+}
+
+/// While a gateway listens for a late answer, a retry is a duplicate of a running request.
+fn verdict_of_open_call(record: &Record, env: &Env) -> Option<Verdict> {
+    let until = record.open_call_until(env.now)?;
+    let age_us = env.now.since(StoreTime(record.fence.0));
+    Some(Verdict::InProgress { age_us, lease_left_us: until.since(env.now) })
 }
 
 /// The counter increments for the record's expiry, or `None` if it has not expired. An expired record is
@@ -237,8 +246,11 @@ pub fn expired(record: &Record, env: &Env) -> Option<Counts> {
 /// The remaining lease as competing claims and operators see it, in µs. This includes the extension after an outage of
 /// the store. 0 if the lease is lost or missing.
 fn lease_left_us(record: &Record, env: &Env) -> u64 {
-    let resumed_at =
-        if env.holds(Safeguard::OutageIsNotALostLease) { env.resumed_at } else { StoreTime(0) };
+    let resumed_at = if env.is_enabled(Safeguard::OutageIsNotALostLease) {
+        env.resumed_at
+    } else {
+        StoreTime(0)
+    };
     record.lease_until(resumed_at).map_or(0, |until| until.since(env.now))
 }
 
@@ -251,7 +263,8 @@ impl Env {
         Self { now, resumed_at, ..Self::default() }
     }
 
-    fn holds(&self, safeguard: Safeguard) -> bool {
+    /// Always true in a server. Only tests disable a safeguard.
+    fn is_enabled(&self, safeguard: Safeguard) -> bool {
         self.without != Some(safeguard)
     }
 }
@@ -290,17 +303,20 @@ impl Record {
     fn enter_as_is(&mut self, state: State, env: &Env) {
         if let State::Completed { by, outcome } = &state {
             self.protect_result(*by);
+
             if let Some(outcomes) = &mut self.subject.outcomes
                 && (outcome.is_success() || outcome.kind == FinalKind::Declined)
             {
                 *outcomes = Box::default();
             }
+
             // Erase the client's key, because it decrypts the outcome. An order's payment from observe mode keeps the
             // key, which still identifies that payment.
             if !(self.is_order() && self.is_observed()) {
                 self.subject.key = String::new();
             }
         }
+
         self.state = state;
         self.revision = self.revision.saturating_add(1);
         self.changed_at = env.now;

@@ -23,11 +23,11 @@ const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
 /// How long unauthenticated claims rely on a key's "moved to" pointer in the store without refreshing it. So a
 /// server may delete a pointer that is unchanged for [`STRANGERS_PLACEHOLDER_REST_US`] and leads to no record: no
 /// claim is in flight.
-const STRANGERS_SPARE_US: u64 = 1_000_000;
+const UNAUTHENTICATED_MARGIN_US: u64 = 1_000_000;
 
 /// How long an unauthenticated key's "moved to" pointer must be unchanged before a server deletes it. Any claim
 /// that relies on the pointer times out sooner. See [`reserve_for_stranger`].
-pub const STRANGERS_PLACEHOLDER_REST_US: u64 = STRANGERS_SPARE_US + REST_US;
+pub const STRANGERS_PLACEHOLDER_REST_US: u64 = UNAUTHENTICATED_MARGIN_US + REST_US;
 
 /// One of the storage names that a key's record may have, and what is stored under that name.
 #[derive(Clone, Copy, Debug)]
@@ -64,29 +64,18 @@ pub fn reserve(
     now: StoreTime,
 ) -> Option<Placeholder> {
     let needed_until = now.plus(ttl_us).plus(EXECUTION_US);
-    let target = match found {
-        None => location,
-        // Extend the "moved to" pointer but keep its target, where the key's record may already be stored.
-        Some(Stored::Mark(Placeholder { kind: PlaceholderKind::Moved(target), until }))
-            if *until < needed_until =>
-        {
-            *target
-        }
-        Some(Stored::Mark(Placeholder { kind: kind @ PlaceholderKind::Order { .. }, until }))
-            if *until < needed_until =>
-        {
-            return Some(Placeholder {
-                until: needed_until.plus(EXECUTION_US),
-                kind: kind.clone(),
-            });
-        }
+    let kind = match found {
+        None => PlaceholderKind::Moved(location),
+        Some(Stored::Mark(pointer)) if pointer.until < needed_until => match pointer.kind {
+            // Extend the pointer but keep its target, where the key's record may already be stored.
+            PlaceholderKind::Moved(_) | PlaceholderKind::Order { .. } => pointer.kind.clone(),
+            PlaceholderKind::Observed { .. } => return None,
+        },
         Some(Stored::Mark(_) | Stored::Record(_)) => return None,
     };
+
     // Let the pointer to the key's record expire later than needed, so that most retries need not rewrite it.
-    Some(Placeholder {
-        until: needed_until.plus(EXECUTION_US),
-        kind: PlaceholderKind::Moved(target),
-    })
+    Some(Placeholder { until: needed_until.plus(EXECUTION_US), kind })
 }
 
 /// [Reserves](reserve) a previous name in the store for an unauthenticated key, which may be evicted early.
@@ -99,7 +88,7 @@ pub fn reserve_for_stranger(
     ttl_us: u64,
     now: StoreTime,
 ) -> Option<Placeholder> {
-    let until = now.plus(ttl_us).plus(EXECUTION_US).plus(STRANGERS_SPARE_US);
+    let until = now.plus(ttl_us).plus(EXECUTION_US).plus(UNAUTHENTICATED_MARGIN_US);
     reserve(found, location, ttl_us, now).map(|placeholder| Placeholder { until, ..placeholder })
 }
 
@@ -135,12 +124,15 @@ pub fn locate(names: &[NameInStore<'_>]) -> Location {
     let Some(winner) = name_in_use(names).or_else(|| winner_of_common_cycle(names)) else {
         return Location::Here { void_mark: None };
     };
+
     // An order's name in the store can occur twice, since it does not depend on the key. Prefer the first match,
     // which is the name that the claim asked for.
-    let place = names.iter().position(|entry| entry.name == winner);
-    if let Some(index) = place.and_then(|place| place.checked_sub(1)) {
-        return Location::Previous(index);
+    if let Some(index) = names.iter().position(|entry| entry.name == winner)
+        && index > 0
+    {
+        return Location::Previous(index - 1);
     }
+
     // The record belongs under the name that the claim asked for. A "moved to" pointer there is part of a cycle.
     Location::Here { void_mark: follow_placeholder(names, winner) }
 }

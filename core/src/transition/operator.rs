@@ -28,6 +28,7 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
     let Some(record) = record else {
         return Step::unchanged(None, Reply::Operator(OperatorReply::NotFound));
     };
+
     match event {
         OperatorEvent::Release { force, accepts_other_keys } => {
             release(record, seen, *force, *accepts_other_keys, env)
@@ -72,6 +73,7 @@ fn release(
         State::Retryable { last_status, unknown, .. } => (*last_status, *unknown),
         State::Held { last_status, .. } => (*last_status, true),
     };
+
     // If the retry would run even without this release, the operator got no warning. Then an attempt that may
     // still run must not be marked as having had no effect.
     let was_blocked = !record.lets_retry_run(env.now);
@@ -83,6 +85,7 @@ fn release(
     if accepts_other_keys {
         record.attempts.other_keys_accepted_at = env.now;
     }
+
     record.sent = 0;
     record.closed = 0;
     let not_before = StoreTime(0);
@@ -103,13 +106,15 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
         State::Retryable { .. } => return unchanged(record, OperatorReply::WrongState),
         State::InProgress { .. } | State::Held { .. } => {}
     }
+
     record.note_unreported_attempt(env);
     record.attempts.clear(ClearedBy::Service, |attempt| attempt.fate != Fate::Succeeded);
-    if env.holds(Safeguard::ClosedAttemptsAreFree) {
+    if env.is_enabled(Safeguard::ClosedAttemptsAreFree) {
         record.closed = record.sent;
     }
     // The service has recorded the key for this request, so a different request must not reuse the key.
     record.bind_to_request();
+
     // Older servers recognize by `not_before == 0` that the service has said "not done" about a key.
     let not_before = match pause_after_close_us(record.closed) {
         0 => StoreTime(0),
@@ -140,29 +145,32 @@ fn note_done(
         // The key was deleted, and another request has it now.
         return unchanged(record, OperatorReply::Changed);
     }
+
     // Only the service's first "done" answer can undo an operator's decision. An operator who decided after that
     // answer already knew of it.
-    let is_news = !record.is_said_done();
+    let is_first_done = !record.is_said_done();
     // A client that got a failure may pay again with a new key.
     let has_failed = !record.unresolved() && !record.may_have_stored_receipt();
-    let is_duplicate = is_order_paid_twice || (is_news && (has_failed || !is_latest_attempt));
+    let is_duplicate = is_order_paid_twice || (is_first_done && (has_failed || !is_latest_attempt));
     let is_newly_suspected = is_duplicate && record.history.suspect(execution, fence);
-    if !is_news && !is_newly_suspected {
+    if !is_first_done && !is_newly_suspected {
         return unchanged(record, OperatorReply::NotedDone);
     }
 
-    if is_news {
+    if is_first_done {
         let mut attempt = record.attempt_with(fence, env);
         attempt.contradicts_result |= attempt.is_closed();
         if attempt.fate != Fate::Succeeded {
             attempt.fate = Fate::of_result(kind);
         }
         attempt.cleared_by = None;
-        (attempt.said_done, attempt.at) = (Some(status), env.now);
+        attempt.said_done = Some(status);
+        attempt.at = env.now;
         record.attempts.put(attempt);
     }
     record.bind_to_request();
-    if is_news && let State::Retryable { last_status, .. } = record.state {
+
+    if is_first_done && let State::Retryable { last_status, .. } = record.state {
         record.sent = record.sent.max(1);
         record.closed = 0;
         record.enter(State::Held { last_status, lost_lease: false }, env);
@@ -170,6 +178,7 @@ fn note_done(
         // Raise the revision, so that an operator's decision based on a stale view of the record is rejected.
         record.revision = record.revision.saturating_add(1);
     }
+
     let step = Step::changed(Some(record), Reply::Operator(OperatorReply::NotedDone));
     if is_newly_suspected { step.counting(Counter::SuspectedDuplicates) } else { step }
 }
@@ -186,6 +195,7 @@ fn stop_asking(mut record: Record, seen: Seen, env: &Env) -> Step {
     if record.terms.on_ambiguous != OnAmbiguous::Ask {
         return unchanged(record, OperatorReply::StoppedAsking);
     }
+
     record.leave_to_person();
     Step::changed(Some(record), Reply::Operator(OperatorReply::StoppedAsking))
 }
@@ -201,6 +211,7 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
         }
         State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {}
     }
+
     if Fate::of_result(outcome.kind) == Fate::Unknown && record.is_order() {
         // Stop asking the service. It would give the same unclear answer, so only a person can free the order.
         record.leave_to_person();
@@ -209,6 +220,7 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
         record.note_unreported_attempt(env);
         record.attempts.clear(ClearedBy::Operator, |_| true);
     }
+
     let outcome = outcome.clone();
     record.enter(State::Completed { outcome, by: CompletedBy::Operator }, env);
     Step::changed(Some(record), Reply::Operator(OperatorReply::Resolved))
@@ -219,8 +231,9 @@ fn forget(record: Record, seen: Seen, env: &Env) -> Step {
     if !is_as_seen(&record, seen, env) {
         return unchanged(record, OperatorReply::Changed);
     }
+
     let is_at_rest =
-        env.now.since(record.changed_at) >= REST_US || !env.holds(Safeguard::DeletedAtRest);
+        env.now.since(record.changed_at) >= REST_US || !env.is_enabled(Safeguard::DeletedAtRest);
     match &record.state {
         State::Completed { .. } | State::Retryable { .. } if !is_at_rest => {
             unchanged(record, OperatorReply::TooSoon)
@@ -243,6 +256,7 @@ fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
     if !is_as_seen(&record, seen, env) {
         return unchanged(record, OperatorReply::Changed);
     }
+
     let until = env.now.plus(for_us);
     if until <= record.kept_until {
         return unchanged(record, OperatorReply::Kept);
@@ -259,7 +273,7 @@ fn is_live(record: &Record, env: &Env) -> bool {
 /// Whether the record is still what the operator saw.
 fn is_as_seen(record: &Record, seen: Seen, env: &Env) -> bool {
     let is_same_revision =
-        record.revision == seen.revision || !env.holds(Safeguard::RevisionCompared);
+        record.revision == seen.revision || !env.is_enabled(Safeguard::RevisionCompared);
     record.fence == seen.fence && is_same_revision
 }
 

@@ -9,24 +9,26 @@ use crate::record::placeholder::{Placeholder, PlaceholderKind};
 /// is replaced only if the returned step has `changed` set.
 #[must_use]
 pub fn apply_to_placeholder(placeholder: &Placeholder, event: &Event, env: &Env) -> Step {
-    if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
-        && placeholder.counts(&claim.subject.namespace, env.now)
-    {
-        return match placeholder.kind {
-            PlaceholderKind::Moved(target) => claim::claim_moved_key(target, claim, env),
-            PlaceholderKind::Order { digest, .. } => {
-                Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(digest))))
-            }
-            PlaceholderKind::Observed { .. } if claim.omits_deliveries => {
-                Step::unchanged(None, Reply::ClaimAgain(Detour::Deliveries))
-            }
-            PlaceholderKind::Observed { .. } => {
-                let step = apply(placeholder.record_for(claim, env.now), event, env);
-                // Store the order's record in any case: operators must be able to find an order
-                // that has stopped a request.
-                Step { changed: step.changed || claim.subject.order.is_some(), ..step }
-            }
-        };
+    let Event::Filter { event: FilterEvent::Claim(claim), .. } = event else {
+        return apply(None, event, env);
+    };
+    if !placeholder.counts(&claim.subject.namespace, env.now) {
+        return apply(None, event, env);
     }
-    apply(None, event, env)
+
+    match placeholder.kind {
+        PlaceholderKind::Moved(target) => claim::claim_moved_key(target, claim, env),
+        PlaceholderKind::Order { digest, .. } => {
+            Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(digest))))
+        }
+        PlaceholderKind::Observed { .. } if claim.omits_deliveries => {
+            Step::unchanged(None, Reply::ClaimAgain(Detour::Deliveries))
+        }
+        PlaceholderKind::Observed { .. } => {
+            let step = apply(placeholder.record_for(claim, env.now), event, env);
+            // Store the order's record in any case: operators must be able to find an order
+            // that has stopped a request.
+            Step { changed: step.changed || claim.subject.order.is_some(), ..step }
+        }
+    }
 }

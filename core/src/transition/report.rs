@@ -24,21 +24,23 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
         return Step::changed(Some(record), Reply::Renewed { lease_left_us })
             .counting(Counter::Restored);
     };
+
     let fingerprint = &ticket.candidate.fingerprint;
     if !owns(&record, ticket.execution, Some(ticket.fence)) {
         return fenced(record, Some(fingerprint), env);
     }
+
     let lease_left_us = record.terms.lease_us;
     let renewed_until = env.now.plus(lease_left_us);
     match &mut record.state {
         State::InProgress { lease_until, .. } => *lease_until = renewed_until,
-        State::Held { lost_lease: true, .. } if env.holds(Safeguard::OwnerReturns) => {
+        State::Held { lost_lease: true, .. } if env.is_enabled(Safeguard::OwnerReturns) => {
             // Treat the attempt as running again, unless the service has meanwhile said that it is done.
             if record.attempt_with(record.fence, env).said_done.is_none() {
                 record.attempts.remove(record.fence);
             }
-            record
-                .enter(State::InProgress { claimed_at: env.now, lease_until: renewed_until }, env);
+            let running = State::InProgress { claimed_at: env.now, lease_until: renewed_until };
+            record.enter(running, env);
         }
         State::Held { .. } | State::Completed { .. } | State::Retryable { .. } => {
             return fenced(record, Some(fingerprint), env);
@@ -67,6 +69,7 @@ pub(super) fn complete(
     if answer.fate == Fate::Succeeded {
         forgery::give_back(&mut record, ticket);
     }
+
     let fingerprint = &ticket.candidate.fingerprint;
     let is_followed_redirect =
         record.hops().iter().any(|hop| hop.outcome.is_same_response(outcome));
@@ -102,9 +105,10 @@ pub(super) fn complete(
     let may_be_duplicate = !is_owner && answer.fate.may_be_success() && !is_rejected_as_closed;
     let is_newly_suspected =
         may_be_duplicate && record.history.suspect(ticket.execution, ticket.fence);
+
     let is_success = answer.fate == Fate::Succeeded;
     let is_ignored = is_success && !takes_success(&record, is_owner, env);
-    let is_news = !is_ignored && record.note_answer(ticket.fence, answer, env);
+    let is_newly_noted = !is_ignored && record.note_answer(ticket.fence, answer, env);
 
     let is_result = if is_success {
         !is_ignored && !record.has_stored_success()
@@ -112,9 +116,11 @@ pub(super) fn complete(
         // This redirect may lead to a successful payment's receipt page, so store it, and let no further attempt run.
         !record.may_have_stored_receipt()
     } else {
-        let is_latest = is_owner || (!is_running && !env.holds(Safeguard::FailureOfLatestOnly));
+        let is_latest =
+            is_owner || (!is_running && !env.is_enabled(Safeguard::FailureOfLatestOnly));
         is_latest && record.unresolved() && !is_rejected_as_closed
     };
+
     let mut step = if !is_result {
         fenced(record, Some(fingerprint), env)
     } else if !may_be_receipt && record.known_success().is_some() {
@@ -126,7 +132,8 @@ pub(super) fn complete(
         record.enter(completed(), env);
         Step::changed(Some(record), Reply::Reported)
     };
-    step.changed |= is_news || is_newly_suspected;
+
+    step.changed |= is_newly_noted || is_newly_suspected;
     step.counts.add(Counter::SuspectedDuplicates, is_newly_suspected.into());
     step
 }
@@ -135,10 +142,10 @@ pub(super) fn complete(
 /// safeguard.
 fn takes_success(record: &Record, is_owner: bool, env: &Env) -> bool {
     match record.state {
-        State::Completed { .. } => env.holds(Safeguard::SuccessOutranks),
-        State::InProgress { .. } => is_owner || env.holds(Safeguard::SuccessOutranks),
+        State::Completed { .. } => env.is_enabled(Safeguard::SuccessOutranks),
+        State::InProgress { .. } => is_owner || env.is_enabled(Safeguard::SuccessOutranks),
         State::Retryable { .. } | State::Held { .. } => {
-            is_owner || env.holds(Safeguard::LateSuccessKept)
+            is_owner || env.is_enabled(Safeguard::LateSuccessKept)
         }
     }
 }
@@ -150,11 +157,11 @@ pub(super) fn hold_for_known_success(
     last_status: Option<u16>,
     env: &Env,
 ) -> bool {
-    let is_held = matches!(record.state, State::Held { .. });
-    if !is_held {
-        record.enter(State::Held { last_status, lost_lease: false }, env);
+    if matches!(record.state, State::Held { .. }) {
+        return false;
     }
-    !is_held
+    record.enter(State::Held { last_status, lost_lease: false }, env);
+    true
 }
 
 /// Whether `outcome` adds the body to `stored`. A filter of 0.4.0 reports the status of a streamed
@@ -173,57 +180,63 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     if fail.fence.is_none() && fail.kind != FailKind::NeverSent {
         return fenced(record, fail.fingerprint.as_ref(), env);
     }
+
     let answer = Answer::of_failure(fail, env);
     if !owns(&record, fail.execution, fail.fence) {
-        let is_news = note_earlier_failure(&mut record, fail, answer, env);
-        return Step { changed: is_news, ..fenced(record, fail.fingerprint.as_ref(), env) };
+        let is_newly_noted = note_earlier_failure(&mut record, fail, answer, env);
+        return Step { changed: is_newly_noted, ..fenced(record, fail.fingerprint.as_ref(), env) };
     }
 
-    let has_result = matches!(record.state, State::Completed { by, .. } if by == CompletedBy::Execution(fail.execution));
-    let is_news = !has_result && record.note_answer(record.fence, answer, env);
+    let reporter = CompletedBy::Execution(fail.execution);
+    let has_result = matches!(record.state, State::Completed { by, .. } if by == reporter);
+    let is_newly_noted = !has_result && record.note_answer(record.fence, answer, env);
+
     let is_ambiguous = fail.kind == FailKind::Ambiguous;
-    let is_late = fail.timing == Timing::Late && env.holds(Safeguard::LateAnswerDecides);
+    let is_late = fail.timing == Timing::Late && env.is_enabled(Safeguard::LateAnswerDecides);
     let is_awaited = match record.state {
         State::InProgress { .. } => return end_attempt(record, fail, env),
         State::Completed { .. } => {
-            return Step { changed: is_news, ..fenced(record, fail.fingerprint.as_ref(), env) };
+            return Step {
+                changed: is_newly_noted,
+                ..fenced(record, fail.fingerprint.as_ref(), env)
+            };
         }
         State::Held { lost_lease, .. } => {
-            is_late || (lost_lease && env.holds(Safeguard::OwnerReturns))
+            is_late || (lost_lease && env.is_enabled(Safeguard::OwnerReturns))
         }
         // A late failure does not change a released key, because an operator has decided it.
         State::Retryable { unknown, released, .. } => is_late && unknown && !released,
     };
-    if is_news && is_awaited {
+
+    if is_newly_noted && is_awaited {
         if !is_ambiguous {
             return end_attempt(record, fail, env);
         }
         stay_unknown(&mut record, fail, env);
     }
-    Step { changed: is_news, ..Step::unchanged(Some(record), Reply::Reported) }
+    Step { changed: is_newly_noted, ..Step::unchanged(Some(record), Reply::Reported) }
 }
 
 /// Notes the failure of an attempt that is no longer the latest. Returns whether the record has changed.
 fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &Env) -> bool {
-    let is_reporter = |past: &&Past| {
+    let reporter = record.history.iter().find(|past| {
         past.execution == fail.execution && fail.fence.is_none_or(|fence| fence == past.fence)
-    };
-    let Some(&Past { fence, suspected, .. }) = record.history.iter().find(is_reporter) else {
-        return false;
-    };
+    });
+    let Some(&Past { fence, suspected, .. }) = reporter else { return false };
     let Some(&before) = record.attempts.get(fence) else { return false };
-    let is_news = record.note_answer(fence, answer, env);
+
+    if !record.note_answer(fence, answer, env) {
+        return false;
+    }
+
     // Skip attempts from before an operator's release: they are not suspected duplicates, and no longer count
     // towards the attempt limit.
-    if is_news
-        && suspected
-        && !answer.fate.may_be_success()
-        && before.counted_fate() == Fate::MayRun
-    {
+    let was_counted = suspected && before.counted_fate() == Fate::MayRun;
+    if was_counted && !answer.fate.may_be_success() {
         // The attempt counted towards `attempts_max` while its outcome was unknown. Undo that.
         record.sent = record.sent.saturating_sub(1).max(record.closed);
     }
-    is_news
+    true
 }
 
 /// Keeps the latest attempt's outcome unknown, but stores the newly reported status for operators to see.
@@ -233,6 +246,7 @@ fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     if fail.status.is_none() && !is_listening {
         return;
     }
+
     let state = match record.state {
         State::Retryable { not_before, unknown, released, .. } => {
             State::Retryable { last_status: fail.status, not_before, unknown, released }
@@ -255,16 +269,19 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
             record.bind_to_request();
         }
     }
+
     if record.known_success().is_some() {
         let counts_as_hold = hold_for_known_success(&mut record, last_status, env);
         let mut step = Step { changed: true, ..fenced(record, fail.fingerprint.as_ref(), env) };
         step.counts.add(Counter::Holds, counts_as_hold.into());
         return step;
     }
+
     if unknown && record.holds_on_ambiguous() {
         record.enter(State::Held { last_status, lost_lease: false }, env);
         return Step::changed(Some(record), Reply::Reported).counting(Counter::Holds);
     }
+
     let not_before = env.now.plus(fail.retry_after_us);
     record.enter(State::Retryable { last_status, not_before, unknown, released: false }, env);
     Step::changed(Some(record), Reply::Reported)
@@ -292,8 +309,10 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
     // Under `hold` or `ask`, the service has said "not done" about the earlier attempts. Otherwise they are unknown.
     let mut attempts = Attempts::default();
     if ticket.follows_unknown() && !ticket.terms.on_ambiguous.holds() {
-        attempts.put(Attempt::unreported(Fence(ticket.fence.0.saturating_sub(1)), 0, env.now));
+        let earlier_fence = Fence(ticket.fence.0.saturating_sub(1));
+        attempts.put(Attempt::unreported(earlier_fence, 0, env.now));
     }
+
     Record {
         subject: ticket.subject.clone(),
         candidate: ticket.candidate.clone(),

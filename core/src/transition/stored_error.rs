@@ -95,10 +95,12 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
     if *by == CompletedBy::Operator {
         return Some(Obstacle::Resolved);
     }
+
     // A 303 may lead to a login page, so the check of `Location` below decides. No other success may run again.
-    if !can_qualify(outcome.status) || outcome.is_success() && outcome.status != 303 {
+    if !can_qualify(outcome.status) || (outcome.is_success() && outcome.status != 303) {
         return Some(Obstacle::NoRejection);
     }
+
     // An error can follow work: a payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
     let mut earlier_attempts =
         record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
@@ -107,6 +109,7 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
     if record.is_bound_to_request() || earlier_may_have_acted || !outcome.shows_no_work {
         return Some(Obstacle::MayHaveActed);
     }
+
     if !needs_location(outcome.status) {
         return None;
     }

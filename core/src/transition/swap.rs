@@ -32,7 +32,7 @@ pub enum Next {
 pub fn next(changed: bool, certainty: Certainty, env: &Env) -> Next {
     if changed {
         Next::Write
-    } else if certainty == Certainty::Assumed && env.holds(Safeguard::RepliesAreCurrent) {
+    } else if certainty == Certainty::Assumed && env.is_enabled(Safeguard::RepliesAreCurrent) {
         Next::Confirm
     } else {
         Next::Reply
@@ -42,7 +42,9 @@ pub fn next(changed: bool, certainty: Certainty, env: &Env) -> Next {
 /// Sets the lease in `reply` to what the `written` record has left. `env` must have the clock that
 /// the store returned for the write: the transition used an earlier time, or an estimate.
 pub fn grant_lease(reply: &mut Reply, written: &Record, env: &Env) {
-    if !matches!(written.state, State::InProgress { .. }) || !env.holds(Safeguard::LeaseOfRecord) {
+    if !matches!(written.state, State::InProgress { .. })
+        || !env.is_enabled(Safeguard::LeaseOfRecord)
+    {
         return;
     }
     let left = written.lease_left_us(env.now);

@@ -33,6 +33,7 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
     if env.is_full {
         return Step::unchanged(None, Reply::Full);
     }
+
     let record = Record {
         subject: claim.subject.clone(),
         candidate,
@@ -61,11 +62,12 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
 /// The owner has not got the reply to its claim, and claims again. No new attempt starts.
 pub(super) fn grant_again(mut record: Record, env: &Env) -> Step {
     // After a store outage, competing claims see an extended lease, but the lease's owner does not.
-    let mut own_lease_left_us = if env.holds(Safeguard::OwnLeaseByRecord) {
+    let mut own_lease_left_us = if env.is_enabled(Safeguard::OwnLeaseByRecord) {
         record.lease_left_us(env.now)
     } else {
         lease_left_us(&record, env)
     };
+
     let restarts_lease = own_lease_left_us == 0;
     if restarts_lease {
         own_lease_left_us = record.terms.lease_us;
@@ -73,6 +75,7 @@ pub(super) fn grant_again(mut record: Record, env: &Env) -> Step {
             *lease_until = env.now.plus(own_lease_left_us);
         }
     }
+
     let claimed =
         Claimed { repeated: true, lease_left_us: own_lease_left_us, ..claimed(&record, env) };
     let reply = Reply::Claimed(claimed);
@@ -89,7 +92,7 @@ pub(super) fn take_over(record: Record, claim: &Claim, env: &Env) -> Step {
 
 /// Starts the key's next attempt, if there may be one.
 pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &Env) -> Step {
-    let other_keys = if record.looks_at_other_keys() && env.holds(Safeguard::OtherKeysCount) {
+    let other_keys = if record.looks_at_other_keys() && env.is_enabled(Safeguard::OtherKeysCount) {
         env.other_keys
     } else {
         OtherKeysVerdict::Run
@@ -99,19 +102,18 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
         record.terms.on_ambiguous = OnAmbiguous::Hold;
     }
     if other_keys == OtherKeysVerdict::Hold || record.known_success().is_some() {
-        return super::hold(
-            record,
-            State::Held { last_status: last.status, lost_lease: false },
-            env,
-        );
+        let held = State::Held { last_status: last.status, lost_lease: false };
+        return super::hold(record, held, env);
     }
     if other_keys == OtherKeysVerdict::Wait {
         let wait = Verdict::RetryLater { after_us: OTHER_KEY_PAUSE_US };
         return Step::unchanged(Some(record), Reply::NotClaimed(wait));
     }
+
     if let Some(reply) = obstacle_to_next(&record, claim, last, env) {
         return Step::unchanged(Some(record), reply);
     }
+
     let is_released = duplicates::is_released(&record);
     let mut counts = Counts::default();
     // An operator has checked a released key, so its last attempt is not suspected now. It is
@@ -123,29 +125,33 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
         record.bind_to_request();
     }
     record.note_unreported_attempt(env);
-    if !env.holds(Safeguard::UnknownIsRemembered) {
+    if !env.is_enabled(Safeguard::UnknownIsRemembered) {
         record.attempts.clear(ClearedBy::Operator, |_| true);
     }
+
     change_owner(&mut record, claim, env);
     take_durations(&mut record, &claim.terms);
     let state = in_progress(&record.terms, env);
     record.enter_as_is(state, env);
+
     let reply = Reply::Claimed(claimed(&record, env));
     Step { record: Some(record), changed: true, reply, counts }
 }
 
 /// The reply to the claim if the next attempt may not start.
 fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env) -> Option<Reply> {
-    if record.open_call_until(env.now).is_some() && env.holds(Safeguard::OpenCallBlocksRetries) {
+    if record.open_call_until(env.now).is_some() && env.is_enabled(Safeguard::OpenCallBlocksRetries)
+    {
         return Some(Reply::NotClaimed(verdict(record, env)));
     }
-    if record.has_used_all_attempts() && env.holds(Safeguard::AttemptsLimited) {
+    if record.has_used_all_attempts() && env.is_enabled(Safeguard::AttemptsLimited) {
         return Some(Reply::NotClaimed(Verdict::Exhausted { last_status: last.status }));
     }
     // Do not run after the store has lost data, which may include an attempt that succeeded.
     if claim.heeds_loss && env.has_loss {
         return Some(Reply::Suspended);
     }
+
     let budgets = budgets_for_retry(record, claim.budget);
     let needs_no_token = budgets == Budget::default();
     if needs_no_token { None } else { Some(Reply::NeedsRetryToken(budgets)) }
@@ -154,6 +160,7 @@ fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env
 /// Makes the claim's execution the owner of the key, and counts its attempt.
 fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
     record.history.remember(record.execution, record.fence);
+
     record.execution = claim.execution;
     record.gateway.clone_from(&claim.gateway);
     record.subject.request_id.clone_from(&claim.subject.request_id);
@@ -161,6 +168,7 @@ fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
     if record.subject.label.is_empty() {
         record.subject.label.clone_from(&claim.subject.label);
     }
+
     record.fence = next_fence(record.fence, env);
     record.attempt = record.attempt.saturating_add(1);
     record.sent = record.sent.saturating_add(1);
@@ -174,6 +182,7 @@ fn take_durations(record: &mut Record, claimed: &Terms) {
     {
         stored_strangers.keys_max = claimed_strangers.keys_max;
     }
+
     // A redirect can lead to another rule, which must not shorten the retention of the redirect.
     let retention_min_us = if record.hops().is_empty() { 0 } else { record.terms.ttl_us };
     record.terms.ttl_us = claimed.ttl_us.max(retention_min_us);
@@ -227,6 +236,6 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
 /// The next fencing token. It is at least the current time in µs, so that a deleted or expired key never reuses
 /// a token that is still in use.
 fn next_fence(previous: Fence, env: &Env) -> Fence {
-    let clock = if env.holds(Safeguard::FenceNeverRestarts) { env.now } else { StoreTime(0) };
+    let clock = if env.is_enabled(Safeguard::FenceNeverRestarts) { env.now } else { StoreTime(0) };
     Fence(previous.0.saturating_add(1).max(clock.0))
 }

@@ -18,21 +18,25 @@ use crate::record::{Record, State, Strangers, Terms};
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     let Some(mut record) = record else { return attempt::first(claim, env) };
+
     if let Some(freed) = forgery::without_refusal(&record, claim, env) {
         let step = self::claim(Some(freed), claim, env);
         let is_granted = matches!(step.reply, Reply::Claimed(_));
         return if is_granted { step } else { Step::unchanged(Some(record), step.reply) };
     }
+
     let has_other_fingerprint =
-        !claim.is_request_of(&record.candidate) && env.holds(Safeguard::MismatchFirst);
+        !claim.is_request_of(&record.candidate) && env.is_enabled(Safeguard::MismatchFirst);
     if has_other_fingerprint || record.is_at_other_hop(claim) {
         return other_request::claim(record, claim, env);
     }
+
     let are_terms_stricter = tighten_terms(&mut record, &claim.terms, env);
     if are_terms_stricter {
         // The server may now ask the service about this key, and needs the rule's `outcomes` to read the answer.
         record.take_outcomes_of(claim);
     }
+
     let mut step = decide(record, claim, env);
     step.changed |= are_terms_stricter;
     step
@@ -51,7 +55,7 @@ impl Record {
 /// Decides a claim whose fingerprint matches the record.
 fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
     // The network can repeat a claim, so the record may know the claim's execution already.
-    let claims_once = env.holds(Safeguard::ClaimsOnce);
+    let claims_once = env.is_enabled(Safeguard::ClaimsOnce);
     let is_latest_execution = claims_once && record.execution == claim.execution;
     let is_past_execution = claims_once && record.history.has(&claim.execution);
     let has_claimed_before = is_latest_execution || is_past_execution;
@@ -75,11 +79,13 @@ fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
                 // The key's old settings allowed a re-execution, but this claim has made them stricter.
                 return hold(record, State::Held { last_status, lost_lease: false }, env);
             }
+
             let has_waited_for_the_failure = claim.waited && !released && !record.is_closed();
             let is_too_early = env.now < not_before;
             if has_waited_for_the_failure || is_too_early {
                 return not_claimed(record, env);
             }
+
             let last_attempt = LastAttempt { status: last_status, may_have_succeeded: unknown };
             attempt::next(record, claim, last_attempt, env)
         }
@@ -107,9 +113,10 @@ fn spent(record: Record) -> Step {
 /// Gives a key without a result the strictest of its stored settings and the `claimed` ones. Returns whether
 /// they changed.
 fn tighten_terms(record: &mut Record, claimed: &Terms, env: &Env) -> bool {
-    if !record.unresolved() || !env.holds(Safeguard::StrictestTerms) {
+    if !record.unresolved() || !env.is_enabled(Safeguard::StrictestTerms) {
         return false;
     }
+
     let strictest = Terms {
         on_ambiguous: record.terms.on_ambiguous.max(claimed.on_ambiguous),
         attempts_max: record.terms.attempts_max.min(claimed.attempts_max),
@@ -120,6 +127,7 @@ fn tighten_terms(record: &mut Record, claimed: &Terms, env: &Env) -> bool {
     if strictest == record.terms {
         return false;
     }
+
     record.terms = strictest;
     record.revision = record.revision.saturating_add(1);
     true

@@ -13,6 +13,7 @@ pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
     if let Some(replay) = replay_of_redirect(&record, claim) {
         return Step::unchanged(Some(record), Reply::NotClaimed(replay));
     }
+
     let reply = reply_to_other_fingerprint(&record, claim);
     // While a rule change rolls out, old and new gateways compute different fingerprints. They must not take the
     // key from each other, even if its request has had no effect.
@@ -26,6 +27,7 @@ pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
         // The new request is not allowed to run now, so the key still belongs to the request that used it before.
         return Step::unchanged(Some(record), step.reply);
     }
+
     if reply == Reply::NotClaimed(Verdict::Mismatch) && forgery::may_be_forgery_of(&record, claim) {
         return wait_behind_forgery(record, env);
     }
@@ -59,6 +61,7 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
     if claim.candidates.iter().any(|candidate| candidate.has_replaced(stored)) {
         return Reply::ClaimAgain(Detour::FirstFraming);
     }
+
     let comparable = claim.candidates.iter().find(|candidate| candidate.is_comparable(stored));
     let Some(comparable) = comparable else {
         if is_another_endpoint(&record.subject, &claim.subject) {
@@ -66,6 +69,7 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
         }
         return Reply::NotClaimed(Verdict::RuleChanged);
     };
+
     // Older filters send no checksum of their fingerprint settings (`recipe`), and cannot change and resend a claim.
     let can_claim_again = comparable.recipe != 0;
     if can_claim_again && record.subject.host != claim.subject.host {

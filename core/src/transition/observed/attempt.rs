@@ -57,9 +57,11 @@ impl Strength {
     }
 
     fn of_run(run: &ObservedRun) -> Self {
-        let of_failure =
-            if run.fate().may_have_acted() { Self::MayHaveActed } else { Self::RetryRuns };
-        run.result.as_ref().map_or(of_failure, Self::of_result)
+        match &run.result {
+            Ok(outcome) => Self::of_result(outcome),
+            Err(_) if run.fate().may_have_acted() => Self::MayHaveActed,
+            Err(_) => Self::RetryRuns,
+        }
     }
 }
 
@@ -75,8 +77,13 @@ impl ObservedRun {
 
     /// Whether the request counts as having run. An error may hide a success, but usually the request did nothing.
     pub(super) fn has_run(&self) -> bool {
-        let is_unanswered = self.fate() == Fate::MayRun && self.status().is_none();
-        !self.may_be_unsent() && self.result.as_ref().map_or(is_unanswered, Sealed::may_be_receipt)
+        if self.may_be_unsent() {
+            return false;
+        }
+        match &self.result {
+            Ok(outcome) => outcome.may_be_receipt(),
+            Err(fail) => self.fate() == Fate::MayRun && fail.status.is_none(),
+        }
     }
 
     /// Whether Envoy has retried the request, and could not send its last try. It does not report the earlier tries.
@@ -87,37 +94,47 @@ impl ObservedRun {
     }
 
     pub(super) fn status(&self) -> Option<u16> {
-        self.result.as_ref().map_or_else(|fail| fail.status, |outcome| Some(outcome.status))
+        match &self.result {
+            Ok(outcome) => Some(outcome.status),
+            Err(fail) => fail.status,
+        }
     }
 }
 
 /// Returns `record` with the observe-mode request `run` added as an attempt.
 pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Option<Record> {
     let record = record.filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
+
     // An attempt's fencing token is the time of its claim, but must exceed the tokens of all earlier attempts.
-    let attempts = record.iter().flat_map(Record::tries).flat_map(|tried| tried.attempts.iter());
-    let latest = attempts
-        .map(|attempt| attempt.fence)
-        .chain(record.as_ref().map(Record::latest_fence))
-        .max();
-    let fence = Fence(run.began_at.0.max(latest.unwrap_or_default().0.saturating_add(1)));
+    let highest = record.as_ref().map_or(Fence(0), highest_fence);
+    let fence = Fence(run.began_at.0.max(highest.0.saturating_add(1)));
     let env = &Env { now: run.ended_at, ..*env };
+
     if run.claim.subject.is_session {
         return add_to_session(record, run, fence, env);
     }
     if run.claim.subject.order.is_none() {
         return add_to_try(record, run, fence, env);
     }
-    rearrange(record, |tries| {
-        let own = tries.iter().rposition(|tried| is_own(tried, &run.claim));
-        let is_full = tries.len() >= TRIES_MAX;
-        let tried = match own {
-            Some(place) => Some(tries.remove(place)),
-            None if is_full && !run.fate().may_have_acted() => return,
-            None => tries.pop_if(|_| is_full),
-        };
-        tries.extend(add_to_try(tried, run, fence, env));
-    })
+    rearrange(record, |tries| add_to_order(tries, run, fence, env))
+}
+
+/// The highest fencing token of all keys in `record`, and of all their attempts.
+fn highest_fence(record: &Record) -> Fence {
+    let attempts = record.tries().flat_map(|tried| tried.attempts.iter());
+    attempts.map(|attempt| attempt.fence).fold(record.latest_fence(), Fence::max)
+}
+
+fn add_to_order(tries: &mut Vec<Record>, run: &ObservedRun, fence: Fence, env: &Env) {
+    let own = tries.iter().rposition(|tried| is_own(tried, &run.claim));
+    let is_full = tries.len() >= TRIES_MAX;
+    let tried = match own {
+        Some(index) => Some(tries.remove(index)),
+        None if !is_full => None,
+        None if run.fate().may_have_acted() => tries.pop(),
+        None => return,
+    };
+    tries.extend(add_to_try(tried, run, fence, env));
 }
 
 /// A session's record has the request that ends last, and the cooldowns of all requests.
@@ -127,13 +144,8 @@ fn add_to_session(
     fence: Fence,
     env: &Env,
 ) -> Option<Record> {
-    let ends_later = |session: &Record| {
-        let is_taken =
-            matches!(session.state, State::InProgress { .. }) && !session.is_past_session(env.now);
-        session.changed_at > run.ended_at || is_taken
-    };
     let mut session = match record {
-        Some(session) if ends_later(&session) => session,
+        Some(session) if ends_after(&session, run, env) => session,
         replaced => {
             let mut session = add_to_try(None, run, fence, env)?;
             if let Some(replaced) = replaced {
@@ -142,6 +154,7 @@ fn add_to_session(
             session
         }
     };
+
     if run.claim.subject.has_cooldown() && run.fate().may_have_acted() {
         let cooldown = Ended::seen(ExecutionId::OBSERVED, fence, &run.claim.subject, run.ended_at);
         let ended = &mut session.trail.get_or_insert_default().ended;
@@ -158,11 +171,19 @@ fn add_to_session(
     Some(session)
 }
 
+/// Whether the request in the `session` record has ended after `run`, or still blocks the session.
+fn ends_after(session: &Record, run: &ObservedRun, env: &Env) -> bool {
+    let is_taken =
+        matches!(session.state, State::InProgress { .. }) && !session.is_past_session(env.now);
+    session.changed_at > run.ended_at || is_taken
+}
+
 fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env) -> Option<Record> {
     let mut tried = match tried {
         Some(tried) => with_latest_attempt_listed(tried, run, env),
         None => without_attempts(run, fence)?,
     };
+
     let mut strength = Strength::of_record(&tried, env);
     // The decline of one card says nothing about another card that has had the same key.
     let is_same_request = run
@@ -176,25 +197,23 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
             tried.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::Partial);
         }
     }
-    let number = tried
-        .attempts
-        .iter()
-        .map(|attempt| attempt.number)
-        .fold(tried.attempt, u32::max)
-        .saturating_add(1);
-    let (fate, status) = (run.fate(), run.status());
+
+    let numbers = tried.attempts.iter().map(|attempt| attempt.number);
+    let number = numbers.fold(tried.attempt, u32::max).saturating_add(1);
     tried.attempts.put(Attempt {
-        fate,
-        status,
+        fate: run.fate(),
+        status: run.status(),
         call: Call::Ended,
         ..Attempt::unreported(fence, number, env.now)
     });
     if run.result.as_ref().is_err_and(|fail| fail.kind.binds_key()) {
         tried.bind_to_request();
     }
+
     if strength == Strength::RetryRuns || strength < Strength::of_run(run) {
         take_over(&mut tried, run, env);
-        (tried.fence, tried.attempt) = (fence, number);
+        tried.fence = fence;
+        tried.attempt = number;
     }
     if tried.may_have_acted() {
         // Never ask the service: it got no derived key in observe mode, and would say "not done" although it has paid.
@@ -213,6 +232,7 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
         record.candidate.derived_key =
             later_derived_key(&record.candidate.derived_key, fence.0 as u32);
     }
+
     let state = State::Retryable {
         last_status: None,
         not_before: run.began_at,
@@ -227,14 +247,14 @@ fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -
     super::deprecated::fingerprints::complete_record(&mut tried, &run.claim);
     let State::Completed { outcome, by } = &tried.state else { return tried };
     if *by != CompletedBy::Operator && tried.attempts.iter().next().is_none() {
-        let (fate, status) = (Fate::of_result(outcome.kind), Some(outcome.status));
         tried.attempts.put(Attempt {
-            fate,
-            status,
+            fate: Fate::of_result(outcome.kind),
+            status: Some(outcome.status),
             call: Call::Ended,
             ..tried.attempt_with(tried.fence, env)
         });
     }
+
     let claim = with_derived_key_of(&tried.candidate, &run.claim);
     let passed_on =
         forgery::without_refusal(&tried, &claim, env).or_else(|| hand_over(&tried, &claim, env));
@@ -249,25 +269,31 @@ fn take_over(tried: &mut Record, run: &ObservedRun, env: &Env) {
         tried.history.remember(tried.execution, tried.fence);
         tried.bind_to_request();
     }
+
     if let Some(candidate) = claim.candidates.first() {
         if candidate.fingerprint.secret != tried.candidate.fingerprint.secret {
             tried.candidate.derived_key.clone_from(&candidate.derived_key);
         }
-        (tried.candidate.fingerprint, tried.candidate.recipe) =
-            (candidate.fingerprint.clone(), candidate.recipe);
+        tried.candidate.fingerprint = candidate.fingerprint.clone();
+        tried.candidate.recipe = candidate.recipe;
     }
+
     tried.terms = Terms {
         on_ambiguous: tried.terms.on_ambiguous.max(claim.terms.on_ambiguous),
         strangers: Strangers::strictest(tried.terms.strangers, claim.terms.strangers),
         second_person: tried.terms.second_person || claim.terms.second_person,
         ..claim.terms
     };
-    (tried.execution, tried.sent, tried.closed) = (ExecutionId::OBSERVED, 0, 0);
+    tried.execution = ExecutionId::OBSERVED;
+    tried.sent = 0;
+    tried.closed = 0;
     tried.subject.clone_from(&claim.subject);
     tried.gateway.clone_from(&claim.gateway);
-    if let Some(facts) = &mut tried.of_order {
-        (facts.own_state, facts.is_reopened) = (None, false);
+    if let Some(fields) = &mut tried.of_order {
+        fields.own_state = None;
+        fields.is_reopened = false;
     }
+
     let state = match result {
         Ok(outcome) => State::Completed {
             outcome: outcome.clone(),

@@ -59,6 +59,7 @@ pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
         prepare(&mut record, claim);
         return record.counts_in(namespace).then_some(record);
     }
+
     record.journal = None;
     rearrange(Some(record), |tries| {
         tries.retain(|tried| tried.try_counts_in(namespace));
@@ -81,17 +82,26 @@ fn prepare(observed: &mut Record, claim: &Claim) {
 /// Makes a success from observe mode unknown if the rule's `outcomes` have changed since. The old rule may have been
 /// wrong, and taken a decline for a success.
 fn doubt_if_outcomes_changed(tried: &mut Record, claim: &Claim) {
-    let (then, now) = (tried.terms.outcomes, claim.terms.outcomes);
     let State::Completed { outcome, by: CompletedBy::Execution(ExecutionId::OBSERVED) } =
         &tried.state
     else {
         return;
     };
-    if then == now || then == 0 || now == 0 || !outcome.is_success() {
+
+    let stored_checksum = tried.terms.outcomes;
+    let claimed_checksum = claim.terms.outcomes;
+    let are_both_known = stored_checksum != 0 && claimed_checksum != 0;
+    let has_changed = are_both_known && stored_checksum != claimed_checksum;
+    if !has_changed || !outcome.is_success() {
         return;
     }
-    let (last_status, not_before) = (Some(outcome.status), StoreTime(0));
-    tried.state = State::Retryable { last_status, not_before, unknown: true, released: false };
+
+    tried.state = State::Retryable {
+        last_status: Some(outcome.status),
+        not_before: StoreTime(0),
+        unknown: true,
+        released: false,
+    };
     tried.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::Succeeded);
     tried.terms.on_ambiguous = OnAmbiguous::Hold;
 }

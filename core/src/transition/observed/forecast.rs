@@ -102,12 +102,14 @@ impl Forecast {
         let subject = &run.claim.subject;
         let mut tries = before.into_iter().flat_map(Record::tries);
         let same_key = tries.rfind(|tried| {
-            !tried.is_order() || tried.try_key().is_some() && is_own(tried, &run.claim)
+            !tried.is_order() || (tried.try_key().is_some() && is_own(tried, &run.claim))
         });
+
         let has_run = run.has_run();
         let has_run_twice = has_run && same_key.is_some_and(has_run_before);
         let was_paid = before.is_some_and(|order| order.is_order() && order.paid_try().is_some());
         let pays_again = was_paid && run.fate() == Fate::Succeeded;
+
         let finding = match answer {
             // See `judge_in_session`.
             _ if subject.is_session => None,
@@ -118,6 +120,7 @@ impl Forecast {
             Some(Answer::Replay) if has_run && !was_paid => Some(Finding::Blocked),
             Some(Answer::Error(_) | Answer::Replay) | None => None,
         };
+
         Self {
             execution: run.claim.execution,
             subject: subject.clone(),
@@ -143,31 +146,69 @@ fn has_run_before(tried: &Record) -> bool {
         || tried.attempts.iter().any(is_unanswered)
 }
 
-/// The record after the observe-mode requests in `journal`, and what enforcing would have answered to each.
-pub(super) fn replay(journal: &Journal, env: &Env) -> (Option<Record>, Vec<Forecast>) {
-    let answers = Rehearsal { record: journal.base.clone(), cannot_tell: None, env: *env }
-        .play(&journal.runs);
-    let (mut record, mut forecasts) = (journal.base.clone(), Vec::new());
-    for (place, run) in journal.runs.iter().enumerate() {
-        let (answer, cannot_tell) = answers.get(&place).copied().unwrap_or_default();
+/// What follows from the observe-mode requests in a journal.
+pub(super) struct Replayed {
+    /// The record after all requests.
+    pub(super) record: Option<Record>,
+    /// What enforcing would have answered to each request.
+    pub(super) forecasts: Vec<Forecast>,
+}
+
+pub(super) fn replay(journal: &Journal, env: &Env) -> Replayed {
+    let simulation = Simulation { record: journal.base.clone(), cannot_tell: None, env: *env };
+    let predictions = simulation.play(&journal.runs);
+
+    let mut record = journal.base.clone();
+    let mut forecasts = Vec::new();
+    for (index, run) in journal.runs.iter().enumerate() {
+        let Prediction { answer, cannot_tell } =
+            predictions.get(&index).copied().unwrap_or_default();
         let before = record
             .as_ref()
             .filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
         let mut forecast = Forecast { cannot_tell, ..Forecast::new(run, answer, before) };
-        let earlier = journal.runs.get(..place).unwrap_or_default();
+
+        let earlier = journal.runs.get(..index).unwrap_or_default();
         if run.claim.subject.is_session {
             forecast.judge_in_session(run, earlier);
-        } else if earlier.iter().any(ObservedRun::may_be_unsent)
-            && !earlier.iter().any(ObservedRun::has_run)
-            && !journal.base.iter().flat_map(Record::tries).any(Record::may_have_stored_receipt)
-        {
+        } else if cannot_tell.is_some() && may_all_be_unsent(journal.base.as_ref(), earlier) {
             // The service was down, so this may be the first request that has reached it.
-            forecast.finding = forecast.finding.filter(|_| cannot_tell.is_none());
+            forecast.finding = None;
         }
+
         forecasts.push(forecast);
         record = attempt::add(record, run, env);
     }
-    (record, forecasts)
+    Replayed { record, forecasts }
+}
+
+/// Whether Envoy could not send one of the `earlier` requests, and neither they nor those in the
+/// journal's `base` are known to have run.
+fn may_all_be_unsent(base: Option<&Record>, earlier: &[ObservedRun]) -> bool {
+    earlier.iter().any(ObservedRun::may_be_unsent)
+        && !earlier.iter().any(ObservedRun::has_run)
+        && !base.into_iter().flat_map(Record::tries).any(Record::may_have_stored_receipt)
+}
+
+/// What the simulation has answered to one request. See the same fields in [`Forecast`].
+#[derive(Clone, Copy, Default)]
+struct Prediction {
+    answer: Option<Answer>,
+    cannot_tell: Option<CannotTell>,
+}
+
+/// A simulated claim or report of the request at `index`. Events are ordered by these fields.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Scheduled {
+    at: StoreTime,
+    phase: Phase,
+    index: usize,
+}
+
+/// The request at `index` is a duplicate that waits for a running request.
+struct Waiter {
+    deadline: StoreTime,
+    index: usize,
 }
 
 /// Orders simulated events with the same time: one request's result comes before another request's claim.
@@ -178,57 +219,66 @@ enum Phase {
 }
 
 /// The record as it would be if its rule had enforced.
-struct Rehearsal {
+struct Simulation {
     record: Option<Record>,
     /// Why observe mode cannot tell what enforcing would have done. Set once the simulation depends on a guess.
     cannot_tell: Option<CannotTell>,
     env: Env,
 }
 
-impl Rehearsal {
+impl Simulation {
     /// Simulates `runs` in time order, and returns their answers by index. Rejected runs have no answer.
-    fn play(
-        mut self,
-        runs: &[ObservedRun],
-    ) -> BTreeMap<usize, (Option<Answer>, Option<CannotTell>)> {
-        let claiming = runs.iter().enumerate().filter(|(_, run)| !run.is_rejected);
-        let mut schedule: BTreeSet<_> =
-            claiming.map(|(place, run)| (run.began_at, Phase::Claim, place)).collect();
-        let (mut answers, mut running, mut waiting) =
-            (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        while let Some((now, _, place)) = schedule.pop_first()
-            && let Some(run) = runs.get(place)
+    fn play(mut self, runs: &[ObservedRun]) -> BTreeMap<usize, Prediction> {
+        let mut schedule: BTreeSet<_> = runs
+            .iter()
+            .enumerate()
+            .filter(|(_, run)| !run.is_rejected)
+            .map(|(index, run)| Scheduled { at: run.began_at, phase: Phase::Claim, index })
+            .collect();
+        let mut predictions = BTreeMap::new();
+        let mut running = BTreeMap::new();
+        let mut waiters: Vec<Waiter> = Vec::new();
+
+        while let Some(Scheduled { at: now, index, .. }) = schedule.pop_first()
+            && let Some(run) = runs.get(index)
         {
             self.env.now = now;
-            if let Some(claimed) = running.remove(&place) {
+
+            if let Some(claimed) = running.remove(&index) {
                 self.report(run, claimed);
-                let still_waiting = waiting.drain(..).filter(|(deadline, _)| now < *deadline);
-                schedule.extend(still_waiting.map(|(_, waiter)| (now, Phase::Claim, waiter)));
+                for Waiter { deadline, index } in waiters.drain(..) {
+                    if now < deadline {
+                        schedule.insert(Scheduled { at: now, phase: Phase::Claim, index });
+                    }
+                }
                 continue;
             }
-            let answer = match self.claim(run, answers.contains_key(&place)) {
+
+            let has_waited = predictions.contains_key(&index);
+            let prediction = match self.claim(run, has_waited) {
                 (Reply::Claimed(claimed), budget) => {
-                    running.insert(place, claimed);
-                    schedule.insert((
-                        now.plus(run.ended_at.since(run.began_at)),
-                        Phase::Report,
-                        place,
-                    ));
-                    (Some(Answer::Runs(budget)), self.cannot_tell.or(run.cannot_tell))
+                    running.insert(index, claimed);
+                    let ends_at = now.plus(run.ended_at.since(run.began_at));
+                    schedule.insert(Scheduled { at: ends_at, phase: Phase::Report, index });
+                    Prediction {
+                        answer: Some(Answer::Runs(budget)),
+                        cannot_tell: self.cannot_tell.or(run.cannot_tell),
+                    }
                 }
                 (Reply::NotClaimed(verdict), _) => {
                     if matches!(verdict, Verdict::InProgress { .. }) {
-                        waiting.push((run.began_at.plus(u64::from(run.wait_ms) * 1_000), place));
+                        let deadline = run.began_at.plus(u64::from(run.wait_ms) * 1_000);
+                        waiters.push(Waiter { deadline, index });
                     }
-                    (Some(Answer::of(&verdict)), self.cannot_tell)
+                    Prediction { answer: Some(Answer::of(&verdict)), cannot_tell: self.cannot_tell }
                 }
                 // The simulation cannot change and resend a claim as a gateway would, because it lacks the original
                 // request.
-                _ => (None, Some(CannotTell::RuleChanged)),
+                _ => Prediction { answer: None, cannot_tell: Some(CannotTell::RuleChanged) },
             };
-            answers.insert(place, answer);
+            predictions.insert(index, prediction);
         }
-        answers
+        predictions
     }
 
     /// The reply to the claim of `run`, and the budgets from which the claim would have needed a retry token.
@@ -238,27 +288,33 @@ impl Rehearsal {
         // The gateway would have renewed its lease.
         claim.terms.lease_us =
             claim.terms.lease_us.saturating_add(run.ended_at.since(run.began_at));
+
         let reply = self.apply(FilterEvent::Claim(claim.clone()));
         let Reply::NeedsRetryToken(budget) = reply else { return (reply, Budget::default()) };
-        (self.apply(FilterEvent::Claim(Claim { budget: Budget::default(), ..claim })), budget)
+
+        let with_token = Claim { budget: Budget::default(), ..claim };
+        (self.apply(FilterEvent::Claim(with_token)), budget)
     }
 
     fn report(&mut self, run: &ObservedRun, claimed: Claimed) {
         self.cannot_tell = self.cannot_tell.or(run.cannot_tell);
-        if let (Some(CannotTell::HungUp), Some(record)) = (run.cannot_tell, &mut self.record) {
+        if run.cannot_tell == Some(CannotTell::HungUp)
+            && let Some(record) = &mut self.record
+        {
             // In enforce mode, the request would have continued after its client hung up, so no retry would have run.
             record.terms.on_ambiguous = OnAmbiguous::Hold;
         }
+
         let earlier_may_have_succeeded = claimed.earlier_may_have_succeeded;
         let ticket = run.claim.ticket(claimed);
         let is_still_running =
             run.may_mean_running && (earlier_may_have_succeeded || ticket.follows_unknown());
+
         let (kind, retry_after_us) = match &run.result {
             Ok(_) if is_still_running => (FailKind::SendAgain, 0),
             Ok(outcome) => {
-                return drop(
-                    self.apply(FilterEvent::Complete { ticket, outcome: outcome.clone() }),
-                );
+                self.apply(FilterEvent::Complete { ticket, outcome: outcome.clone() });
+                return;
             }
             Err(fail) => (fail.kind, fail.retry_after_us),
         };

@@ -22,8 +22,8 @@ pub use forecast::{Answer, Finding, Forecast};
 
 use super::Env;
 use crate::operation::Claim;
-use crate::record::Record;
 use crate::record::journal::{Journal, ObservedRun, RUNS_MAX};
+use crate::record::{Fence, Record};
 
 /// A new or changed forecast of what enforcing would have answered to a request. A gateway's late report can change the
 /// forecasts of other requests.
@@ -37,53 +37,64 @@ pub struct News {
 
 /// Adds the observe-mode request `run` to `record`. A repeated report changes nothing.
 pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec<News> {
-    let is_known = |known: &ObservedRun| known.claim.execution == run.claim.execution;
-    if record
-        .iter()
-        .flat_map(|record| &record.journal)
-        .flat_map(|journal| &journal.runs)
-        .any(is_known)
+    if let Some(stored) = record
+        && let Some(journal) = &stored.journal
+        && journal.runs.iter().any(|known| known.claim.execution == run.claim.execution)
     {
         return Vec::new();
     }
-    let (fence, revision) =
-        record.as_ref().map(|record| (record.fence, record.revision)).unwrap_or_default();
-    deprecated::fingerprints::complete_fingerprint(&mut run, record.as_ref());
-    let mut journal = journal_for(record.take(), &run.claim, env);
-    let (_, before) = forecast::replay(&journal, env);
-    let place = journal.runs.partition_point(|earlier| earlier.began_at <= run.began_at);
-    journal.runs.insert(place, run);
-    let (noted, after) = forecast::replay(&journal, env);
 
-    *record = noted.map(|mut record| {
-        record.revision = record.revision.max(revision).saturating_add(1);
-        if record.is_observed() && !record.is_order() {
-            record.fence = record.fence.max(fence);
+    let stored_fence = record.as_ref().map_or(Fence(0), |stored| stored.fence);
+    let stored_revision = record.as_ref().map_or(0, |stored| stored.revision);
+    deprecated::fingerprints::complete_fingerprint(&mut run, record.as_ref());
+
+    // Replay the journal without and with the new request, to see which forecasts change.
+    let mut journal = journal_for(record.take(), &run.claim, env);
+    let before = forecast::replay(&journal, env).forecasts;
+    let index = journal.runs.partition_point(|earlier| earlier.began_at <= run.began_at);
+    journal.runs.insert(index, run);
+    let after = forecast::replay(&journal, env);
+
+    if let Some(mut noted) = after.record {
+        noted.revision = noted.revision.max(stored_revision).saturating_add(1);
+        if noted.is_observed() && !noted.is_order() {
+            noted.fence = noted.fence.max(stored_fence);
         }
-        if !record.is_order() {
+        if !noted.is_order() {
             // The client's key decrypts the outcome. If the record has erased the key, erase it from the list of
             // observe-mode requests too.
-            set_key(&mut journal, &record.subject.key);
+            set_key(&mut journal, &noted.subject.key);
         }
-        Record { journal: Some(Box::new(journal)), ..record }
-    });
-    let with_earlier = |forecast: Forecast| {
+        noted.journal = Some(Box::new(journal));
+        *record = Some(noted);
+    }
+
+    changed_forecasts(&before, after.forecasts)
+}
+
+fn changed_forecasts(before: &[Forecast], after: Vec<Forecast>) -> Vec<News> {
+    let mut news = Vec::new();
+    for forecast in after {
+        if before.contains(&forecast) {
+            continue;
+        }
         let replaces =
             before.iter().find(|earlier| earlier.execution == forecast.execution).cloned();
-        News { forecast, replaces }
-    };
-    after.into_iter().filter(|forecast| !before.contains(forecast)).map(with_earlier).collect()
+        news.push(News { forecast, replaces });
+    }
+    news
 }
 
 /// The list of observe-mode requests in `record`, with room for the request of `claim`.
 fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal {
     // If the rule's `outcomes` setting has changed, restart the list of observe-mode requests from this record.
-    let has_same_outcomes = |journal: &Journal| {
-        journal.runs.iter().all(|run| run.claim.terms.outcomes == claim.terms.outcomes)
+    let stored = record.as_mut().and_then(|record| record.journal.take());
+    let has_same_outcomes = |run: &ObservedRun| run.claim.terms.outcomes == claim.terms.outcomes;
+    let mut journal = match stored {
+        Some(journal) if journal.runs.iter().all(has_same_outcomes) => *journal,
+        Some(_) | None => Journal { base: record, runs: Vec::new() },
     };
-    let stored = record.as_mut().and_then(|record| record.journal.take()).map(|journal| *journal);
-    let mut journal =
-        stored.filter(has_same_outcomes).unwrap_or(Journal { base: record, runs: Vec::new() });
+
     if journal.runs.len() >= RUNS_MAX {
         let oldest = journal.runs.remove(0);
         journal.base = attempt::add(journal.base, &oldest, env);

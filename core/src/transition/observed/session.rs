@@ -18,22 +18,16 @@ const SECOND_CLICK_US: u64 = 2 * SECOND_US;
 impl Forecast {
     /// Sets the finding for `run`, which has followed the `earlier` requests of its session.
     pub(super) fn judge_in_session(&mut self, run: &ObservedRun, earlier: &[ObservedRun]) {
-        let overlaps = |other: &&ObservedRun| {
-            let works_on_us = if other.status().is_none() { SECOND_CLICK_US } else { 0 };
-            run.began_at < other.ended_at.plus(works_on_us)
-        };
-        let is_equal = |other: &&ObservedRun| {
-            other.claim.candidates.first().is_some_and(|first| run.claim.is_request_of(first))
-        };
         let guest = &run.claim.subject.session_request().guest;
         let also_ran = earlier.iter().filter(|other| {
             run.has_run()
                 && other.has_run()
                 && other.claim.subject.session_request().guest == *guest
         });
-        let has_twin = also_ran.clone().filter(is_equal).any(|other| overlaps(&other));
-        let has_overlapped = also_ran.clone().any(|other| overlaps(&other));
-        let is_repeat = also_ran.clone().any(|other| is_equal(&other));
+        let has_twin =
+            also_ran.clone().any(|other| is_same_request(run, other) && overlaps(run, other));
+        let has_overlapped = also_ran.clone().any(|other| overlaps(run, other));
+        let is_repeat = also_ran.clone().any(|other| is_same_request(run, other));
 
         self.finding = match self.answer {
             Some(Answer::Replay | Answer::Error(_)) if has_twin => Some(Finding::Prevented),
@@ -53,4 +47,13 @@ impl Forecast {
             Some(Answer::Replay | Answer::Runs(_)) | None => None,
         };
     }
+}
+
+fn overlaps(run: &ObservedRun, earlier: &ObservedRun) -> bool {
+    let margin_us = if earlier.status().is_none() { SECOND_CLICK_US } else { 0 };
+    run.began_at < earlier.ended_at.plus(margin_us)
+}
+
+fn is_same_request(run: &ObservedRun, earlier: &ObservedRun) -> bool {
+    earlier.claim.candidates.first().is_some_and(|first| run.claim.is_request_of(first))
 }

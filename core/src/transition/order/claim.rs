@@ -34,20 +34,23 @@ const TRIES_WITHOUT_PAUSE: usize = 8;
 const PAUSE_UNIT_US: u64 = 20_000;
 
 pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
-    let place = own_place(tries, claim);
-    let own = tries.get(place);
-    let holder = tries.holder_besides(place).filter(|_| env.holds(Safeguard::OneTryAtATime));
+    let index = own_index(tries, claim);
+    let own = tries.get(index);
+    let holder =
+        if env.is_enabled(Safeguard::OneTryAtATime) { tries.holder_besides(index) } else { None };
+
     let has_no_own_verdict = own.is_none_or(|own| {
         own.try_standing() == Standing::WaitsForRetry && !own.knows(claim.execution)
     });
-    if let Some(holder) = holder.filter(|_| has_no_own_verdict) {
+    if has_no_own_verdict && let Some(holder) = holder {
         return turn_away(tries, holder, claim, env);
     }
 
-    let is_current = place.is_some() && place == tries.current();
+    let is_current = index.is_some() && index == tries.current();
     let own_claim = as_claim_of(own, is_current, tries.declines(), claim);
     let mut step =
         stuck::as_own_key_sees_it(own.cloned(), |own| key_claim::claim(own, &own_claim, env));
+
     let begins_attempt = matches!(&step.reply, Reply::Claimed(claimed) if !claimed.repeated);
     if begins_attempt || matches!(step.reply, Reply::NeedsRetryToken(_)) {
         // The own key had no replay or error to give after all, and would run. So the holder stops it too.
@@ -56,24 +59,30 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
         }
         let after_us = next_try_at(tries).since(env.now);
         if !is_current && after_us > 0 {
-            return Decided::unchanged(Reply::NotClaimed(Verdict::RetryLater { after_us }));
+            return Decided::not_claimed(Verdict::RetryLater { after_us });
         }
     }
+
     if begins_attempt {
         begin_attempt(&mut step, tries.latest_fence());
     }
-    tries.change(place, |_| step)
+    tries.change(index, |_| step)
 }
 
 /// The index of the claim's own record among the order's per-key records. `None` if `claim` needs a new record.
-fn own_place(tries: &Tries, claim: &Claim) -> Option<usize> {
+fn own_index(tries: &Tries, claim: &Claim) -> Option<usize> {
     // Match by execution id first. The network can repeat a claim, and without an idempotency key the copy would
     // look like a new payment after a decline.
-    tries.place_of(claim.execution).or_else(|| {
-        let place = tries.last_place(|tried| is_own(tried, claim));
-        // A request without a key can retry only the order's current payment. Earlier ones may have other derived keys.
-        place.filter(|_| !claim.subject.key.is_empty() || place == tries.current())
-    })
+    if let Some(index) = tries.index_of(claim.execution) {
+        return Some(index);
+    }
+
+    let index = tries.last_index(|tried| is_own(tried, claim));
+    // A request without a key can retry only the order's current payment. Earlier ones may have other derived keys.
+    if claim.subject.key.is_empty() && index != tries.current() {
+        return None;
+    }
+    index
 }
 
 /// Whether `claim` is a retry of `tried`.
@@ -86,14 +95,20 @@ pub(in crate::transition) fn is_own(tried: &Record, claim: &Claim) -> bool {
     if let Some(key) = tried.try_key() {
         return claim.subjects().any(|subject| Identity::of_key(subject) == Some(key));
     }
+
     let is_over = tried.try_standing() == Standing::Declined && !claim.waited;
     if !claim.subject.key.is_empty() || is_over {
         return false;
     }
-    let follows_redirect = matches!(tried.own_state(), State::Completed { outcome, .. }
-        if outcome.redirect.as_ref().is_some_and(|redirect| claim.deliveries.contains(&redirect.to)));
+
+    if let State::Completed { outcome, .. } = tried.own_state()
+        && let Some(redirect) = &outcome.redirect
+        && claim.deliveries.contains(&redirect.to)
+    {
+        return true;
+    }
     let mut requests = tried.hops().iter().map(|hop| &hop.candidate).chain([&tried.candidate]);
-    follows_redirect || requests.any(|request| is_same_request(claim, request))
+    requests.any(|request| is_same_request(claim, request))
 }
 
 fn is_same_request(claim: &Claim, stored: &Candidate) -> bool {
@@ -132,6 +147,7 @@ fn as_claim_of<'c>(
         }
         Some(_) | None => {}
     }
+
     if claim.waited && !is_current {
         // The request has waited for another key to pay the order. That key's failure must not keep it from running.
         own_claim.to_mut().waited = false;
@@ -150,6 +166,7 @@ fn next_try_at(tries: &Tries) -> StoreTime {
     let pause_us = pause_us(tries.count());
     let after_pause =
         if pause_us > 0 { StoreTime(tries.latest_fence().0).plus(pause_us) } else { StoreTime(0) };
+
     // A new key must not get around the service's `Retry-After`.
     match tries.get(tries.current()).map(|current| &current.state) {
         Some(State::Retryable { not_before, .. }) => after_pause.max(*not_before),
@@ -167,30 +184,31 @@ fn begin_attempt(step: &mut Step, latest_fence: Fence) {
     claimed.fence = tried.fence;
 }
 
-/// Answers `claim` while another key, at index `place`, blocks the order.
-fn turn_away(tries: &mut Tries, place: usize, claim: &Claim, env: &Env) -> Decided {
-    let refused = |verdict| Decided::unchanged(Reply::NotClaimed(verdict));
-    let Some(holder) = tries.get(Some(place)) else { return refused(Verdict::Spent) };
+/// Answers `claim` while another key, at `index`, blocks the order.
+fn turn_away(tries: &mut Tries, index: usize, claim: &Claim, env: &Env) -> Decided {
+    let Some(holder) = tries.get(Some(index)) else { return Decided::not_claimed(Verdict::Spent) };
+
     if holder.try_standing() == Standing::Succeeded {
         // Replay only to the same request. Otherwise a replay would confirm a card or an amount that was never charged.
         if !is_same_request(claim, &holder.candidate) {
             let status = KeyStanding::of(holder).status.unwrap_or(200);
-            return refused(Verdict::OrderCompleted { status });
+            return Decided::not_claimed(Verdict::OrderCompleted { status });
         }
-        return refused(verdict(holder, env));
+        return Decided::not_claimed(verdict(holder, env));
     }
     if !stuck::needs_person_for_other_keys(holder, env) {
-        return refused(verdict(holder, env));
+        return Decided::not_claimed(verdict(holder, env));
     }
+
     // Reply that the order is held for an operator, but write nothing. Only the order's current key can store that
     // state, and another key replaces it as the current one only if it surely has not paid.
-    if Some(place) != tries.current()
-        && !tries.get(tries.current()).is_some_and(Record::frees_order)
-    {
-        return refused(Verdict::Held { last_status: holder.last_status() });
+    let is_current = Some(index) == tries.current();
+    if !is_current && !tries.get(tries.current()).is_some_and(Record::frees_order) {
+        return Decided::not_claimed(Verdict::Held { last_status: holder.last_status() });
     }
+
     let mut held = holder.clone();
     stuck::hold(&mut held, env);
     let reply = Reply::NotClaimed(verdict(&held, env));
-    tries.change(Some(place), |_| Step::changed(Some(held), reply).counting(Counter::Holds))
+    tries.change(Some(index), |_| Step::changed(Some(held), reply).counting(Counter::Holds))
 }

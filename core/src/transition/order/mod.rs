@@ -42,15 +42,18 @@ impl Decided {
     fn unchanged(reply: Reply) -> Self {
         Self { reply, changed: false, counts: Counts::default() }
     }
+
+    /// The request does not run, and the order stays as it is.
+    fn not_claimed(verdict: Verdict) -> Self {
+        Self::unchanged(Reply::NotClaimed(verdict))
+    }
 }
 
 /// Applies `event` to the `order`, which is `None` if it does not exist.
 pub(super) fn apply(order: Option<Record>, event: &Event, env: &Env) -> Step {
-    let is_paid_twice = |order: Option<&Record>| {
-        order.and_then(|order| Finding::of_order(order, env.now)).is_some()
-    };
-    let was_paid_twice = is_paid_twice(order.as_ref());
-    let mut tries = Tries::open(order);
+    let was_paid_twice = is_paid_twice(order.as_ref(), env);
+
+    let mut tries = Tries::unpack(order);
     let Decided { reply, changed, mut counts } = match event {
         Event::Filter { event: FilterEvent::Claim(claim), .. } => {
             claim::claim(&mut tries, claim, env)
@@ -61,11 +64,16 @@ pub(super) fn apply(order: Option<Record>, event: &Event, env: &Env) -> Step {
     if changed {
         tries.settle(&mut counts, env);
     }
-    let record = tries.close();
-    if !was_paid_twice && counts.suspected_duplicates == 0 && is_paid_twice(record.as_ref()) {
+    let record = tries.pack();
+
+    if !was_paid_twice && counts.suspected_duplicates == 0 && is_paid_twice(record.as_ref(), env) {
         counts.add(Counter::SuspectedDuplicates, 1);
     }
     Step { record, changed, reply, counts }
+}
+
+fn is_paid_twice(order: Option<&Record>, env: &Env) -> bool {
+    order.is_some_and(|order| Finding::of_order(order, env.now).is_some())
 }
 
 const fn execution_of(event: &FilterEvent) -> ExecutionId {
@@ -79,12 +87,13 @@ const fn execution_of(event: &FilterEvent) -> ExecutionId {
 /// Applies a gateway's renewal, outcome or failure to its key's record within the order. An unknown execution
 /// gets a new record: the store has lost the old one, and the execution's success must still count.
 fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &Env) -> Decided {
-    let place = tries.place_of(execution_of(report));
-    if let Some(reopened) = tries.get(place).filter(|tried| tried.is_reopened()) {
+    let index = tries.index_of(execution_of(report));
+    if let Some(reopened) = tries.get(index).filter(|tried| tried.is_reopened()) {
         // The payment has failed after all. A late copy of its success report must not mark the order as paid again.
         return Decided::unchanged(Reply::Fenced(verdict(reopened, env)));
     }
-    tries.change(place, |tried| {
+
+    tries.change(index, |tried| {
         let mut step = stuck::as_own_key_sees_it(tried, |own| apply_to_key(own, event, env));
         // Operators find a stuck order by the client's key. Storing the result erased that key, so restore it.
         if let Some(tried) = &mut step.record
@@ -103,11 +112,11 @@ fn apply_decision(
     event: &Event,
     env: &Env,
 ) -> Decided {
-    let place = match decision {
+    let index = match decision {
         OperatorEvent::Reopen { derived_key, fence } => {
             return reopen::reopen(tries, derived_key, *fence, env);
         }
-        OperatorEvent::NoteDone { execution, .. } => tries.place_of(*execution),
+        OperatorEvent::NoteDone { execution, .. } => tries.index_of(*execution),
         OperatorEvent::Release { .. }
         | OperatorEvent::Resolve { .. }
         | OperatorEvent::Forget
@@ -116,23 +125,26 @@ fn apply_decision(
         | OperatorEvent::Close
         | OperatorEvent::StopAsking => tries.current(),
     };
+
     let is_answer = matches!(decision, OperatorEvent::NoteDone { .. });
-    if is_answer && tries.get(place).is_some_and(Record::is_reopened) {
+    if is_answer && tries.get(index).is_some_and(Record::is_reopened) {
         return Decided::unchanged(Reply::Operator(OperatorReply::NotedDone));
     }
-    let decided = tries.change(place, |tried| {
+
+    let decided = tries.change(index, |tried| {
         let revision_before = tried.as_ref().map(|tried| tried.revision);
         let mut step = apply_to_key(tried, event, env);
         if let Some(tried) = &mut step.record
             && revision_before != Some(tried.revision)
         {
             // The operator's or the service's decision about the order also applies to retries with this key.
-            tried.facts().own_state = None;
+            tried.order_fields().own_state = None;
         }
         step
     });
+
     if *decision == OperatorEvent::Forget && decided.changed {
-        *tries = Tries::open(None);
+        *tries = Tries::unpack(None);
     }
     decided
 }
@@ -158,13 +170,17 @@ pub(super) fn standing_for(
             order.tries().rfind(|tried| tried.knows(execution_of(event)))
         }
     };
+
     let is_replay = matches!(verdict, Verdict::Completed(_) | Verdict::Observed { .. });
     let has_own_result = own.is_some_and(|own| matches!(own.own_state(), State::Completed { .. }));
     if is_replay && !has_own_result {
         return order.paid_try().or(own).map(stuck::own_standing);
     }
+
     // Do not tell the client "waits for retry" while another key blocks the order.
-    let is_turned_away = own.is_some_and(|own| own.try_standing() == Standing::WaitsForRetry)
-        && !order.tries().all(Record::frees_order);
-    own.filter(|_| !is_turned_away).map(stuck::own_standing)
+    let own = own?;
+    if own.try_standing() == Standing::WaitsForRetry && !order.tries().all(Record::frees_order) {
+        return None;
+    }
+    Some(stuck::own_standing(own))
 }

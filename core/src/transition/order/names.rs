@@ -34,12 +34,14 @@ pub enum Obstacle {
 /// now. `None` if no write is needed.
 #[must_use]
 pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<Placeholder> {
-    let (digest, identity) = (claim.subject.order?, Identity::of(&claim.subject));
+    let digest = claim.subject.order?;
+    let identity = Identity::of(&claim.subject);
     let kind = match found {
         None => PlaceholderKind::Order { digest, identity },
         Some(Stored::Mark(placeholder)) => placeholder.kind.clone(),
         Some(Stored::Record(_)) => return None,
     };
+
     let retention_us = claim.terms.ttl_us.max(claim.terms.held_ttl_us);
     let until = names::reserve(found, identity, retention_us, now)?.until;
     Some(Placeholder { until, kind })
@@ -54,34 +56,30 @@ pub fn obstacle(
     keys: &[NameInStore<'_>],
     records: &[NameInStore<'_>],
 ) -> Option<Obstacle> {
-    let own_records =
-        || keys.iter().filter_map(|key| key.stored).filter(|stored| is_in_use(stored));
-    let placeholders = || keys.iter().filter_map(|key| placeholder_kind(key.stored?));
+    let mut own_records =
+        keys.iter().filter_map(|key| key.stored).filter(|stored| is_in_use(stored));
+    let mut placeholders = keys.iter().filter_map(|key| placeholder_kind(key.stored?));
+
     if claim.subject.order.is_none() {
-        let digest =
-            placeholders().find_map(order_of).filter(|_| own_records().next().is_none())?;
+        let digest = placeholders.find_map(order_of)?;
+        if own_records.next().is_some() {
+            return None;
+        }
         return Some(Obstacle::Detour(Detour::Order(Some(digest))));
     }
 
     // A retryable key would run again, so first check the payments in the order's record.
-    let is_order_in_the_way = records.iter().filter_map(|order| order.stored).any(|order| {
-        let Stored::Record(order) = order else { return is_in_use(order) };
-        let is_this_key = |tried: &Record| keys.iter().any(|key| tried.try_key() == Some(key.name));
-        order.tries().any(|tried| !tried.frees_order() || is_this_key(tried))
-    });
-    let would_run = |stored: &Stored| match stored {
-        Stored::Record(record) => matches!(record.state, State::Retryable { .. }),
-        Stored::Mark(placeholder) => {
-            matches!(placeholder.kind, PlaceholderKind::Observed { status: None, .. })
-                && !claim.terms.on_ambiguous.holds()
+    let mut orders = records.iter().filter_map(|order| order.stored);
+    let is_order_in_the_way = orders.any(|order| is_in_the_way(order, keys));
+    for own_record in own_records {
+        let order_decides = would_run(own_record, claim) && is_order_in_the_way;
+        if !order_decides {
+            return Some(Obstacle::Detour(Detour::Order(None)));
         }
-    };
-    if own_records().any(|stored| !(would_run(stored) && is_order_in_the_way)) {
-        return Some(Obstacle::Detour(Detour::Order(None)));
     }
 
     let is_known = |name: Identity| keys.iter().chain(records).any(|known| known.name == name);
-    placeholders().find_map(|kind| match kind {
+    placeholders.find_map(|kind| match kind {
         PlaceholderKind::Order { digest, identity } => {
             let is_named = claim.subjects().any(|subject| subject.order == Some(*digest));
             (!is_named).then_some(Obstacle::OtherOrder(*identity))
@@ -89,6 +87,24 @@ pub fn obstacle(
         PlaceholderKind::Moved(target) => (!is_known(*target)).then_some(Obstacle::UnknownName),
         PlaceholderKind::Observed { .. } => None,
     })
+}
+
+/// Whether `order` may be paid or being paid, or has a try of the key with the names `keys`.
+fn is_in_the_way(order: &Stored, keys: &[NameInStore<'_>]) -> bool {
+    let Stored::Record(order) = order else { return is_in_use(order) };
+    let is_this_key = |tried: &Record| keys.iter().any(|key| tried.try_key() == Some(key.name));
+    order.tries().any(|tried| !tried.frees_order() || is_this_key(tried))
+}
+
+/// Whether `claim` could start another attempt on what is `stored` under its key.
+fn would_run(stored: &Stored, claim: &Claim) -> bool {
+    match stored {
+        Stored::Record(record) => matches!(record.state, State::Retryable { .. }),
+        Stored::Mark(placeholder) => {
+            matches!(placeholder.kind, PlaceholderKind::Observed { status: None, .. })
+                && !claim.terms.on_ambiguous.holds()
+        }
+    }
 }
 
 /// Tells the gateway to claim again under a previous rule's name for the record, the one at `index`. `stored`

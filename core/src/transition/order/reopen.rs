@@ -30,69 +30,80 @@ pub(super) fn reopen(
     fence: Option<Fence>,
     env: &Env,
 ) -> Decided {
-    let replied = |reply| Decided::unchanged(Reply::Operator(reply));
-    let is_named = |tried: &Record| tried.upstream_key() == derived_key;
     // Requests without a key share a derived key until one is declined. Use the latest payment with that derived
     // key.
+    let is_named = |tried: &Record| tried.upstream_key() == derived_key;
     let latest = tries.iter().filter(|tried| is_named(tried)).map(|tried| tried.fence).max();
-    let place = tries.last_place(|tried| is_named(tried) && Some(tried.fence) == latest);
-    let Some(tried) = tries.get(place) else { return replied(OperatorReply::NotFound) };
+    let index = tries.last_index(|tried| is_named(tried) && Some(tried.fence) == latest);
+    let Some(tried) = tries.get(index) else { return unchanged(OperatorReply::NotFound) };
     if tried.is_reopened() {
-        return replied(OperatorReply::AlreadyReopened);
+        return unchanged(OperatorReply::AlreadyReopened);
     }
     let is_declined = tried.try_standing() == Standing::Declined;
 
     let payments: Vec<_> =
         tries.iter().filter(|tried| is_named(tried)).flat_map(payments).collect();
     let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
-    let has_failed = |payment: &&Payment| Some(payment.fence) <= last_failed;
-    if !payments.iter().all(|payment| has_failed(&payment)) {
+    let has_failed = |payment: &Payment| Some(payment.fence) <= last_failed;
+    let has_newer_payment = !payments.iter().all(has_failed);
+    if has_newer_payment {
         // Without a fencing token, the service's report of a failed payment could also be about the newer attempt.
-        let is_known =
-            fence.is_some() && payments.iter().filter(has_failed).all(|payment| payment.is_cleared);
-        let is_done = is_known || is_declined;
-        return replied(if is_done {
-            OperatorReply::AlreadyReopened
-        } else {
-            OperatorReply::Changed
-        });
-    }
-    let has_ended = tried.is_observed() || matches!(tried.own_state(), State::Completed { .. });
-    if !has_ended && tried.try_standing() != Standing::WaitsForRetry {
-        return replied(OperatorReply::Live);
+        let mut failed = payments.iter().filter(|payment| has_failed(payment));
+        let is_failure_known = fence.is_some() && failed.all(|payment| payment.is_cleared);
+        if is_failure_known || is_declined {
+            return unchanged(OperatorReply::AlreadyReopened);
+        }
+        return unchanged(OperatorReply::Changed);
     }
 
-    tries.change(place, |mut tried| {
+    let has_ended = tried.is_observed() || matches!(tried.own_state(), State::Completed { .. });
+    if !has_ended && tried.try_standing() != Standing::WaitsForRetry {
+        return unchanged(OperatorReply::Live);
+    }
+
+    tries.change(index, |mut tried| {
         if let Some(tried) = &mut tried {
-            tried.attempts.clear(ClearedBy::Operator, |_| true);
-            // A payment that is already declined keeps its response. Set `is_reopened` anyway, so that a gateway's late
-            // report of the payment's 202 is ignored.
-            if is_declined {
-                tried.revision = tried.revision.saturating_add(1);
-            } else {
-                let outcome = Sealed {
-                    status: REOPENED_STATUS,
-                    kind: FinalKind::Declined,
-                    ..Sealed::default()
-                };
-                tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
-            }
-            let facts = tried.facts();
-            (facts.own_state, facts.is_reopened) = (None, true);
+            mark_reopened(tried, is_declined, env);
         }
         Step::changed(tried, Reply::Operator(OperatorReply::Reopened))
     })
 }
 
+fn mark_reopened(tried: &mut Record, is_declined: bool, env: &Env) {
+    tried.attempts.clear(ClearedBy::Operator, |_| true);
+
+    // A payment that is already declined keeps its response. Set `is_reopened` anyway, so that a gateway's late
+    // report of the payment's 202 is ignored.
+    if is_declined {
+        tried.revision = tried.revision.saturating_add(1);
+    } else {
+        let outcome =
+            Sealed { status: REOPENED_STATUS, kind: FinalKind::Declined, ..Sealed::default() };
+        tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
+    }
+
+    let fields = tried.order_fields();
+    fields.own_state = None;
+    fields.is_reopened = true;
+}
+
+fn unchanged(reply: OperatorReply) -> Decided {
+    Decided::unchanged(Reply::Operator(reply))
+}
+
 fn payments(tried: &Record) -> impl Iterator<Item = Payment> {
-    let listed = tried.attempts.iter().filter(|attempt| attempt.fate.may_be_success());
+    let listed =
+        tried.attempts.iter().filter(|attempt| attempt.fate.may_be_success()).map(|attempt| {
+            Payment { fence: attempt.fence, is_cleared: attempt.cleared_by.is_some() }
+        });
+
     // `attempts` has no entry for a running attempt, or for a first one that has simply completed its key.
     let has_unlisted = tried.attempts.get(tried.fence).is_none()
         && matches!(
             tried.own_state(),
             State::InProgress { .. } | State::Completed { by: CompletedBy::Execution(_), .. }
         );
-    listed
-        .map(|attempt| Payment { fence: attempt.fence, is_cleared: attempt.cleared_by.is_some() })
-        .chain(has_unlisted.then_some(Payment { fence: tried.fence, is_cleared: false }))
+    let unlisted = has_unlisted.then_some(Payment { fence: tried.fence, is_cleared: false });
+
+    listed.chain(unlisted)
 }

@@ -17,38 +17,40 @@ use crate::transition::{Env, Step, lease_left_us};
 /// Whether the request of the key in `tried` has taken effect, as its client learns it. Ignores that the order
 /// is held for an operator, if that blocks only the order's other keys.
 pub(super) fn own_standing(tried: &Record) -> KeyStanding {
-    match tried.own_state() {
-        own if *own == tried.state => KeyStanding::of(tried),
-        own => KeyStanding::of(&Record { state: own.clone(), ..tried.clone() }),
+    let own = tried.own_state();
+    if *own == tried.state {
+        return KeyStanding::of(tried);
     }
+    KeyStanding::of(&Record { state: own.clone(), ..tried.clone() })
 }
 
 /// Runs `decide` on one key's record as if its order were not held for an operator. The order stays held
 /// unless the key's state changes.
 pub(super) fn as_own_key_sees_it(
-    mut tried: Option<Record>,
+    tried: Option<Record>,
     decide: impl FnOnce(Option<Record>) -> Step,
 ) -> Step {
-    let states = tried.as_mut().and_then(|tried| {
-        let own = tried.facts().own_state.take()?;
-        Some((std::mem::replace(&mut tried.state, own.clone()), own))
-    });
-    let mut step = decide(tried);
-    if let (Some((held, own)), Some(tried)) = (states, &mut step.record)
+    let Some(mut tried) = tried else { return decide(None) };
+    let Some(own) = tried.order_fields().own_state.take() else { return decide(Some(tried)) };
+
+    let held = std::mem::replace(&mut tried.state, own.clone());
+    let mut step = decide(Some(tried));
+
+    if let Some(tried) = &mut step.record
         && tried.state == own
         && !tried.frees_order()
     {
         tried.state = held;
-        tried.facts().own_state = Some(own);
+        tried.order_fields().own_state = Some(own);
     }
     step
 }
 
 /// Whether the key's final response does not say if the order is paid, and is no redirect that a client would follow.
 pub(super) fn has_unclear_result(tried: &Record) -> bool {
-    matches!(&tried.state, State::Completed { outcome, .. } if !matches!(outcome.kind, FinalKind::Redirected | FinalKind::Moved))
-        && !tried.is_observed()
-        && tried.try_standing() == Standing::Unknown
+    let State::Completed { outcome, .. } = &tried.state else { return false };
+    let is_redirect = matches!(outcome.kind, FinalKind::Redirected | FinalKind::Moved);
+    !is_redirect && !tried.is_observed() && tried.try_standing() == Standing::Unknown
 }
 
 /// Whether the order must be held for an operator when the key in `holder` blocks another key. False if
@@ -71,14 +73,20 @@ pub(super) fn hold(tried: &mut Record, env: &Env) {
     {
         // `State::Held` is about to overwrite the stored result, so record the unknown outcome in `attempts`.
         let attempt = tried.attempt_with(tried.fence, env);
-        let (fate, call) = (Fate::Unknown, Call::Ended);
-        tried.attempts.put(Attempt { fate, call, status: last_status, ..attempt });
+        tried.attempts.put(Attempt {
+            fate: Fate::Unknown,
+            call: Call::Ended,
+            status: last_status,
+            ..attempt
+        });
     }
+
     let lost_lease = matches!(own, State::InProgress { .. });
     tried.enter(State::Held { last_status, lost_lease }, env);
+
     // Save the key's state, so that its own retries still see it while the order is blocked. The exception is a
     // lease that expired under the policy `hold` or `ask`, which blocks those retries too.
     if !(lost_lease && tried.holds_on_ambiguous()) {
-        tried.facts().own_state = Some(own);
+        tried.order_fields().own_state = Some(own);
     }
 }

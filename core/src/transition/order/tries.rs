@@ -4,7 +4,7 @@ use super::{Decided, stuck};
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::Standing;
 use crate::record::order::{TRIES_MAX, Try};
-use crate::record::{ExecutionId, Fence, Record, State};
+use crate::record::{ExecutionId, Fence, Record, Sealed, State};
 use crate::transition::{Env, Step};
 
 /// How many bytes of its earlier keys' responses an order keeps, since every lease renewal rewrites them.
@@ -22,12 +22,12 @@ pub(super) struct Tries {
 }
 
 impl Tries {
-    pub(super) fn open(order: Option<Record>) -> Self {
+    pub(super) fn unpack(order: Option<Record>) -> Self {
         let mut tries =
             Self { list: Vec::new(), dropped_declines: 0, revision: 0, has_other_changed: false };
         if let Some(mut current) = order {
-            tries.list = std::mem::take(&mut current.facts().earlier);
-            tries.dropped_declines = std::mem::take(&mut current.facts().dropped_declines);
+            tries.list = std::mem::take(&mut current.order_fields().earlier);
+            tries.dropped_declines = std::mem::take(&mut current.order_fields().dropped_declines);
             tries.revision = current.revision;
             tries.list.push(current);
         }
@@ -35,14 +35,16 @@ impl Tries {
     }
 
     /// Packs the order's per-key records into the one record that is stored. `None` if there are none.
-    pub(super) fn close(mut self) -> Option<Record> {
+    pub(super) fn pack(mut self) -> Option<Record> {
         let mut current = self.list.pop()?;
         if self.has_other_changed {
             // Raise the revision, so that an operator's decision based on a stale view of the order is rejected.
             current.revision = current.revision.max(self.revision.saturating_add(1));
         }
-        let facts = current.facts();
-        (facts.earlier, facts.dropped_declines) = (self.list, self.dropped_declines);
+
+        let fields = current.order_fields();
+        fields.earlier = self.list;
+        fields.dropped_declines = self.dropped_declines;
         Some(current)
     }
 
@@ -54,27 +56,27 @@ impl Tries {
         self.list.len().checked_sub(1)
     }
 
-    pub(super) fn get(&self, place: Option<usize>) -> Option<&Record> {
-        self.list.get(place?)
+    pub(super) fn get(&self, index: Option<usize>) -> Option<&Record> {
+        self.list.get(index?)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
         self.list.iter()
     }
 
-    pub(super) fn last_place(&self, is_wanted: impl Fn(&Record) -> bool) -> Option<usize> {
+    pub(super) fn last_index(&self, is_wanted: impl Fn(&Record) -> bool) -> Option<usize> {
         self.list.iter().rposition(is_wanted)
     }
 
     /// The index of the order's per-key record that `execution` has claimed.
-    pub(super) fn place_of(&self, execution: ExecutionId) -> Option<usize> {
-        self.last_place(|tried| tried.knows(execution))
+    pub(super) fn index_of(&self, execution: ExecutionId) -> Option<usize> {
+        self.last_index(|tried| tried.knows(execution))
     }
 
-    /// The index of another key that may pay or have paid the order, and so blocks the key at index `place`.
+    /// The index of another key that may pay or have paid the order, and so blocks the key at `index`.
     /// Prefers a key that has succeeded.
-    pub(super) fn holder_besides(&self, place: Option<usize>) -> Option<usize> {
-        let others = self.list.iter().enumerate().filter(|(other, _)| Some(*other) != place);
+    pub(super) fn holder_besides(&self, index: Option<usize>) -> Option<usize> {
+        let others = self.list.iter().enumerate().filter(|(other, _)| Some(*other) != index);
         let holders = others.filter(|(_, tried)| !tried.frees_order());
         let (holder, _) =
             holders.max_by_key(|(_, tried)| tried.try_standing() == Standing::Succeeded)?;
@@ -91,21 +93,23 @@ impl Tries {
         self.dropped_declines.saturating_add(kept.count() as u32)
     }
 
-    /// Lets `decide` change the order's per-key record at index `place`, or add one. That record does not become
+    /// Lets `decide` change the order's per-key record at `index`, or add one. That record does not become
     /// the order's current, top-level record yet.
     pub(super) fn change(
         &mut self,
-        place: Option<usize>,
+        index: Option<usize>,
         decide: impl FnOnce(Option<Record>) -> Step,
     ) -> Decided {
-        let is_current = place == self.current();
+        let is_current = index == self.current();
         let before_current = self.current().unwrap_or(0);
-        let place = place.filter(|place| *place < self.list.len());
-        let Step { record, changed, reply, counts } =
-            decide(place.map(|place| self.list.remove(place)));
+        let index = index.filter(|index| *index < self.list.len());
+
+        let tried = index.map(|index| self.list.remove(index));
+        let Step { record, changed, reply, counts } = decide(tried);
+
         self.has_other_changed |= changed && (!is_current || record.is_none());
         if let Some(tried) = record {
-            self.list.insert(place.unwrap_or(before_current), tried);
+            self.list.insert(index.unwrap_or(before_current), tried);
         }
         Decided { reply, changed, counts }
     }
@@ -120,11 +124,13 @@ impl Tries {
             self.list.push(holder);
             self.has_other_changed = true;
         }
+
         let Some(mut current) = self.list.pop() else { return };
         if stuck::has_unclear_result(&current) {
             stuck::hold(&mut current, env);
             counts.add(Counter::Holds, 1);
         }
+
         self.drop_expired(env);
         self.drop_old_responses();
         self.list.push(current);
@@ -132,12 +138,12 @@ impl Tries {
 
     /// Drops the records of earlier keys that surely have not paid, if they have expired or the order has too many.
     fn drop_expired(&mut self, env: &Env) {
-        let mut too_many = self.list.len().saturating_sub(TRIES_MAX - 1);
+        let mut excess = self.list.len().saturating_sub(TRIES_MAX - 1);
         self.list.retain(|tried| {
             let is_dropped = tried.frees_order()
-                && (too_many > 0 || tried.has_expired(env.now, env.is_clock_in_doubt));
+                && (excess > 0 || tried.has_expired(env.now, env.is_clock_in_doubt));
             if is_dropped {
-                too_many = too_many.saturating_sub(1);
+                excess = excess.saturating_sub(1);
                 let is_decline = tried.try_standing() == Standing::Declined;
                 self.dropped_declines = self.dropped_declines.saturating_add(is_decline.into());
             }
@@ -148,21 +154,25 @@ impl Tries {
     /// Drops an order's old responses that exceed the size limit. A declined key keeps its status, and never
     /// reruns.
     fn drop_old_responses(&mut self) {
-        let mut room = EARLIER_RESPONSES_BYTES_MAX;
+        let mut bytes_left = EARLIER_RESPONSES_BYTES_MAX;
         for tried in self.list.iter_mut().rev().filter(|tried| tried.frees_order()) {
-            let result = if let State::Completed { outcome, .. } = &mut tried.state {
-                Some(outcome)
-            } else {
-                None
-            };
-            let hops = tried.trail.iter_mut().flat_map(|trail| &mut trail.hops);
-            for outcome in result.into_iter().chain(hops.map(|hop| &mut hop.outcome)) {
-                match room.checked_sub(outcome.text.len()) {
-                    Some(left) => room = left,
-                    None => outcome.text = Vec::new(),
+            if let State::Completed { outcome, .. } = &mut tried.state {
+                keep_if_it_fits(outcome, &mut bytes_left);
+            }
+            if let Some(trail) = &mut tried.trail {
+                for hop in &mut trail.hops {
+                    keep_if_it_fits(&mut hop.outcome, &mut bytes_left);
                 }
             }
         }
+    }
+}
+
+/// Subtracts the size of the response from `bytes_left`, or drops the response if it is larger.
+fn keep_if_it_fits(outcome: &mut Sealed, bytes_left: &mut usize) {
+    match bytes_left.checked_sub(outcome.text.len()) {
+        Some(left) => *bytes_left = left,
+        None => outcome.text = Vec::new(),
     }
 }
 
@@ -174,19 +184,21 @@ pub(crate) fn rearrange(
     order: Option<Record>,
     change: impl FnOnce(&mut Vec<Record>),
 ) -> Option<Record> {
-    let mut tries = Tries::open(order);
+    let mut tries = Tries::unpack(order);
     change(&mut tries.list);
+
     tries.list.sort_by_key(|tried| {
         let is_open = matches!(tried.state, State::InProgress { .. } | State::Held { .. });
         (is_open, tried.try_standing() == Standing::Succeeded, !tried.frees_order())
     });
+
     let revision = tries.revision;
-    tries.close().map(|order| Record { revision: order.revision.max(revision), ..order })
+    tries.pack().map(|order| Record { revision: order.revision.max(revision), ..order })
 }
 
 impl Record {
     /// The fields that this record has only as part of an order. Creates them if they are missing.
-    pub(super) fn facts(&mut self) -> &mut Try {
+    pub(super) fn order_fields(&mut self) -> &mut Try {
         self.of_order.get_or_insert_default()
     }
 }

@@ -16,14 +16,17 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
         Some(record) if !is_running(&record, claim.execution) => record,
         absent_or_own => return key_claim::claim(absent_or_own, claim, env),
     };
+
     let ended = earlier::ended(&record, env);
     if let Some(verdict) = obstacle(&record, &ended, claim, env) {
         return Step::unchanged(Some(record), Reply::NotClaimed(verdict));
     }
+
     let mut step = key_claim::claim(None, claim, env);
     let (Some(next), Reply::Claimed(claimed)) = (&mut step.record, &mut step.reply) else {
         return Step::unchanged(Some(record), step.reply);
     };
+
     next.fence = next.fence.max(Fence(record.fence.0.saturating_add(1)));
     claimed.fence = next.fence;
     next.revision = record.revision.saturating_add(1);
@@ -55,13 +58,13 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
     }
 
     let request = claim.subject.session_request();
-    let own = || ended.iter().filter(|earlier| earlier.concerns(request));
-    for earlier in own() {
+    let mut of_same_customer = ended.iter().filter(|earlier| earlier.concerns(request));
+    for earlier in of_same_customer.clone() {
         let is_cooling_down = claim.subject.has_cooldown() && env.now < earlier.cooldown_until;
         // A request that has waited has overlapped with the latest one, whatever the clocks say.
-        let was_waiting =
-            claim.waited && earlier.fence == record.fence || has_overlapped(claim, earlier.at, env);
-        if is_cooling_down || was_waiting && earlier.outdates(request) {
+        let has_waited_for_it = claim.waited && earlier.fence == record.fence;
+        let overlaps = has_waited_for_it || has_overlapped(claim, earlier.at, env);
+        if is_cooling_down || (overlaps && earlier.outdates(request)) {
             return Some(Verdict::MayHavePaid);
         }
     }
@@ -72,10 +75,11 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
     if matches!(record.state, State::InProgress { .. }) && !has_ended {
         return Some(verdict(record, env));
     }
-    if let Some(unseen) = own().find(|earlier| earlier.locks_at(env.now)) {
+    if let Some(unseen) = of_same_customer.find(|earlier| earlier.locks_at(env.now)) {
         let age_us = env.now.since(StoreTime(unseen.fence.0));
         return Some(Verdict::InProgress { age_us, lease_left_us: 0 });
     }
+
     (ended.len() >= GUESTS_MAX).then_some(Verdict::RetryLater { after_us: SECOND_US })
 }
 
@@ -84,11 +88,13 @@ fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<
     if !claim.waited {
         return None;
     }
+
     for earlier in record.trail.iter().flat_map(|trail| &trail.answered) {
         if has_overlapped(claim, earlier.at, env) && claim.is_request_of(&earlier.candidate) {
             return Some(&earlier.outcome);
         }
     }
+
     let State::Completed { outcome, .. } = &record.state else { return None };
     (!record.is_observed() && claim.is_request_of(&record.candidate)).then_some(outcome)
 }

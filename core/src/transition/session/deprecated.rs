@@ -1,5 +1,6 @@
 //! What programs for 0.7.0 use in place of [`super::Entry`].
 
+use super::unknown::EndReport;
 use crate::operation::Event;
 use crate::record::{Record, Subject, session::Ended};
 use crate::time::StoreTime;
@@ -18,13 +19,22 @@ pub struct Repeat<'a> {
 /// The unseen ends in `record` that the success in `event` has followed.
 #[must_use]
 pub fn repeats<'a>(event: &'a Event, record: &'a Record) -> Vec<Repeat<'a>> {
-    let repeat = |Ended { fence, unknown, .. }: &'a Ended| {
-        let (_, success, subject) = super::unknown::report_in(event)?;
-        let unknown = unknown.as_ref().filter(|unknown| unknown.repeated_by == success)?;
-        let at = StoreTime(success?.0);
-        let finding = Finding { cause: Cause::UnknownOutcome, fence: *fence, at };
-        let (earlier_request_id, earlier_at) = (&*unknown.request_id, StoreTime(fence.0));
-        unknown.is_alarming().then_some(Repeat { finding, subject, earlier_request_id, earlier_at })
-    };
-    record.ended().iter().filter_map(repeat).collect()
+    record.ended().iter().filter_map(|earlier| repeat_of(earlier, event)).collect()
+}
+
+fn repeat_of<'a>(earlier: &'a Ended, event: &'a Event) -> Option<Repeat<'a>> {
+    let report = EndReport::of(event)?;
+    let success = report.fence?;
+    let unknown = earlier.unknown.as_ref()?;
+    if unknown.repeated_by != Some(success) || !unknown.is_alarming() {
+        return None;
+    }
+
+    let at = StoreTime(success.0);
+    Some(Repeat {
+        finding: Finding { cause: Cause::UnknownOutcome, fence: earlier.fence, at },
+        subject: report.subject,
+        earlier_request_id: &unknown.request_id,
+        earlier_at: StoreTime(earlier.fence.0),
+    })
 }

@@ -61,13 +61,17 @@ pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
     let is_latest_unseen =
         |earlier: &mut Ended| earlier.fence == record.fence && earlier.is_unseen();
     let reported_at = ended.extract_if(.., is_latest_unseen).last().map(|latest| latest.at);
+
     match &record.state {
         State::InProgress { lease_until, .. } => {
             // After an outage of the store, the gateway has one lease to come back.
             let lost_at = (*lease_until).max(env.resumed_at.plus(record.terms.lease_us));
             let is_lost = env.now > lost_at || record.is_past_session(env.now);
-            let at = reported_at.or(is_lost.then_some(*lease_until));
-            ended.extend(at.map(|at| Ended::unseen(record, at)));
+            if let Some(at) = reported_at {
+                ended.push(Ended::unseen(record, at));
+            } else if is_lost {
+                ended.push(Ended::unseen(record, *lease_until));
+            }
         }
         State::Completed { outcome, by: CompletedBy::Operator }
             if Fate::of_result(outcome.kind).may_have_acted() =>
@@ -81,18 +85,25 @@ pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
         }
         State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
             // An operator has lifted the lock and the cooldown, and may be wrong.
-            let unknown = Some(Unknown::new(&record.subject, Unknown::RELEASED));
-            let released =
-                |at| Ended { cooldown_until: StoreTime(0), unknown, ..Ended::unseen(record, at) };
-            ended.extend(reported_at.map(released));
+            if let Some(at) = reported_at {
+                ended.push(Ended {
+                    cooldown_until: StoreTime(0),
+                    unknown: Some(Unknown::new(&record.subject, Unknown::RELEASED)),
+                    ..Ended::unseen(record, at)
+                });
+            }
         }
     }
+
     trim(&mut ended, env.now);
     ended
 }
 
+/// Drops the requests that have expired, and the oldest ones beyond [`ENDED_MAX`].
 fn trim(ended: &mut Vec<Ended>, now: StoreTime) {
-    let (mut seen, mut unseen) = (0, 0);
+    let mut seen = 0;
+    let mut unseen = 0;
+
     ended.reverse();
     ended.retain(|earlier| {
         if now < earlier.cooldown_until || earlier.locks_at(now) {
@@ -107,10 +118,11 @@ fn trim(ended: &mut Vec<Ended>, now: StoreTime) {
 
 pub(super) fn trim_responses(answered: &mut Vec<Answered>, now: StoreTime) {
     answered.retain(|earlier| now.since(earlier.at) <= ANSWERED_US);
-    while answered.len() > ANSWERED_MAX
-        || answered.iter().map(|earlier| earlier.outcome.text.len()).sum::<usize>()
-            > ANSWERED_BYTES_MAX
-    {
+    while answered.len() > ANSWERED_MAX || total_bytes(answered) > ANSWERED_BYTES_MAX {
         answered.remove(0);
     }
+}
+
+fn total_bytes(answered: &[Answered]) -> usize {
+    answered.iter().map(|earlier| earlier.outcome.text.len()).sum()
 }

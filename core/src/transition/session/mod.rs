@@ -57,8 +57,11 @@ pub(super) fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
 fn decide(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let running = record.as_ref().filter(|record| is_running(record, record.execution));
     let unseen = running.map(|record| Ended::unseen(record, env.now));
+
     let mut step = super::apply_to_key(record, event, env);
-    if let Some((record, unseen)) = step.record.as_mut().zip(unseen)
+
+    if let Some(record) = &mut step.record
+        && let Some(unseen) = unseen
         && !is_running(record, unseen.execution)
     {
         let ended = &mut record.trail.get_or_insert_default().ended;

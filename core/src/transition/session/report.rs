@@ -13,20 +13,21 @@ use crate::time::StoreTime;
 use crate::transition::{Env, Step, report as key_report};
 
 pub(super) fn complete(
-    record: Option<Record>,
+    mut record: Option<Record>,
     ticket: &Ticket,
     outcome: &Sealed,
     env: &Env,
 ) -> Step {
-    // The store has lost the session, but the cooldown must still begin.
-    let record = record.or_else(|| {
-        ticket.subject.has_cooldown().then(|| key_report::renew(None, ticket, env).record)?
-    });
+    if record.is_none() && ticket.subject.has_cooldown() {
+        // The store has lost the session, but the cooldown must still begin.
+        record = key_report::renew(None, ticket, env).record;
+    }
     let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
     let Some(fence) = awaited_fence(&record, ticket.execution) else {
         // The client still gets the response.
         return Step::unchanged(Some(record), Reply::Gone);
     };
+
     if is_running(&record, ticket.execution) {
         let by = CompletedBy::Execution(ticket.execution);
         record.enter_as_is(State::Completed { outcome: outcome.clone(), by }, env);
@@ -39,12 +40,9 @@ pub(super) fn complete(
         });
         earlier::trim_responses(answered, env.now);
     }
-    note_response(
-        record,
-        Ended::seen(ticket.execution, fence, &ticket.subject, env.now),
-        outcome.kind,
-        &ticket.subject,
-    )
+
+    let response = Ended::seen(ticket.execution, fence, &ticket.subject, env.now);
+    note_response(record, response, outcome.kind, &ticket.subject)
 }
 
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
@@ -52,6 +50,7 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(fence) = awaited_fence(&record, fail.execution) else {
         return Step::unchanged(Some(record), Reply::Gone);
     };
+
     let kind = match Fate::of_failure(fail.kind, fail.status) {
         Fate::MayRun => return note_unseen_end(record, fail, env),
         Fate::NoEffect | Fate::Declined => FinalKind::Refused,
@@ -61,18 +60,17 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     };
     if is_running(&record, fail.execution) {
         record.sent = 0;
-        let (last_status, unknown) = (fail.status, fail.kind == FailKind::Ambiguous);
-        record.enter_as_is(
-            State::Retryable { last_status, not_before: env.now, unknown, released: false },
-            env,
-        );
+        let retryable = State::Retryable {
+            last_status: fail.status,
+            not_before: env.now,
+            unknown: fail.kind == FailKind::Ambiguous,
+            released: false,
+        };
+        record.enter_as_is(retryable, env);
     }
-    note_response(
-        record,
-        Ended::seen(fail.execution, fence, &fail.subject, env.now),
-        kind,
-        &fail.subject,
-    )
+
+    let response = Ended::seen(fail.execution, fence, &fail.subject, env.now);
+    note_response(record, response, kind, &fail.subject)
 }
 
 /// The fencing token of `execution`, if the session does not know its end yet.
@@ -85,11 +83,12 @@ fn awaited_fence(record: &Record, execution: ExecutionId) -> Option<Fence> {
 }
 
 fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
+    if !is_running(&record, fail.execution) {
+        return Step::unchanged(Some(record), Reply::Gone);
+    }
+
     // The lock expires five minutes after its lease, but not while the gateway waits for a late answer.
     let lease_us = match fail.timing {
-        _ if !is_running(&record, fail.execution) => {
-            return Step::unchanged(Some(record), Reply::Gone);
-        }
         Timing::TimedOut { listens_us } => listens_us.saturating_sub(SERVICE_WORKS_US),
         Timing::InTime | Timing::HungUp => 0,
         Timing::Late => return Step::unchanged(Some(record), Reply::Reported),
@@ -97,6 +96,7 @@ fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if let State::InProgress { lease_until, .. } = &mut record.state {
         *lease_until = env.now.plus(lease_us);
     }
+
     if record.ended().iter().all(|earlier| earlier.fence != record.fence) {
         let unseen = Ended::unseen(&record, env.now);
         record.trail.get_or_insert_default().ended.push(unseen);
@@ -116,10 +116,13 @@ fn note_response(
     let is_latest = record.fence == response.fence;
     let ended = &mut record.trail.get_or_insert_default().ended;
     let before = ended.extract_if(.., |earlier| earlier.fence == response.fence).last();
+
     // If the lock has ended and the next request has begun, this answer comes too late to clear anything.
-    response.unknown = before
-        .filter(|before| !is_latest && !before.locks_at(response.at))
-        .and_then(|before| before.unknown);
+    response.unknown = match before {
+        Some(before) if !is_latest && !before.locks_at(response.at) => before.unknown,
+        Some(_) | None => None,
+    };
+
     // Unless the rule names its success, a redirect is a shop's usual way to its receipt.
     let fits_no_outcome = kind == FinalKind::Redirected && subject.session_request().names_success;
     if kind == FinalKind::Unclear || fits_no_outcome {
@@ -127,30 +130,40 @@ fn note_response(
     }
 
     let is_success = kind.may_be_receipt() && !fits_no_outcome;
-    let mut repeated = 0;
-    if let Some(own) = &mut response.unknown
-        && own.locked_until == Unknown::RELEASED
-        && is_success
-    {
-        // The release was wrong. So this counts as an unseen end whose lock has run out.
-        own.locked_until = Some(StoreTime(response.fence.0));
-        repeated += u64::from(own.repeated_by.is_some());
-    }
-    for earlier in ended.iter_mut().filter(|_| is_success) {
-        if earlier.fence < response.fence
-            && earlier.concerns(subject.session_request())
-            && let Some(unknown) = &mut earlier.unknown
-            && unknown.repeated_by.is_none()
-        {
-            unknown.repeated_by = Some(response.fence);
-            repeated += u64::from(unknown.is_alarming());
-        }
-    }
+    let duplicates = if is_success { note_success(&mut response, ended, subject) } else { 0 };
+
     let matters_later = subject.has_cooldown() || !response.set_cookies.is_empty();
     if Fate::of_result(kind).may_have_acted() && (matters_later || response.unknown.is_some()) {
         ended.push(response);
     }
+
     let mut step = Step::changed(Some(record), Reply::Reported);
-    step.counts.add(Counter::SuspectedDuplicates, repeated);
+    step.counts.add(Counter::SuspectedDuplicates, duplicates);
     step
+}
+
+/// Marks the customer's earlier requests with an unknown outcome as repeated by `success`. Returns
+/// the number of suspected duplicates.
+fn note_success(success: &mut Ended, ended: &mut [Ended], subject: &Subject) -> u64 {
+    let mut duplicates = 0;
+
+    if let Some(own) = &mut success.unknown
+        && own.locked_until == Unknown::RELEASED
+    {
+        // The release was wrong. So this counts as an unseen end whose lock has run out.
+        own.locked_until = Some(StoreTime(success.fence.0));
+        duplicates += u64::from(own.repeated_by.is_some());
+    }
+
+    for earlier in ended {
+        if earlier.fence < success.fence
+            && earlier.concerns(subject.session_request())
+            && let Some(unknown) = &mut earlier.unknown
+            && unknown.repeated_by.is_none()
+        {
+            unknown.repeated_by = Some(success.fence);
+            duplicates += u64::from(unknown.is_alarming());
+        }
+    }
+    duplicates
 }

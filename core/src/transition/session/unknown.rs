@@ -36,8 +36,8 @@ impl Entry {
     /// The entry that `event` may change. Pass it to [`Self::changes`].
     #[must_use]
     pub fn before(event: &Event, record: &Record, env: &Env) -> Option<Self> {
-        match report_in(event) {
-            Some((execution, _, subject)) => Self::of_request(record, execution, subject, env),
+        match EndReport::of(event) {
+            Some(report) => Self::of_request(record, report.execution, report.subject, env),
             None => Self::of_unseen_end(record, env),
         }
     }
@@ -46,26 +46,22 @@ impl Entry {
     #[must_use]
     pub fn changes(before: Option<Self>, event: &Event, step: &Step, env: &Env) -> Vec<Self> {
         let Some(record) = &step.record else { return Vec::new() };
-        let Some((execution, fence, subject)) = report_in(event) else {
-            // A lost gateway reports nothing. So its request is listed when another request or a decision replaces it.
-            let is_replaced = |entry: &Self| {
-                entry.finding.fence != record.fence
-                    || !matches!(record.state, State::InProgress { .. })
-            };
-            let is_decided = step.changed && matches!(event, Event::Operator { .. });
-            let decided = || {
-                is_decided
-                    .then(|| Self::of_request(record, record.execution, &record.subject, env))?
-            };
-            return Vec::from_iter(before.filter(is_replaced).or_else(decided));
+        let Some(EndReport { execution, fence, subject }) = EndReport::of(event) else {
+            return Vec::from_iter(Self::without_report(before, event, step, env));
         };
+
         let mut entries = Vec::from_iter(Self::of_request(record, execution, subject, env));
-        if entries.is_empty() && step.reply == Reply::Reported {
-            entries.extend(before.map(|entry| Self { is_withdrawn: true, ..entry }));
+        if entries.is_empty()
+            && step.reply == Reply::Reported
+            && let Some(entry) = before
+        {
+            entries.push(Self { is_withdrawn: true, ..entry });
         }
+
         for earlier in record.ended() {
             let Some(unknown) = &earlier.unknown else { continue };
             let Some(success) = unknown.repeated_by else { continue };
+
             if earlier.execution == execution && step.counts.suspected_duplicates > 0 {
                 // A released request has succeeded after its retry.
                 let finding =
@@ -85,6 +81,29 @@ impl Entry {
         entries
     }
 
+    /// The entry that a claim, a renewal or an operator's decision adds.
+    fn without_report(before: Option<Self>, event: &Event, step: &Step, env: &Env) -> Option<Self> {
+        let record = step.record.as_ref()?;
+
+        // A lost gateway reports nothing. So its request is listed when another request or a decision replaces it.
+        if let Some(entry) = before
+            && entry.is_replaced_in(record)
+        {
+            return Some(entry);
+        }
+
+        let operator_decided = step.changed && matches!(event, Event::Operator { .. });
+        if !operator_decided {
+            return None;
+        }
+        Self::of_request(record, record.execution, &record.subject, env)
+    }
+
+    /// Whether this entry's request is no longer the one that `record` has in progress.
+    fn is_replaced_in(&self, record: &Record) -> bool {
+        self.finding.fence != record.fence || !matches!(record.state, State::InProgress { .. })
+    }
+
     fn of_request(
         record: &Record,
         execution: ExecutionId,
@@ -94,10 +113,16 @@ impl Entry {
         if !record.subject.is_session {
             return None;
         }
+
         let own = earlier::ended(record, env).into_iter().find(|own| own.execution == execution)?;
+        let unknown = own.unknown?;
+        if unknown.repeated_by.is_some() {
+            return None;
+        }
+
         let finding =
             Finding { cause: Cause::SessionUnknown, fence: own.fence, at: StoreTime(own.fence.0) };
-        own.unknown?.repeated_by.is_none().then(|| Self::new(finding, subject))
+        Some(Self::new(finding, subject))
     }
 
     fn new(finding: Finding, subject: &Subject) -> Self {
@@ -111,16 +136,28 @@ impl Entry {
     }
 }
 
-/// The request whose end `event` reports.
-pub(super) const fn report_in(event: &Event) -> Option<(ExecutionId, Option<Fence>, &Subject)> {
-    let Event::Filter { event, .. } = event else { return None };
-    match event {
-        FilterEvent::Complete { ticket, .. } => {
-            Some((ticket.execution, Some(ticket.fence), &ticket.subject))
+/// The request whose end an event reports.
+pub(super) struct EndReport<'a> {
+    pub(super) execution: ExecutionId,
+    /// `None` if the request's claim was never answered.
+    pub(super) fence: Option<Fence>,
+    pub(super) subject: &'a Subject,
+}
+
+impl<'a> EndReport<'a> {
+    /// `None` unless `event` is a Complete or a Fail.
+    pub(super) const fn of(event: &'a Event) -> Option<Self> {
+        let Event::Filter { event, .. } = event else { return None };
+        match event {
+            FilterEvent::Complete { ticket, .. } => Some(Self {
+                execution: ticket.execution,
+                fence: Some(ticket.fence),
+                subject: &ticket.subject,
+            }),
+            FilterEvent::Fail(Fail { execution, fence, subject, .. }) => {
+                Some(Self { execution: *execution, fence: *fence, subject })
+            }
+            FilterEvent::Claim(_) | FilterEvent::Renew(_) => None,
         }
-        FilterEvent::Fail(Fail { execution, fence, subject, .. }) => {
-            Some((*execution, *fence, subject))
-        }
-        FilterEvent::Claim(_) | FilterEvent::Renew(_) => None,
     }
 }

@@ -14,20 +14,24 @@ pub(crate) fn complete_record(record: &mut Record, claim: &Claim) {
     if stored.version != UNKNOWN_VERSION || is_resolved {
         return;
     }
+
     let digest = stored.digest;
     let same = claim.candidates.iter().find(|candidate| candidate.fingerprint.digest == digest);
     let Some(mut candidate) = same.or(claim.candidates.first()).cloned() else { return };
     if same.is_none() {
-        (candidate.fingerprint.version, candidate.fingerprint.digest) = (UNKNOWN_VERSION, digest);
+        candidate.fingerprint.version = UNKNOWN_VERSION;
+        candidate.fingerprint.digest = digest;
     }
+
     if record.is_order() {
         candidate.derived_key.clone_from(&record.candidate.derived_key);
     } else if record.subject.label.is_empty() {
         record.subject.label.clone_from(&claim.subject.label);
     }
     record.candidate = candidate;
-    (record.subject.order, record.subject.scope) =
-        (claim.subject.order.or(record.subject.order), claim.subject.scope);
+
+    record.subject.order = claim.subject.order.or(record.subject.order);
+    record.subject.scope = claim.subject.scope;
     record.subject.host.clone_from(&claim.subject.host);
     record.terms.held_ttl_us = record.terms.held_ttl_us.max(claim.terms.held_ttl_us);
     record.terms.second_person |= claim.terms.second_person;
@@ -35,7 +39,8 @@ pub(crate) fn complete_record(record: &mut Record, claim: &Claim) {
 
 /// If an older filter sent only the fingerprint's digest, copies the rest from `record`, so that both can be compared.
 pub(crate) fn complete_fingerprint(run: &mut ObservedRun, record: Option<&Record>) {
-    if let ([own], Some(record)) = (run.claim.candidates.as_mut_slice(), record)
+    if let Some(record) = record
+        && let [own] = run.claim.candidates.as_mut_slice()
         && own.fingerprint.version == UNKNOWN_VERSION
     {
         let digest = own.fingerprint.digest;

@@ -25,6 +25,7 @@ impl ObservedRun {
     ) -> Self {
         let fingerprint = Fingerprint { version: UNKNOWN_VERSION, secret: String::new(), digest };
         let derived_key = format!("observed-{}", hex::encode(digest.get(..12).unwrap_or_default()));
+
         let ttl_us = ttl_us.min(TTL_MAX_S * 1_000_000);
         let terms = Terms {
             on_ambiguous: OnAmbiguous::Hold,
@@ -38,6 +39,7 @@ impl ObservedRun {
             label_repeats: false,
             outcomes: 0,
         };
+
         let claim = Claim {
             execution: ExecutionId::OBSERVED,
             candidates: vec![Candidate { fingerprint, derived_key, recipe: 0 }],
@@ -52,6 +54,7 @@ impl ObservedRun {
             deliveries: Vec::new(),
             omits_deliveries: false,
         };
+
         let outcome = status.map(|status| Sealed {
             status,
             kind: FinalKind::of(status, None),
@@ -79,11 +82,13 @@ impl Placeholder {
         if !self.counts(&subject.namespace, now) {
             return None;
         }
+
         // An older version's placeholder has no timestamp. Backdate the new record by the minimum age for deletion
         // (`REST_US`), so that an operator can delete it at once.
         let at = StoreTime(now.0.saturating_sub(REST_US));
         let digest = fingerprint.as_slice().try_into().unwrap_or_default();
         let run = ObservedRun::of_digest(subject, digest, *status, self.until.since(at), at);
+
         let mut record = attempt::add(None, &run, &Env::default())?;
         record.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::MayRun);
         Some(record)
@@ -97,11 +102,13 @@ impl Placeholder {
         if subject.order.is_some() {
             // Do not copy the claim's key and path: another key, path or rule may have paid the order. Even a refund's
             // rule can find this record, under one of its previous names in the store.
-            (subject.key, subject.request) = Default::default();
+            subject.key = String::new();
+            subject.request = String::new();
             if !claim.previous.is_empty() {
                 subject.rule.clear();
             }
         }
+
         let mut record = self.record(subject, now)?;
         record.terms = Terms { ttl_us: record.terms.ttl_us, outcomes: 0, ..claim.terms };
         record.leave_to_person();
