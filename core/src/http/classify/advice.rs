@@ -33,6 +33,7 @@ impl Advice {
                 should_retry = Some(true);
             }
         }
+
         let has_retry_after =
             header("retry-after").is_some_and(|value| !value.as_ref().trim_ascii().is_empty());
         Self { should_retry, has_retry_after }
@@ -51,6 +52,7 @@ impl Advice {
         if let Some(should_retry) = self.should_retry {
             return should_retry;
         }
+
         match status {
             // Retry later: a conflict can end, for example with another transaction (RFC 9110 §15.5.10), and a size
             // limit can be temporary (§15.5.14). `Retry-After` says so.

@@ -72,7 +72,7 @@ pub fn has_receipt(headers: &[(String, Vec<u8>)]) -> bool {
 /// Whether the body is needed to tell if a response with `status` is an authentication or payment challenge.
 #[must_use]
 pub fn depends_on_body(status: u16, headers: &[(String, Vec<u8>)]) -> bool {
-    status == 402 || status == 400 && headers.iter().any(|(name, _)| name == "dpop-nonce")
+    status == 402 || (status == 400 && has_header(headers, "dpop-nonce"))
 }
 
 /// Decompresses a response's `body` in observe mode. In enforce mode, the gateway asks for an
@@ -86,22 +86,22 @@ impl Challenge {
     /// The authentication or payment challenge in a response, if it has one.
     #[must_use]
     pub fn of(status: u16, headers: &[(String, Vec<u8>)], body: &[u8]) -> Option<Self> {
-        let has = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
         if RESULTS_OF_WORK.contains(&status) || has_receipt(headers) {
             return None;
         }
+
         let asks_for_credentials = (400..500).contains(&status)
             && headers.iter().any(|(name, value)| is_authentication_challenge(name, value));
         let is_before_work = match status {
             402 => {
                 asks_for_credentials
-                    || has("payment-required")
-                    || has("x-cashu")
+                    || has_header(headers, "payment-required")
+                    || has_header(headers, "x-cashu")
                     || json::<Requirements>(body)
                         .is_some_and(|offer| offer.version > 0 && !offer.accepts.is_empty())
             }
             400 => {
-                has("dpop-nonce")
+                has_header(headers, "dpop-nonce")
                     && json::<OauthError>(body).is_some_and(|oauth| oauth.error == "use_dpop_nonce")
             }
             202 | 405 => headers.iter().any(|(name, value)| {
@@ -109,6 +109,7 @@ impl Challenge {
             }),
             _ => false,
         };
+
         if is_before_work {
             return Some(Self::BeforeWork);
         }
@@ -116,10 +117,15 @@ impl Challenge {
     }
 }
 
+fn has_header(headers: &[(String, Vec<u8>)], wanted: &str) -> bool {
+    headers.iter().any(|(name, _)| name == wanted)
+}
+
 fn is_authentication_challenge(name: &str, value: &[u8]) -> bool {
     if !matches!(name, "www-authenticate" | "proxy-authenticate") {
         return false;
     }
+
     let mut words = value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
     let Some(scheme) = words.next() else { return false };
     let is_mutual = MUTUAL_SCHEMES.iter().any(|mutual| mutual.eq_ignore_ascii_case(scheme));

@@ -4,7 +4,7 @@ use super::location::{self, ANY_HOST, is_location, is_path};
 use super::{Statuses, UpstreamResponse, Word};
 use crate::bounds::OUTCOMES_BYTES_MAX;
 use crate::http::body_fields::Body;
-use crate::http::condition::{Choice, Condition, Fit, accept};
+use crate::http::condition::{Condition, Fit, accept};
 use crate::http::part::Part;
 use crate::record::FinalKind;
 
@@ -56,30 +56,31 @@ impl Statuses {
         if let Described::As(word) = described {
             return Some(word);
         }
-        self.word(status).filter(|_| !described.is_unclear())
+        if described.is_unclear() {
+            return None;
+        }
+        self.word(status)
     }
 
     /// Whether the rule's `outcomes` explicitly classify `response` as a final result.
     #[must_use]
     pub fn calls_final(&self, response: &UpstreamResponse<'_>) -> bool {
-        response
-            .status
-            .and_then(|status| self.word_for(status, response.described))
-            .is_some_and(Word::is_final)
+        let Some(status) = response.status else { return false };
+        self.word_for(status, response.described).is_some_and(Word::is_final)
     }
 
     /// Whether a response that the rule's `outcomes` do not classify counts as neither success nor failure, instead
     /// of having its `usual` meaning.
     pub(super) fn leaves_unclear(&self, described: Described, usual: FinalKind) -> bool {
-        described.is_unclear() || usual.is_success() && self.names_success()
+        described.is_unclear() || (usual.is_success() && self.names_success())
     }
 
     /// Whether a condition needs the body of a response with this `status` and these `headers`.
     #[must_use]
     pub fn needs_body(&self, status: u16, headers: &Headers) -> bool {
-        self.conditions
-            .iter()
-            .any(|entry| reads_body(&entry.1) && fits_head(entry, status, headers, ANY_HOST))
+        self.conditions.iter().any(|(word, condition)| {
+            reads_body(condition) && fits_head(*word, condition, status, headers, ANY_HOST)
+        })
     }
 
     /// Whether any condition reads response bodies.
@@ -111,31 +112,41 @@ impl Statuses {
         headers: &Headers,
         body: Option<&[u8]>,
     ) -> Described {
-        let (mut candidates, mut paths) = (Vec::new(), Vec::new());
-        for (index, entry) in self.conditions.iter().enumerate() {
-            if fits_head(entry, status, headers, ANY_HOST) {
-                candidates.push((index, entry));
-                for path in entry.1.fields() {
-                    if !paths.contains(&path) {
-                        paths.push(path);
-                    }
+        // Select the conditions by status and headers first, so that the body is parsed only once.
+        let mut candidates = Vec::new();
+        let mut paths = Vec::new();
+        for (index, entry @ (word, condition)) in self.conditions.iter().enumerate() {
+            if !fits_head(*word, condition, status, headers, ANY_HOST) {
+                continue;
+            }
+            candidates.push((index, entry));
+            for path in condition.fields() {
+                if !paths.contains(&path) {
+                    paths.push(path);
                 }
             }
         }
         if candidates.is_empty() {
             return Described::Nothing;
         }
-        let fields = body.filter(|_| !paths.is_empty()).and_then(|bytes| {
-            let codings = values(headers, "content-encoding").join(&b',');
-            Body { content_type: b"", codings: &codings, bytes }.read_json(&paths)
-        });
 
-        let (mut fitting, mut unreadable) = (None, Vec::new());
-        let (mut at_other_host, mut is_location_named) = (None, false);
-        for (index, entry @ (word, condition)) in candidates {
+        let fields = match body {
+            Some(bytes) if !paths.is_empty() => {
+                let codings = values(headers, "content-encoding").join(&b',');
+                Body { content_type: b"", codings: &codings, bytes }.read_json(&paths)
+            }
+            Some(_) | None => None,
+        };
+
+        let own_hosts = own_hosts.unwrap_or_default();
+        let mut fitting = None;
+        let mut unreadable = Vec::new();
+        let mut at_other_host = None;
+        let mut is_location_named = false;
+        for (index, (word, condition)) in candidates {
             let reads_location = condition.parts.iter().any(|(part, _)| is_location(part));
             let is_other_host =
-                reads_location && !fits_head(entry, status, headers, own_hosts.unwrap_or_default());
+                reads_location && !fits_head(*word, condition, status, headers, own_hosts);
             match condition.fits_body(&paths, fields.as_deref().unwrap_or_default()) {
                 Fit::No => {}
                 Fit::Yes | Fit::Unreadable if is_other_host => at_other_host = Some(index),
@@ -159,18 +170,19 @@ impl Statuses {
         {
             return Described::OtherHost(index);
         }
+
         // An unreadable body matters only if a condition that needs it could say something else.
         if unreadable.iter().any(|possible| Some(*possible) != word) {
-            let may_be_success = unreadable
-                .into_iter()
-                .chain(fitting)
-                .any(|possible| possible.stops_order() || possible == Word::Final && status < 400);
+            let may_be_success = unreadable.into_iter().chain(fitting).any(|possible| {
+                possible.stops_order() || (possible == Word::Final && status < 400)
+            });
             return if may_be_success {
                 Described::Unreadable
             } else {
                 Described::UnreadableFailure
             };
         }
+
         fitting.map_or(Described::Nothing, Described::As)
     }
 
@@ -182,7 +194,11 @@ impl Statuses {
         headers: &Headers,
     ) -> Option<Box<str>> {
         let Described::OtherHost(index) = response.described else { return None };
-        let (word, condition) = self.conditions.get(index).filter(|_| response.word().is_none())?;
+        if response.word().is_some() {
+            return None;
+        }
+
+        let (word, condition) = self.conditions.get(index)?;
         let text = location::with_host(*word, condition, response.status?, headers);
         (text.len() <= OUTCOMES_BYTES_MAX).then(|| text.into())
     }
@@ -193,12 +209,13 @@ fn reads_body(condition: &Condition) -> bool {
 }
 
 fn fits_head(
-    (word, condition): &(Word, Condition),
+    word: Word,
+    condition: &Condition,
     status: u16,
     headers: &Headers,
     own_hosts: &str,
 ) -> bool {
-    fits_status(*word, condition, status)
+    fits_status(word, condition, status)
         && condition.fits_head(
             |part| if let Part::Header(name) = part { values(headers, name) } else { Vec::new() },
             |part, choices, value| {
@@ -213,18 +230,21 @@ fn fits_head(
 
 /// Any proxy can send an error. So a condition that names no status never lets an error free an order.
 fn fits_status(word: Word, condition: &Condition, status: u16) -> bool {
-    let names_grpc_status = |(part, choices): &(Part, Vec<Choice>)| {
-        matches!(part, Part::Header(name) if name == "grpc-status")
-            && choices.iter().all(|choice| choice.text().is_some())
-    };
     if !condition.statuses.is_empty() {
         condition.statuses.contains(&status)
     } else if reads_body(condition) {
         // 204 and 205 never have a body (RFC 9110 §15.3.5, §15.3.6).
         matches!(status, 200..=203 | 206..300)
     } else {
-        status < 400 || word.stops_order() || condition.parts.iter().any(names_grpc_status)
+        status < 400 || word.stops_order() || names_grpc_status(condition)
     }
+}
+
+fn names_grpc_status(condition: &Condition) -> bool {
+    condition.parts.iter().any(|(part, choices)| {
+        matches!(part, Part::Header(name) if name == "grpc-status")
+            && choices.iter().all(|choice| choice.text().is_some())
+    })
 }
 
 fn values<'a>(headers: &'a Headers, wanted: &str) -> Vec<&'a [u8]> {

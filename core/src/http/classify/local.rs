@@ -113,10 +113,10 @@ pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
 /// Whether `ext_proc` could not connect to its processor. Its details then have Envoy's own text for that, as the
 /// message of gRPC's `UNAVAILABLE` (`Filter::onGrpcError` in `ext_proc.cc`).
 fn is_processor_unreached(details: &[u8]) -> bool {
-    let message = details.strip_prefix(b"ext_proc_error_gRPC_error_14{");
-    message.and_then(|rest| rest.strip_suffix(b"}")).is_some_and(|message| {
-        let text: Vec<u8> =
-            message.iter().map(|byte| if *byte == b'_' { b' ' } else { *byte }).collect();
-        local_text(503, &text) == Origin::NeverSent
-    })
+    let Some(rest) = details.strip_prefix(b"ext_proc_error_gRPC_error_14{") else { return false };
+    let Some(message) = rest.strip_suffix(b"}") else { return false };
+
+    let text: Vec<u8> =
+        message.iter().map(|byte| if *byte == b'_' { b' ' } else { *byte }).collect();
+    local_text(503, &text) == Origin::NeverSent
 }

@@ -23,30 +23,34 @@ struct Absolute<'a> {
 impl<'a> Absolute<'a> {
     /// Browsers read a backslash as a slash (WHATWG URL, "special authority slashes state").
     fn parse(url: &'a [u8]) -> Option<Self> {
-        let after_scheme =
-            match url.split_at_checked(url.iter().position(|byte| b":/\\?#".contains(byte))?)? {
-                (_, [b':', rest @ ..]) | ([], rest) => rest,
-                _ => return None,
-            };
+        let first_delimiter = url.iter().position(|byte| b":/\\?#".contains(byte))?;
+        let after_scheme = match url.split_at_checked(first_delimiter)? {
+            (_scheme, [b':', rest @ ..]) => rest,
+            // There is no scheme, as in `//shop.example/checkout`.
+            ([], rest) => rest,
+            _ => return None,
+        };
         let [b'/' | b'\\', b'/' | b'\\', rest @ ..] = after_scheme else { return None };
+
         let authority = rest.split(|byte| b"/\\?#".contains(byte)).next()?;
         let (origin, path) = url.split_at_checked(url.len() - rest.len() + authority.len())?;
-        Some(Self {
-            origin,
-            host: plain_host(authority.rsplit(|byte| *byte == b'@').next()?),
-            path,
-        })
+        let host_and_port = authority.rsplit(|byte| *byte == b'@').next()?;
+        Some(Self { origin, host: plain_host(host_and_port), path })
     }
 
     fn is_own(&self, own_hosts: &str, headers: &[(String, Vec<u8>)]) -> bool {
-        let is_host = |own: &str| match own.strip_prefix('*') {
-            Some(end) => self.host.ends_with(end.as_bytes()),
-            None => self.host == own.as_bytes(),
-        };
-        own_hosts.split_whitespace().any(is_host)
-            || headers
-                .iter()
-                .any(|(name, value)| name == HOST_HEADER && plain_host(value) == self.host)
+        if own_hosts.split_whitespace().any(|pattern| self.has_host(pattern)) {
+            return true;
+        }
+        headers.iter().any(|(name, value)| name == HOST_HEADER && plain_host(value) == self.host)
+    }
+
+    /// Whether the host matches `pattern`, which may begin with the wildcard `*`.
+    fn has_host(&self, pattern: &str) -> bool {
+        match pattern.strip_prefix('*') {
+            Some(suffix) => self.host.ends_with(suffix.as_bytes()),
+            None => self.host == pattern.as_bytes(),
+        }
     }
 }
 
@@ -82,35 +86,43 @@ pub(super) fn with_host(
 ) -> String {
     let mut members = format!(r#""status": {status}"#);
     for (part, choices) in &condition.parts {
-        let line =
-            headers.iter().find(|(name, _)| matches!(part, Part::Header(wanted) if wanted == name));
-        let absolute = line
-            .filter(|_| is_location(part))
-            .and_then(|(_, url)| Absolute::parse(url.trim_ascii()));
-        let origin =
-            String::from_utf8_lossy(absolute.map(|absolute| absolute.origin).unwrap_or_default());
-        let written = |choice: &Choice| match choice {
-            Choice::Text(path) if is_path(choice) => {
-                Choice::Text(format!("{origin}{path}")).written()
-            }
-            Choice::Prefix(path) if is_path(choice) => {
-                Choice::Prefix(format!("{origin}{path}")).written()
-            }
-            // Without its first slash, the text is no path, and fits on any host.
-            Choice::Contains(path) if !origin.is_empty() => {
-                Choice::Contains(path.trim_start_matches('/').to_owned()).written()
-            }
-            Choice::Text(_)
-            | Choice::Prefix(_)
-            | Choice::Contains(_)
-            | Choice::Number(_)
-            | Choice::Present(_) => choice.written(),
-        };
-        let mut list = choices.iter().map(written).collect::<Vec<_>>().join(", ");
+        let origin = String::from_utf8_lossy(origin_in(part, headers).unwrap_or_default());
+        let written: Vec<_> = choices.iter().map(|choice| written_for(&origin, choice)).collect();
+
+        let mut list = written.join(", ");
         if choices.len() > 1 {
             list = format!("[{list}]");
         }
         members += &format!(", {}: {list}", Value::from(part.to_string()));
     }
     format!(r#""{}": [{{{members}}}]"#, word.name())
+}
+
+/// The origin of the URL in the header `part`. `None` unless that is a location with a host.
+fn origin_in<'a>(part: &Part, headers: &'a [(String, Vec<u8>)]) -> Option<&'a [u8]> {
+    let Part::Header(wanted) = part else { return None };
+    if !is_location(part) {
+        return None;
+    }
+    let (_, url) = headers.iter().find(|(name, _)| wanted == name)?;
+    Some(Absolute::parse(url.trim_ascii())?.origin)
+}
+
+/// `choice` as a rule would write it to match at `origin`, which may be empty.
+fn written_for(origin: &str, choice: &Choice) -> String {
+    match choice {
+        Choice::Text(path) if is_path(choice) => Choice::Text(format!("{origin}{path}")).written(),
+        Choice::Prefix(path) if is_path(choice) => {
+            Choice::Prefix(format!("{origin}{path}")).written()
+        }
+        // Without its first slash, the text is no path, and fits on any host.
+        Choice::Contains(path) if !origin.is_empty() => {
+            Choice::Contains(path.trim_start_matches('/').to_owned()).written()
+        }
+        Choice::Text(_)
+        | Choice::Prefix(_)
+        | Choice::Contains(_)
+        | Choice::Number(_)
+        | Choice::Present(_) => choice.written(),
+    }
 }

@@ -59,8 +59,9 @@ pub fn meaning(
         Origin::Unknown => return Meaning::Failed(FailKind::Ambiguous),
         Origin::Upstream(status) | Origin::Filter(status) => status,
     };
-    let said = response.word();
-    let meaning = match said.or_else(|| statuses.word_for(status, response.described)) {
+
+    let header_word = response.word();
+    let meaning = match header_word.or_else(|| statuses.word_for(status, response.described)) {
         // Do not trust "declined" after a redirect: it comes from a later hop, and the first may have done the work.
         Some(Word::Declined) if response.redirected => Meaning::Final(FinalKind::Unclear),
         Some(word) => word.meaning(status),
@@ -69,7 +70,7 @@ pub fn meaning(
                 Some(word) => word.meaning(status),
                 None => without_word(origin, status, response, on_ambiguous),
             };
-            in_doubt(by_status, status, response.described)
+            when_unclear(by_status, status, response.described)
         }
         None => match without_word(origin, status, response, on_ambiguous) {
             Meaning::Final(kind) if statuses.leaves_unclear(response.described, kind) => {
@@ -78,6 +79,7 @@ pub fn meaning(
             usual @ (Meaning::Final(_) | Meaning::Failed(_)) => usual,
         },
     };
+
     // Earlier work, such as a redirect or a retry by Envoy, may have had an effect that this response does not show.
     match meaning {
         Meaning::Final(FinalKind::Refused) if response.has_sign_of_work() => {
@@ -90,7 +92,7 @@ pub fn meaning(
             Meaning::Final(FinalKind::Moved)
         }
         Meaning::Failed(_)
-            if said.is_none() && (response.redirected || response.has_sent_message()) =>
+            if header_word.is_none() && (response.redirected || response.has_sent_message()) =>
         {
             Meaning::Failed(FailKind::Ambiguous)
         }
@@ -106,7 +108,7 @@ pub fn meaning(
 /// What a response means if the rule's conditions leave that open. `by_status` is its meaning without them.
 ///
 /// The doubt never makes an error final: a proxy's error page must not be stored and replayed.
-fn in_doubt(by_status: Meaning, status: u16, described: Described) -> Meaning {
+fn when_unclear(by_status: Meaning, status: u16, described: Described) -> Meaning {
     match (by_status, described) {
         (Meaning::Failed(_), Described::UnreadableFailure) => by_status,
         (Meaning::Failed(_), _) if status >= 400 => Meaning::Failed(FailKind::Ambiguous),
@@ -124,11 +126,12 @@ fn without_word(
 ) -> Meaning {
     // Ignore a challenge if the request had a payment header or was redirected: the work may already be done.
     let is_first_contact = !response.payment.was_sent && !response.redirected;
-    let challenge =
-        response.challenge.filter(|_| is_first_contact && !response.advice.forbids_retry());
-    if challenge == Some(Challenge::BeforeWork)
-        || response.correction == Some(AddressCorrection::Transport) && !response.redirected
-    {
+    let heeds_challenge = is_first_contact && !response.advice.forbids_retry();
+    let challenge = if heeds_challenge { response.challenge } else { None };
+
+    let only_corrects_transport =
+        response.correction == Some(AddressCorrection::Transport) && !response.redirected;
+    if challenge == Some(Challenge::BeforeWork) || only_corrects_transport {
         return Meaning::Failed(FailKind::NotDone);
     }
     if let Origin::Filter(500..) = origin {
@@ -140,8 +143,10 @@ fn without_word(
         // libraries send it if a response is too large.
         return status::usual(Code::UNAVAILABLE.status, on_ambiguous);
     }
+
     let usual = status::usual(status, on_ambiguous);
     let Meaning::Final(kind) = usual else { return usual };
+
     // The service may still be working on an earlier attempt with an unknown outcome. It says so with 409
     // (IETF Idempotency-Key draft, §2.7) or 423. Such a response is not final, whatever its retry headers say.
     let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
@@ -152,6 +157,7 @@ fn without_word(
     } else {
         challenge.is_some() && kind == FinalKind::Refused
     };
+
     if only_needs_header {
         Meaning::Failed(FailKind::NeedsHeader)
     } else if is_still_running || asks_again || challenge.is_some() {
@@ -231,8 +237,9 @@ impl Outcome {
     pub fn kind(&self) -> FinalKind {
         let headers =
             if let Self::Response(response) = self { response.headers.as_slice() } else { &[] };
-        let said = headers.iter().find(|(name, _)| name == OUTCOME_HEADER);
-        FinalKind::of(self.recorded_status(), said.and_then(|(_, value)| Word::read(value)))
+        let header = headers.iter().find(|(name, _)| name == OUTCOME_HEADER);
+        let word = header.and_then(|(_, value)| Word::read(value));
+        FinalKind::of(self.recorded_status(), word)
     }
 }
 

@@ -159,6 +159,7 @@ pub enum Origin {
 pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
     // An invalid status has no meaning, and cannot be sent to a client.
     let Some(status @ 200..=599) = response.status else { return Origin::Unknown };
+
     let origin = match route {
         Route::Direct if response.service_time => Origin::Upstream(status),
         Route::Direct => local_text(status, response.body),
@@ -172,6 +173,7 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
             None => local_text(status, response.body),
         },
     };
+
     match origin {
         // After a redirect, "never sent" is wrong: the upstream that redirected got the request.
         Origin::NeverSent if response.redirected => Origin::Unknown,
@@ -224,6 +226,7 @@ fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
         b"upstream_reset_before_response_started{connection_timeout",
         b"upstream_reset_before_response_started{overflow",
     ];
+
     match attempts {
         _ if details == b"via_upstream" => Origin::Upstream(status),
         Some(b"0") => local::origin(status, details),
@@ -245,6 +248,7 @@ fn local_text(status: u16, body: &[u8]) -> Origin {
         b"reset reason: overflow",
         b"reset reason: remote refused stream reset",
     ];
+
     let refused = body
         .strip_prefix(RESET)
         .is_some_and(|rest| REASONS.iter().any(|reason| rest.starts_with(reason)));

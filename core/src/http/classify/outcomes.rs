@@ -51,8 +51,11 @@ impl Statuses {
         if entry.is_object() {
             let condition = Condition::on_response(entry)?;
             if self.conditions.len() >= CONDITIONS_MAX {
-                return Err(format!(
-                    "is one of more than {CONDITIONS_MAX} conditions. Join some with lists of choices").into());
+                let message = format!(
+                    "is one of more than {CONDITIONS_MAX} conditions. Join some with lists of \
+                     choices"
+                );
+                return Err(message.into());
             }
             if self.conditions.iter().any(|(_, known)| *known == condition) {
                 return Err("is a duplicate".to_owned().into());
@@ -60,10 +63,12 @@ impl Statuses {
             self.conditions.push((word, condition));
             return Ok(());
         }
+
         let status = condition::status(entry)?;
         if self.word(status).is_some() {
             return Err(format!("{status} is a duplicate").into());
         }
+
         let list = match word {
             Word::Succeeded => &mut self.succeeded,
             Word::Pending => &mut self.pending,
@@ -117,9 +122,11 @@ impl Statuses {
                 hash.update(&status.to_be_bytes()).update(&[word as u8]);
             }
         }
+
         let conditions =
             self.conditions.iter().map(|(word, condition)| canonical(*word, condition));
         hash.update(sorted(conditions).as_bytes());
+
         let [first, second, third, fourth, ..] = *hash.finalize().as_bytes();
         u32::from_be_bytes([first, second, third, fourth]).max(1)
     }

@@ -29,8 +29,10 @@ const UNKNOWN: Option<FailKind> = Some(FailKind::Ambiguous);
 
 /// What `status` means unless the rule or the upstream says otherwise.
 pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
-    failure(status, on_ambiguous)
-        .map_or_else(|| Meaning::Final(FinalKind::of(status, None)), Meaning::Failed)
+    match failure(status, on_ambiguous) {
+        Some(kind) => Meaning::Failed(kind),
+        None => Meaning::Final(FinalKind::of(status, None)),
+    }
 }
 
 fn failure(status: u16, on_ambiguous: OnAmbiguous) -> Option<FailKind> {

@@ -2,7 +2,7 @@
 //! when asked about a key, or that an operator enters.
 
 use super::{OUTCOME_HEADER, Statuses, Word};
-use crate::record::{FinalKind, Outcome, Subject};
+use crate::record::{FinalKind, Outcome, Response, Subject};
 
 impl Subject {
     /// Classifies a response that the service reports when asked about a key. Uses the rule's `outcomes`, as the
@@ -16,6 +16,7 @@ impl Subject {
     ) -> Option<Word> {
         let json = self.outcomes.as_deref().filter(|json| !json.is_empty())?;
         let Some(statuses) = Statuses::from_json(json) else { return Some(Word::Ambiguous) };
+
         let described = statuses.describe_at(self.own_hosts.as_deref(), status, headers, body);
         let is_unclear = statuses.leaves_unclear(described, FinalKind::of(status, None));
         statuses.word_for(status, described).or(is_unclear.then_some(Word::Ambiguous))
@@ -26,16 +27,11 @@ impl Subject {
     /// The operator may not know the rule. Whoever records a bare 200 means "paid", also if the shop declines with 200.
     #[must_use]
     pub fn kind_of_supplied(&self, outcome: &Outcome) -> Option<FinalKind> {
-        let (status, usual) = (outcome.recorded_status(), outcome.kind());
+        let status = outcome.recorded_status();
+        let usual = outcome.kind();
+
         let word = match outcome {
-            Outcome::Response(response)
-                if response
-                    .headers
-                    .iter()
-                    .any(|(name, value)| name == OUTCOME_HEADER && Word::read(value).is_some()) =>
-            {
-                None
-            }
+            Outcome::Response(response) if has_outcome_header(response) => None,
             Outcome::Response(response) => {
                 self.word_for(status, &response.headers, Some(&response.body))
             }
@@ -43,6 +39,7 @@ impl Subject {
             Outcome::Tombstone { .. } => self.word_for(status, &[], None),
         };
         let Some(word) = word else { return Some(usual) };
+
         if !word.is_final() {
             let agrees = if word == Word::Ambiguous {
                 !usual.is_success() && !usual.is_failure()
@@ -51,9 +48,16 @@ impl Subject {
             };
             return agrees.then_some(usual);
         }
+
         let by_rule = FinalKind::of(status, Some(word));
-        let is_opposite = usual.is_success() && by_rule.is_failure()
-            || usual.is_failure() && by_rule.is_success();
+        let is_opposite = (usual.is_success() && by_rule.is_failure())
+            || (usual.is_failure() && by_rule.is_success());
         (!is_opposite).then_some(by_rule)
     }
+}
+
+/// Whether `response` classifies itself, with a valid [`OUTCOME_HEADER`].
+fn has_outcome_header(response: &Response) -> bool {
+    let mut headers = response.headers.iter();
+    headers.any(|(name, value)| name == OUTCOME_HEADER && Word::read(value).is_some())
 }
