@@ -171,23 +171,24 @@ pub enum Doubt {
 /// The warnings against the operator's decision about a key in `case`, at the time `now`.
 #[must_use]
 pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
-    let is_paid_order = case.record.is_order() && case.record.paid_try().is_some();
-    if case.decision == Decision::Release
-        && is_paid_order
-        && !case.record.needs_decision(now, StoreTime(0))
-    {
+    let record = case.record;
+    let is_release = case.decision == Decision::Release;
+
+    let is_paid_order = record.is_order() && record.paid_try().is_some();
+    if is_release && is_paid_order && !record.needs_decision(now, StoreTime(0)) {
         return vec![Doubt::OrderPaid];
     }
-    if !case.record.unresolved() {
+    if !record.unresolved() {
         // An operator can only delete a completed key. That lets a retry run, so it is checked as a `Release`.
-        return if case.decision == Decision::Release { against_delete(case) } else { Vec::new() };
+        return if is_release { against_delete(case) } else { Vec::new() };
     }
+
     match case.decision {
-        Decision::Release if case.record.lets_retry_run(now) => against_needless_release(case),
+        Decision::Release if record.lets_retry_run(now) => against_needless_release(case),
         Decision::Release => against_release(case, now),
         Decision::Resolve(kind) if kind.may_be_receipt() => against_success(case),
         // Resolving the key as failed is risky too: the client may then pay again with a new key.
-        Decision::Resolve(_) => against_failure(case.record, now),
+        Decision::Resolve(_) => against_failure(record, now),
     }
 }
 
@@ -200,6 +201,7 @@ pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     if matches!(case.decision, Decision::Resolve(kind) if kind.may_be_receipt()) {
         return Vec::new();
     }
+
     let mut doubts = doubts(case, now);
     if case.record.listening_at(now).is_none() {
         doubts.retain(|doubt| !matches!(doubt, Doubt::StillWorking { .. }));
@@ -211,12 +213,10 @@ pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
 #[must_use]
 pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
-    let has_paid =
-        |other: &OtherKey| matches!(other.standing, Standing::Succeeded | Standing::Running);
-    others
-        .keys
-        .iter()
-        .any(|other| has_paid(other) && !other.is_other_step && is_same_payment(&case, other))
+    others.keys.iter().any(|other| {
+        let has_paid = matches!(other.standing, Standing::Succeeded | Standing::Running);
+        has_paid && !other.is_other_step && is_same_payment(&case, other)
+    })
 }
 
 /// The warning, if any, against re-executing a key with a [stored error](crate::transition::stored_error).
@@ -229,6 +229,7 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
 #[must_use]
 pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
+
     let mut runs_instead = None;
     for other in others.keys.iter().filter(|other| is_same_payment(&case, other)) {
         match other.standing {
@@ -245,6 +246,7 @@ pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
             }
         }
     }
+
     runs_instead.or_else(|| cannot_check(&case))
 }
 
@@ -252,11 +254,14 @@ pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
 #[must_use]
 pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
-    let may_have_paid = |other: &OtherKey| {
-        matches!(other.standing, Standing::Succeeded | Standing::Running | Standing::Unknown)
-    };
-    cannot_check(&case).is_some()
-        || others.keys.iter().any(|other| may_have_paid(other) && is_same_payment(&case, other))
+    if cannot_check(&case).is_some() {
+        return true;
+    }
+    others.keys.iter().any(|other| {
+        let may_have_paid =
+            matches!(other.standing, Standing::Succeeded | Standing::Running | Standing::Unknown);
+        may_have_paid && is_same_payment(&case, other)
+    })
 }
 
 /// The warnings for an operator who wants to delete a completed key. Empty if the stored outcome may be a
@@ -265,7 +270,11 @@ fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
     if case.record.may_have_stored_receipt() {
         return Vec::new();
     }
-    let mut doubts = Vec::from_iter(case.record.is_said_done().then_some(Doubt::ServiceSaidDone));
+
+    let mut doubts = Vec::new();
+    if case.record.is_said_done() {
+        doubts.push(Doubt::ServiceSaidDone);
+    }
     doubts.extend(case.others.keys.iter().filter_map(|other| of_same_payment(case, other)));
     doubts.extend(cannot_check(case));
     doubts
@@ -278,19 +287,23 @@ fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
         return Vec::new();
     }
     let accepted_at = case.record.attempts.other_keys_accepted_at;
-    let news = case.others.keys.iter().filter(|other| other.at > accepted_at);
-    news.filter_map(|other| of_same_payment(case, other)).collect()
+    let changed_since = case.others.keys.iter().filter(|other| other.at > accepted_at);
+    changed_since.filter_map(|other| of_same_payment(case, other)).collect()
 }
 
 /// The warning against re-executing the key in `case` because the key `other` with its label has paid, or may pay.
 /// `None` if `other` was declined, or is for a different payment.
 fn of_same_payment(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
-    let doubt = match other.standing {
-        Standing::Succeeded => Doubt::OtherKeySucceeded,
-        Standing::Running | Standing::Unknown | Standing::WaitsForRetry => Doubt::OtherKeyOpen,
-        Standing::Declined => return None,
-    };
-    is_same_payment(case, other).then(|| doubt(other.clone()))
+    if !is_same_payment(case, other) {
+        return None;
+    }
+    match other.standing {
+        Standing::Succeeded => Some(Doubt::OtherKeySucceeded(other.clone())),
+        Standing::Running | Standing::Unknown | Standing::WaitsForRetry => {
+            Some(Doubt::OtherKeyOpen(other.clone()))
+        }
+        Standing::Declined => None,
+    }
 }
 
 /// The warnings for an operator who wants to treat the record's request as if it had no effect.
@@ -311,6 +324,7 @@ fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
             doubts.push(Doubt::LineFitsOtherKey(other.clone()));
         }
     }
+
     if let Some(evidence) = &case.evidence {
         doubts.extend(too_old_to_release(case, evidence, now));
     }
@@ -322,12 +336,14 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
     if case.evidence.is_some_and(|evidence| evidence.names_key_by == NamedBy::UpstreamKey) {
         return Vec::new();
     }
+
     let mut doubts = Vec::new();
     for other in &case.others.keys {
         // Skip keys whose requests had no effect: they cannot have paid.
         if matches!(other.standing, Standing::Declined | Standing::WaitsForRetry) {
             continue;
         }
+
         // If a line of the payment provider's export is matched by idempotency key, it says nothing about other keys
         // with the same label.
         let looks_at_label =
@@ -342,6 +358,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
             doubts.push(Doubt::LineFitsOtherKey(other.clone()));
         }
     }
+
     if let Some(evidence) = &case.evidence {
         doubts.extend(too_old_to_resolve(case.record, evidence));
     }
@@ -382,6 +399,7 @@ fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     let is_named = other.shares == evidence.names_key_by
         && (other.is_same_client || !evidence.is_limited_to_client)
         && (other.is_same_rule || !evidence.is_limited_to_rule);
+
     let first_claim = case.record.created_at;
     let has_ended_before = matches!(other.standing, Standing::Succeeded | Standing::Declined)
         && other.at.plus(CLOCKS_DIFFER_US) < first_claim;
@@ -393,6 +411,7 @@ fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
         && has_ended_before
         && is_line_later
         && (case.decision == Decision::Release || shows_earlier_instalments(case, evidence));
+
     is_named && !is_earlier_instalment
 }
 
@@ -451,8 +470,9 @@ pub const fn last_claim(record: &Record) -> StoreTime {
 /// Such a file would also list a successful payment.
 fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> Option<Doubt> {
     let began = last_claim(case.record);
-    let ended = case.record.may_run_until(now).unwrap_or_default().max(case.record.changed_at);
-    let ended = ended.max(began);
+    let may_run_until = case.record.may_run_until(now).unwrap_or_default();
+    let ended = may_run_until.max(case.record.changed_at).max(began);
+
     if let Some(line) = evidence.line_time {
         if line.latest < began {
             return Some(Doubt::EvidenceTooOld { evidence_at: line.latest, needed_at: began });
@@ -462,6 +482,7 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
             return None;
         }
     }
+
     match evidence.exported_at {
         Some(exported_at) if exported_at >= ended => None,
         Some(evidence_at) => Some(Doubt::EvidenceTooOld { evidence_at, needed_at: ended }),
@@ -485,6 +506,7 @@ fn is_about_last_attempt(
     if names_request && record.attempt == 1 {
         return line.earliest >= last_claim(record);
     }
+
     let has_other_key = (record.tries().count() > 1 && !names_request)
         || case.others.keys.iter().any(|other| line_fits(case, other));
     let mut earlier_attempts =
@@ -492,6 +514,7 @@ fn is_about_last_attempt(
     let earlier_may_have_paid =
         earlier_attempts.any(|attempt| attempt.counted_fate().may_be_success());
     let needed_at = if record.attempt > 1 { ended } else { last_claim(record) };
+
     !has_other_key
         && !earlier_may_have_paid
         && evidence.payment_began.is_some_and(|began| began >= needed_at)

@@ -129,6 +129,13 @@ pub struct Slot {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account(Vec<Slot>);
 
+/// The counts of all slots in one window.
+#[derive(Clone, Copy, Default)]
+struct Totals {
+    firsts: u64,
+    retries: u64,
+}
+
 // === impl Limits ===
 
 impl Limits {
@@ -137,7 +144,7 @@ impl Limits {
     pub const fn slot_us(&self) -> u64 {
         // A time slot is a tenth of the window, which is exact in µs. Return 1 for a window of 0, so that a
         // slot's length is never 0.
-        self.window_s as u64 * (1_000_000 / SLOTS) + (self.window_s == 0) as u64
+        if self.window_s == 0 { 1 } else { self.window_s as u64 * (1_000_000 / SLOTS) }
     }
 
     /// A copy of the retry budget's limits that allows `per_s` more re-executions per second.
@@ -151,6 +158,10 @@ impl Limits {
     pub const fn quota(&self, firsts: u64) -> u64 {
         let earned = firsts.saturating_mul(self.ratio_permille as u64) / 1000;
         earned.saturating_add(self.min_per_s as u64 * self.window_s as u64)
+    }
+
+    const fn allows_retry(&self, totals: Totals) -> bool {
+        totals.retries < self.quota(totals.firsts)
     }
 }
 
@@ -170,9 +181,11 @@ impl Budget {
             client: client.map(str::to_owned),
             window_s: limits.window_s,
         };
-        let own = self.client.map(|it| (Scope::Client, account(Some(client), it), it));
-        let all = self.rule.map(|it| (Scope::Rule, account(None, it), it));
-        own.into_iter().chain(all)
+
+        let of_client =
+            self.client.map(|limits| (Scope::Client, account(Some(client), limits), limits));
+        let of_rule = self.rule.map(|limits| (Scope::Rule, account(None, limits), limits));
+        of_client.into_iter().chain(of_rule)
     }
 }
 
@@ -183,7 +196,10 @@ impl AccountId {
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         let Self { namespace, rule, client, window_s } = self;
-        let (scope, client) = client.as_ref().map_or(("rule", ""), |it| ("client", it));
+        let (scope, client) = match client {
+            Some(client) => ("client", client.as_str()),
+            None => ("rule", ""),
+        };
         framed_digest([namespace, rule, scope, client, &window_s.to_string()].map(str::as_bytes))
     }
 }
@@ -212,12 +228,18 @@ impl Account {
     /// First executions and re-executions within the window that ends at `now`.
     #[must_use]
     pub fn sums(&self, limits: &Limits, now: StoreTime) -> (u64, u64) {
-        self.sums_at(now.0 / limits.slot_us())
+        let Totals { firsts, retries } = self.totals_at(now.0 / limits.slot_us());
+        (firsts, retries)
     }
 
-    fn sums_at(&self, current: u64) -> (u64, u64) {
-        let counts = self.0.iter().filter(|slot| slot.number.saturating_add(SLOTS) > current);
-        counts.fold((0, 0), |sums, slot| (sums.0 + slot.firsts, sums.1 + slot.retries))
+    /// The counts in the window that ends with the slot number `current`.
+    fn totals_at(&self, current: u64) -> Totals {
+        let mut totals = Totals::default();
+        for slot in self.0.iter().filter(|slot| slot.number.saturating_add(SLOTS) > current) {
+            totals.firsts += slot.firsts;
+            totals.retries += slot.retries;
+        }
+        totals
     }
 
     /// When the retry budget's stored counts expire, for a window of `window_s`.
@@ -236,6 +258,7 @@ impl Account {
         if *firsts > 0 {
             self.count(current, *firsts, 0);
         }
+
         match entry {
             Entry::Deposit => Posted::Done,
             Entry::Withdraw => self.withdraw(limits, current, now),
@@ -249,16 +272,19 @@ impl Account {
     }
 
     fn withdraw(&mut self, limits: &Limits, current: u64, now: StoreTime) -> Posted {
-        let allows = |(firsts, retries): (u64, u64)| retries < limits.quota(firsts);
-        let sums = self.sums_at(current);
-        if allows(sums) {
+        let totals = self.totals_at(current);
+        if limits.allows_retry(totals) {
             self.count(current, 0, 1);
             return Posted::Done;
         }
-        let later = (1..=SLOTS).find(|ahead| allows(self.sums_at(current + ahead)));
-        let then = (current + later.unwrap_or(SLOTS)).saturating_mul(limits.slot_us());
-        let after_us = then.saturating_sub(now.0);
-        Posted::Denied(Denied { quota: limits.quota(sums.0), after_us })
+
+        // Find the first later slot in which enough retries have left the window.
+        let slots_to_wait = (1..=SLOTS)
+            .find(|ahead| limits.allows_retry(self.totals_at(current + ahead)))
+            .unwrap_or(SLOTS);
+        let allowed_at_us = (current + slots_to_wait).saturating_mul(limits.slot_us());
+        let after_us = allowed_at_us.saturating_sub(now.0);
+        Posted::Denied(Denied { quota: limits.quota(totals.firsts), after_us })
     }
 
     /// Adds first executions and retries to the time slot with this number, which must be the newest.
@@ -278,8 +304,8 @@ impl Account {
 /// separated by spaces.
 impl fmt::Display for Account {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, Slot { number, firsts, retries }) in self.0.iter().enumerate() {
-            let space = if at == 0 { "" } else { " " };
+        for (index, Slot { number, firsts, retries }) in self.0.iter().enumerate() {
+            let space = if index == 0 { "" } else { " " };
             write!(f, "{space}{number} {firsts} {retries}")?;
         }
         Ok(())

@@ -62,11 +62,13 @@ impl LabelGroup {
     pub fn new(mut shared: LabelHistory, own: &LabelHistory, now: StoreTime) -> Self {
         let lacks_other_clients = shared.overflows_until_us.is_some();
         let is_complete = shared.clients_complete_from_us.is_some_and(|from_us| from_us <= now.0);
-        for note in own.keys.iter().chain(&own.latest_success) {
-            if shared.update(note).is_none() {
-                shared.keys.push(note.clone());
+
+        for key in own.keys.iter().chain(&own.latest_success) {
+            if shared.update(key).is_none() {
+                shared.keys.push(key.clone());
             }
         }
+
         Self {
             keys: shared.keys,
             lacks_own_keys: (lacks_other_clients && !is_complete)
@@ -78,16 +80,17 @@ impl LabelGroup {
 
     /// Adds the history under one of the names of `subject`. The keys of its client get the name that `subject` has.
     pub fn merge(&mut self, other: Self, subject: &Subject) {
-        for mut note in other.keys {
-            if subject.clients().any(|name| note.has_client(name)) {
-                note.client.clone_from(&subject.client);
+        for mut key in other.keys {
+            if subject.clients().any(|name| key.has_client(name)) {
+                key.client.clone_from(&subject.client);
             }
-            match self.keys.iter_mut().find(|known| known.identity == note.identity) {
-                Some(known) if note.is_later_than(known) => *known = note,
+            match self.keys.iter_mut().find(|known| known.identity == key.identity) {
+                Some(known) if key.is_later_than(known) => *known = key,
                 Some(_) => {}
-                None => self.keys.push(note),
+                None => self.keys.push(key),
             }
         }
+
         self.lacks_own_keys |= other.lacks_own_keys;
         self.lacks_other_clients |= other.lacks_other_clients;
         self.successes_left_out = self.successes_left_out.max(other.successes_left_out);
@@ -95,116 +98,130 @@ impl LabelGroup {
 }
 
 impl LabelHistory {
-    /// Adds the key in `note` to its label's list of all clients' keys, unless the list has a newer state of
+    /// Adds `key` to its label's list of all clients' keys, unless the list has a newer state of
     /// that key. Returns whether the list has changed.
     ///
     /// Keys that do not fit into a full list change it at most once a day. So a label that all payments share, such
     /// as a shop's name, causes no write contention.
-    pub fn add(&mut self, note: &LabelledKey) -> bool {
-        if let Some(has_changed) = self.update(note) {
+    pub fn add(&mut self, key: &LabelledKey) -> bool {
+        if let Some(has_changed) = self.update(key) {
             return has_changed;
         }
+
         let is_full = self.overflows_until_us.is_some();
         // Do not index this unauthenticated key again. Its claim would have indexed it, so its absence means that the
         // key was evicted while this update was queued.
-        if note.may_be_dropped && note.standing != Standing::Running && !is_full {
+        if key.may_be_dropped && key.standing != Standing::Running && !is_full {
             return false;
         }
         if self.keys.len() < KEYS_MAX && !is_full {
-            self.keys.push(note.clone());
+            self.keys.push(key.clone());
             return true;
         }
 
         let before = (self.overflows_by_strangers, self.clients_complete_from_us);
         self.overflows_by_strangers =
-            note.may_be_dropped && (self.overflows_by_strangers || !is_full);
+            key.may_be_dropped && (self.overflows_by_strangers || !is_full);
+
         let left_out_by_older_server = self.overflows_until_us.unwrap_or(0);
         let complete_from_us =
             self.clients_complete_from_us.get_or_insert(left_out_by_older_server);
-        if note.may_be_dropped && *complete_from_us < note.until_us {
-            *complete_from_us = note.until_us.saturating_add(MARGIN_US);
+        if key.may_be_dropped && *complete_from_us < key.until_us {
+            *complete_from_us = key.until_us.saturating_add(MARGIN_US);
         }
-        self.overflow(note)
-            || before != (self.overflows_by_strangers, self.clients_complete_from_us)
+
+        let is_extended = self.extend_retention(key);
+        is_extended || before != (self.overflows_by_strangers, self.clients_complete_from_us)
     }
 
     /// The keys to copy to the label's per-client list after [`Self::add`]. Empty unless the label's list for
     /// all clients is full. Includes the client's earlier keys, so that the per-client list outlives them all.
     #[must_use]
-    pub fn for_client(&self, note: &LabelledKey) -> Vec<LabelledKey> {
-        if self.overflows_until_us.is_none() || note.may_be_dropped {
+    pub fn for_client(&self, key: &LabelledKey) -> Vec<LabelledKey> {
+        if self.overflows_until_us.is_none() || key.may_be_dropped {
             return Vec::new();
         }
-        let earlier = self.keys.iter().filter(|key| key.has_client_of(note) && !key.may_be_dropped);
-        earlier.chain([note]).cloned().collect()
+        let earlier =
+            self.keys.iter().filter(|listed| listed.has_client_of(key) && !listed.may_be_dropped);
+        earlier.chain([key]).cloned().collect()
     }
 
-    /// Adds the key in `note` to its label's per-client list of keys, and returns whether the list has
+    /// Adds `key` to its label's per-client list of keys, and returns whether the list has
     /// changed. A full list evicts a declined key if it has one. Otherwise it counts the successful keys that do
     /// not fit, and keeps only the latest of them.
-    pub fn add_for_client(&mut self, note: &LabelledKey) -> bool {
-        if let Some(has_changed) = self.update(note) {
+    pub fn add_for_client(&mut self, key: &LabelledKey) -> bool {
+        if let Some(has_changed) = self.update(key) {
             return has_changed;
         }
+
         let is_full = self.overflows_until_us.is_some();
-        if note.standing == Standing::Declined && (is_full || self.keys.len() >= KEYS_MAX) {
+        if key.standing == Standing::Declined && (is_full || self.keys.len() >= KEYS_MAX) {
             return false;
         }
         if !is_full
             && self.keys.len() >= KEYS_MAX
-            && let Some(place) = self.keys.iter().position(|key| key.standing == Standing::Declined)
+            && let Some(index) =
+                self.keys.iter().position(|listed| listed.standing == Standing::Declined)
         {
-            self.keys.remove(place);
+            self.keys.remove(index);
         }
         if !is_full && self.keys.len() < KEYS_MAX {
-            self.keys.push(note.clone());
+            self.keys.push(key.clone());
             return true;
         }
-        let is_new_success = note.standing == Standing::Succeeded
-            && self.latest_success.as_ref().is_none_or(|latest| {
-                latest.identity != note.identity && latest.at_us <= note.at_us
-            });
+
+        let is_new_success = key.standing == Standing::Succeeded
+            && self
+                .latest_success
+                .as_ref()
+                .is_none_or(|latest| latest.identity != key.identity && latest.at_us <= key.at_us);
         if is_new_success {
-            self.latest_success = Some(note.clone());
+            self.latest_success = Some(key.clone());
             self.successes_left_out = self.successes_left_out.saturating_add(1);
         }
-        self.overflow(note) || is_new_success
+
+        let is_extended = self.extend_retention(key);
+        is_extended || is_new_success
     }
 
-    /// Whether there may be a double payment: the key in `note` may have succeeded, and so may another key with the
+    /// Whether there may be a double payment: `key` may have succeeded, and so may another key with the
     /// same label, client and rule.
     #[must_use]
-    pub fn may_have_second_success(&self, note: &LabelledKey) -> bool {
-        let is_rival = |key: &LabelledKey| {
-            key.identity != note.identity
-                && key.has_client_of(note)
-                && (key.rule == note.rule || key.is_order && note.is_order)
-                && key.standing != Standing::Declined
-        };
+    pub fn may_have_second_success(&self, key: &LabelledKey) -> bool {
+        if !matches!(key.standing, Standing::Succeeded | Standing::Unknown) {
+            return false;
+        }
         // Ignore a key that did not fit into its label's list of keys: a label with that many keys does not
         // identify one payment.
-        matches!(note.standing, Standing::Succeeded | Standing::Unknown)
-            && self.keys.iter().any(|key| key.identity == note.identity)
-            && self.keys.iter().any(is_rival)
+        if !self.keys.iter().any(|listed| listed.identity == key.identity) {
+            return false;
+        }
+
+        self.keys.iter().any(|other| {
+            other.identity != key.identity
+                && other.has_client_of(key)
+                && (other.rule == key.rule || (other.is_order && key.is_order))
+                && other.standing != Standing::Declined
+        })
     }
 
-    /// Replaces the key's indexed state with `note` if `note` is newer, and returns whether it did. `None` if the
+    /// Replaces the indexed state of `key` if `key` is newer, and returns whether it did. `None` if the
     /// key is not in its label's list yet.
-    fn update(&mut self, note: &LabelledKey) -> Option<bool> {
-        let known = self.keys.iter_mut().find(|key| key.identity == note.identity)?;
-        let is_later = note.is_later_than(known);
+    fn update(&mut self, key: &LabelledKey) -> Option<bool> {
+        let known = self.keys.iter_mut().find(|known| known.identity == key.identity)?;
+        let is_later = key.is_later_than(known);
         if is_later {
-            known.clone_from(note);
+            known.clone_from(key);
         }
         Some(is_later)
     }
 
     /// Extends the retention of the label's list of keys to cover a key that did not fit. Returns whether the
     /// list has changed.
-    fn overflow(&mut self, note: &LabelledKey) -> bool {
-        let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < note.until_us);
+    fn extend_retention(&mut self, key: &LabelledKey) -> bool {
+        let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < key.until_us);
         if is_too_short {
-            self.overflows_until_us = Some(note.until_us.saturating_add(MARGIN_US));
+            self.overflows_until_us = Some(key.until_us.saturating_add(MARGIN_US));
         }
         is_too_short
     }
@@ -216,7 +233,9 @@ impl LabelHistory {
         if self.overflows_until_us.is_some() && !self.overflows_by_strangers {
             return false;
         }
-        let (identity, count_before) = (identity.to_hex(), self.keys.len());
+
+        let identity = identity.to_hex();
+        let count_before = self.keys.len();
         self.keys.retain(|key| {
             let is_later = (key.fence, key.revision) > (last_seen.fence.0, last_seen.revision);
             key.identity != identity || is_later
@@ -224,6 +243,7 @@ impl LabelHistory {
         if self.keys.len() == count_before {
             return false;
         }
+
         if !self.keys.iter().any(|key| key.may_be_dropped) {
             self.overflows_until_us = None;
             self.overflows_by_strangers = false;

@@ -128,16 +128,17 @@ impl LabelledKey {
                 record.expires_at()
             }
         };
+
+        let subject = &record.subject;
+        let client_aliases = subject.clients().filter(|alias| **alias != subject.client);
+        let request =
+            if standing == Standing::Succeeded { subject.request.clone() } else { String::new() };
+
         Self {
             identity: identity.to_hex(),
-            client: record.subject.client.clone(),
-            client_aliases: record
-                .subject
-                .clients()
-                .filter(|alias| **alias != record.subject.client)
-                .cloned()
-                .collect(),
-            rule: record.subject.rule.clone(),
+            client: subject.client.clone(),
+            client_aliases: client_aliases.cloned().collect(),
+            rule: subject.rule.clone(),
             standing,
             at_us: record.standing_since().0,
             fence: record.latest_fence().0,
@@ -145,11 +146,7 @@ impl LabelledKey {
             until_us: until.0,
             may_be_dropped: record.may_be_dropped(),
             is_order: record.is_order(),
-            request: if standing == Standing::Succeeded {
-                record.subject.request.clone()
-            } else {
-                String::new()
-            },
+            request,
         }
     }
 }

@@ -27,15 +27,17 @@ pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdic
         let is_accepted = accepted_at > StoreTime(0);
         return if is_accepted { OtherKeysVerdict::Run } else { OtherKeysVerdict::Hold };
     };
+
     let mut verdict = OtherKeysVerdict::Run;
-    for LabelPeer { note, is_open } in others {
-        if note.is_order && record.is_order() {
+    for LabelPeer { note: other, is_open } in others {
+        if other.is_order && record.is_order() {
             continue;
         }
+
         // A fencing token is also the timestamp of the claim that got it.
-        let has_run_since = StoreTime(note.fence) > accepted_at;
-        match note.standing {
-            Standing::Succeeded if StoreTime(note.at_us) > accepted_at => {
+        let has_run_since = StoreTime(other.fence) > accepted_at;
+        match other.standing {
+            Standing::Succeeded if StoreTime(other.at_us) > accepted_at => {
                 return OtherKeysVerdict::Hold;
             }
             Standing::Running | Standing::Unknown if has_run_since => {

@@ -35,6 +35,7 @@ pub fn second_successes<'a>(
         .filter(|(key, _)| key.rule == rule || key.is_order)
         .filter(|key| counts_as_payment(key))
         .collect();
+
     // If the service confirms a key's payment after another with its label, that key is flagged as a suspected
     // duplicate at once. Sort it last, so that this function flags the same key, which repairs a lost write.
     let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
@@ -43,9 +44,11 @@ pub fn second_successes<'a>(
     });
 
     let mut found = Vec::new();
-    for (place, success @ (key, record)) in successes.iter().enumerate() {
-        if repeats_one_of(success, successes.get(..place).unwrap_or_default())
-            && let (Some(identity), Some(record)) = (Identity::from_hex(&key.identity), *record)
+    for (index, success @ (key, record)) in successes.iter().enumerate() {
+        let earlier = successes.get(..index).unwrap_or_default();
+        if repeats_one_of(success, earlier)
+            && let Some(identity) = Identity::from_hex(&key.identity)
+            && let Some(record) = *record
         {
             let fence = record.known_success().map_or(record.fence, |attempt| attempt.fence);
             let finding = Finding::of_second_payment(fence, now);
@@ -57,28 +60,31 @@ pub fn second_successes<'a>(
 
 /// Whether the successful key `success` may duplicate the operation of one of the label's `earlier` payments.
 fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
-    fn request<'k>((note, record): &'k Key<'_>) -> &'k str {
-        record.map_or(&note.request, |record| &record.subject.request)
-    }
-    let (note, record) = success;
-    let mut rivals = Vec::new();
-    for other @ (other_note, other_record) in earlier {
-        if note.is_order && other_note.is_order {
-            if record
-                .zip(*other_record)
-                .is_some_and(|(one, other)| is_one_uuid(&one.subject, &other.subject))
+    let (key, record) = success;
+    let request = request_of(success);
+
+    let mut earlier_requests = Vec::new();
+    for other @ (other_key, other_record) in earlier {
+        if key.is_order && other_key.is_order {
+            if let Some(record) = record
+                && let Some(other_record) = other_record
+                && is_one_uuid(&record.subject, &other_record.subject)
             {
                 return true;
             }
-        } else if note.rule == other_note.rule
-            && !has_other_method(request(other), request(success))
-        {
-            rivals.push(request(other));
+        } else if key.rule == other_key.rule && !has_other_method(request_of(other), request) {
+            earlier_requests.push(request_of(other));
         }
     }
+
     // Capturing an earlier payment is not a double payment, but capturing it twice is.
-    rivals.contains(&request(success))
-        || rivals.first().is_some_and(|first| !is_later_step(first, request(success)))
+    earlier_requests.contains(&request)
+        || earlier_requests.first().is_some_and(|first| !is_later_step(first, request))
+}
+
+/// The method and path of the key's request: from its record, or else from the index.
+fn request_of<'k>((key, record): &'k Key<'_>) -> &'k str {
+    record.map_or(&key.request, |record| &record.subject.request)
 }
 
 /// Whether two orders' ids are the same UUID, ignoring letter case. Older filters send no digest of the
@@ -95,11 +101,13 @@ fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
 /// Both are a method and a path, or empty if unknown. A path with only one more segment, such as
 /// `/payments/wallet`, counts as another way to pay, and not as a later step.
 fn is_later_step(first: &str, request: &str) -> bool {
-    let segments = |request| {
-        str::split(request, '/').filter(|segment| !segment.is_empty()).collect::<Vec<_>>()
-    };
-    let further = segments(request).strip_prefix(segments(first).as_slice()).map_or(0, <[_]>::len);
-    has_other_method(first, request) || !first.is_empty() && further >= 2
+    let further_segments =
+        segments(request).strip_prefix(segments(first).as_slice()).map_or(0, <[_]>::len);
+    has_other_method(first, request) || (!first.is_empty() && further_segments >= 2)
+}
+
+fn segments(request: &str) -> Vec<&str> {
+    request.split('/').filter(|segment| !segment.is_empty()).collect()
 }
 
 /// Whether one request is a later step of the other, such as a payment's capture, and so cannot be its
@@ -110,9 +118,9 @@ pub fn are_two_steps(one: &str, other: &str) -> bool {
 }
 
 fn has_other_method(one: &str, other: &str) -> bool {
-    one.split_once(' ')
-        .zip(other.split_once(' '))
-        .is_some_and(|((one, _), (other, _))| one != other)
+    let Some((method, _)) = one.split_once(' ') else { return false };
+    let Some((other_method, _)) = other.split_once(' ') else { return false };
+    method != other_method
 }
 
 /// Whether a key counts in the search for double payments: it has succeeded, or an earlier attempt may have
@@ -125,6 +133,7 @@ fn counts_as_payment((key, record): &Key<'_>) -> bool {
         return true;
     }
     let Some(record) = record else { return false };
+
     let mut earlier = record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
     let may_have_paid = Standing::of(record) == Standing::Unknown
         && earlier.any(|attempt| attempt.counted_fate().may_have_acted());

@@ -53,6 +53,7 @@ pub fn cannot_tell(
     if response.was_retried() {
         return Some(CannotTell::EnvoyRetried);
     }
+
     // Attached mode forwards the client's own request instead of making a separate call, so observe mode and
     // enforce mode get the same response.
     let Execute::Detached { timeout_ms, .. } = rule.execute else { return None };
@@ -83,14 +84,12 @@ impl Observation {
     /// What operators see of an observe-mode request that a gateway of `namespace` has reported.
     #[must_use]
     pub fn subject(&self, namespace: &str) -> Subject {
-        let [rule, client, request, request_id] =
-            [&self.rule, &self.client, &self.request, &self.request_id].map(String::clone);
         Subject {
             namespace: namespace.to_owned(),
-            rule,
-            client,
-            request,
-            request_id,
+            rule: self.rule.clone(),
+            client: self.client.clone(),
+            request: self.request.clone(),
+            request_id: self.request_id.clone(),
             ..Subject::default()
         }
     }

@@ -33,8 +33,8 @@ struct Entry {
 pub enum AskedRuleError {
     /// The value does not begin with a rule's name and `=`.
     #[error(
-        "a value does not begin with the name of a rule. Write `RULE=URL`, or `NAMESPACE/RULE=URL` for one \
-         namespace"
+        "a value does not begin with the name of a rule. Write `RULE=URL`, or \
+         `NAMESPACE/RULE=URL` for one namespace"
     )]
     InvalidName,
     /// The `RULE=URL` setting has `*` in place of a rule or a namespace.
@@ -80,6 +80,7 @@ impl AskedRules {
             Some(("", _)) | None => (None, name),
             Some((namespace, rule)) => (Some(namespace), rule),
         };
+
         // Detect a bare URL in place of `RULE=URL`: it may have been split at a `=` in its query.
         let is_url = name.contains("://");
         if is_url || !is_word(rule) || !namespace.is_none_or(is_word) {
@@ -88,10 +89,12 @@ impl AskedRules {
         if rule == "*" || namespace == Some("*") {
             return Err(AskedRuleError::Wildcard);
         }
+
         let after_scheme = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
         if !after_scheme.is_some_and(|rest| is_word(rest) && !rest.starts_with(['/', '?', '#'])) {
             return Err(AskedRuleError::InvalidUrl(name.to_owned()));
         }
+
         if self.entry(namespace, rule).is_some() {
             return Err(AskedRuleError::Repeated(name.to_owned()));
         }
@@ -128,7 +131,9 @@ impl AskedRules {
 
     /// Each rule's namespace if it has one, its name, and its URL for asking the service about unknown outcomes.
     pub fn rules(&self) -> impl Iterator<Item = (Option<&str>, &str, &AskedRule)> {
-        self.entries.iter().map(|it| (it.namespace.as_deref(), it.rule.as_str(), &it.asked))
+        self.entries
+            .iter()
+            .map(|entry| (entry.namespace.as_deref(), entry.rule.as_str(), &entry.asked))
     }
 
     /// The names of the rules whose unknown outcomes are resolved by asking the service, in at least one namespace.
@@ -138,9 +143,10 @@ impl AskedRules {
     }
 
     fn entry(&self, namespace: Option<&str>, rule: &str) -> Option<&AskedRule> {
-        let is_wanted =
-            |entry: &&Entry| entry.rule == rule && entry.namespace.as_deref() == namespace;
-        self.entries.iter().find(is_wanted).map(|entry| &entry.asked)
+        self.entries
+            .iter()
+            .find(|entry| entry.rule == rule && entry.namespace.as_deref() == namespace)
+            .map(|entry| &entry.asked)
     }
 }
 
@@ -160,6 +166,7 @@ impl Reply {
                 Verdict::Held { last_status }
             };
         }
+
         // Change a granted claim's `on_ambiguous` too: the gateway uses it for its first response to an unknown
         // outcome.
         if let Self::Claimed(claimed) = self

@@ -89,7 +89,7 @@ pub fn pause_us(count: u32) -> u64 {
 /// operator.
 #[must_use]
 pub fn pause_after_close_us(count: u32) -> u64 {
-    count.checked_sub(1).filter(|repeats| *repeats > 0).map_or(0, pause_us)
+    if count <= 1 { 0 } else { pause_us(count - 1) }
 }
 
 impl Record {
@@ -100,6 +100,7 @@ impl Record {
         if !self.needs_decision(now, resumed_at) {
             return None;
         }
+
         let (reason, last_status, since) = match self.state {
             State::InProgress { lease_until, .. } => (Reason::GatewayLost, None, lease_until),
             State::Held { last_status, lost_lease } => {
@@ -116,6 +117,7 @@ impl Record {
             }
             State::Completed { .. } | State::Retryable { .. } => return None,
         };
+
         let ask_from = since.max(self.listens_until().unwrap_or_default());
         Some(UnknownOutcome { reason, last_status, since, ask_from })
     }

@@ -41,6 +41,7 @@ impl Record {
         if let Some(early) = self.refusal_expires_at() {
             return early.min(self.changed_at.plus(self.terms.ttl_us));
         }
+
         let retention_us = if self.is_held_or_would_be() {
             self.terms.held_ttl_us
         } else if self.has_used_all_attempts() {
@@ -87,6 +88,7 @@ impl Record {
         if self.leftover().is_some() && !self.is_missed_if_dropped() {
             return false;
         }
+
         match self.state {
             State::InProgress { .. } | State::Held { .. } => true,
             State::Completed { .. } | State::Retryable { released: true, .. } => false,
@@ -164,9 +166,12 @@ impl Record {
     }
 
     pub(crate) fn try_counts_in(&self, namespace: &str) -> bool {
+        if !self.is_observed() {
+            return true;
+        }
         let did_nothing =
             self.is_only_observed() && !self.is_bound_to_request() && self.ended().is_empty();
-        !self.is_observed() || self.subject.namespace == namespace && !did_nothing
+        self.subject.namespace == namespace && !did_nothing
     }
 }
 

@@ -94,7 +94,8 @@ impl Terms {
     /// the same body.
     #[must_use]
     pub fn meaning(&self, meaning: Meaning, status: Option<u16>, is_stated: bool) -> Meaning {
-        if let (Meaning::Final(kind), Some(status)) = (meaning, status)
+        if let Meaning::Final(kind) = meaning
+            && let Some(status) = status
             && self.refuses_event(status, kind)
             && !is_stated
         {
@@ -109,7 +110,11 @@ impl Record {
     /// state.
     #[must_use]
     pub fn leftover(&self) -> Option<Leftover> {
-        let strangers = self.terms.strangers.filter(|_| !self.is_kept())?;
+        let strangers = self.terms.strangers?;
+        if self.is_kept() {
+            return None;
+        }
+
         let leftover = match &self.state {
             State::InProgress { .. }
             | State::Completed { by: CompletedBy::Operator, .. }
@@ -128,18 +133,17 @@ impl Record {
             // were evicted, the same request could succeed later, when its customer has paid in another way.
             State::Completed { .. } => Leftover::Held,
             State::Retryable { unknown, .. } => {
-                let is_out_of_attempts = self.has_used_all_attempts();
+                let would_be_held = self.terms.on_ambiguous.holds() && !self.is_observed();
                 if !unknown && !self.is_bound_to_request() {
                     Leftover::Refused
-                } else if self.terms.on_ambiguous.holds() && !self.is_observed()
-                    || is_out_of_attempts
-                {
+                } else if would_be_held || self.has_used_all_attempts() {
                     Leftover::Held
                 } else {
                     Leftover::Failed
                 }
             }
         };
+
         strangers.limits(leftover).then_some(leftover)
     }
 
@@ -147,10 +151,8 @@ impl Record {
     /// keys (`stranger_keys_max`), but is never evicted.
     #[must_use]
     pub fn is_held_event(&self) -> bool {
-        self.terms
-            .strangers
-            .zip(self.leftover())
-            .is_some_and(|(strangers, kind)| strangers.refuses_when_full(kind))
+        let Some(strangers) = self.terms.strangers else { return false };
+        self.leftover().is_some_and(|leftover| strangers.refuses_when_full(leftover))
     }
 
     /// Whether the key counts towards a limit for unauthenticated requests, or is running and will count if it fails.
@@ -167,6 +169,7 @@ impl Record {
         if self.leftover() != Some(Leftover::Refused) {
             return None;
         }
+
         let from = match &self.state {
             State::Retryable { not_before, .. } => self.changed_at.max(*not_before),
             State::Completed { outcome, .. } if outcome.only_for.is_some() => return None,
@@ -182,8 +185,8 @@ impl Record {
     /// change, so that its fencing token never decreases, and once no gateway waits for a late response.
     #[must_use]
     pub fn droppable_from(&self) -> StoreTime {
-        let rested = self.changed_at.plus(REST_US);
-        self.listening_at(rested).unwrap_or(rested)
+        let deletable_at = self.changed_at.plus(REST_US);
+        self.listening_at(deletable_at).unwrap_or(deletable_at)
     }
 
     /// Whether operators must hear that this unauthenticated key was evicted, as when a key expires with an unknown
