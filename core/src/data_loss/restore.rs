@@ -1,6 +1,6 @@
 //! What a restore does if both the backup and the store have a record for the same key or order.
 
-use super::{Trace, did_nothing};
+use super::trace::{Trace, did_nothing};
 use crate::record::key_standing::Standing;
 use crate::record::{Past, Record, State};
 use crate::transition::order::rearrange;

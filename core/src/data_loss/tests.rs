@@ -1,4 +1,8 @@
+use std::collections::BTreeSet;
+
+use super::stamp::{LONG_GAPS, RECENT_GAPS};
 use super::*;
+use crate::time::StoreTime;
 
 const fn second(n: u64) -> StoreTime {
     StoreTime(n * 1_000_000)

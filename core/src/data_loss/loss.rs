@@ -1,0 +1,83 @@
+//! A recorded data loss: its period, its cause, and the namespaces that it affects.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::StoreStamp;
+
+/// How many namespaces a recorded data loss can name. A deployment has a few.
+const NAMESPACES_MAX: usize = 256;
+
+/// A period for which the store has lost data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The id of the store whose data was lost.
+    pub store: u64,
+    /// How the loss was detected.
+    pub cause: Cause,
+    /// The start of the period of data loss. Earlier writes are intact.
+    pub from_us: u64,
+    /// The end of the period of data loss: when the loss was noticed.
+    pub until_us: u64,
+    /// The affected namespaces, if the data loss was reported only by gateways that are restricted to them. Such
+    /// gateways must not be able to suspend requests in other namespaces.
+    pub only: Option<BTreeSet<String>>,
+    /// Whether restoring a backup has shortened the period of data loss. Gateways may still report the longer one.
+    pub is_restored: bool,
+    /// Whether an operator has acknowledged the data loss.
+    pub acknowledged: bool,
+    /// Whether the store has evicted some keys of this period. `cause` then has a value that older servers know.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_eviction: bool,
+}
+
+/// How a store's data loss was detected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// The store has restarted without data.
+    Empty,
+    /// The store was rolled back to an earlier state.
+    Older,
+    /// The store was replaced by a different store.
+    Other,
+}
+
+impl Loss {
+    /// An unacknowledged data loss that affects all namespaces.
+    #[must_use]
+    pub const fn new(store: u64, cause: Cause, from_us: u64, until_us: u64) -> Self {
+        Self {
+            store,
+            cause,
+            from_us,
+            until_us,
+            only: None,
+            is_restored: false,
+            acknowledged: false,
+            is_eviction: false,
+        }
+    }
+
+    /// Merges the unacknowledged data losses in `stamps`.
+    pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a StoreStamp>) -> Option<Self> {
+        stamps.into_iter().filter_map(StoreStamp::open_loss).cloned().reduce(Self::and)
+    }
+
+    /// Whether the data loss affects rules in `namespace`.
+    #[must_use]
+    pub fn affects(&self, namespace: &str) -> bool {
+        self.only.as_ref().is_none_or(|only| only.contains(namespace))
+    }
+
+    pub(super) fn and(self, other: Self) -> Self {
+        let &Self { store, cause, is_eviction, .. } =
+            if self.from_us < other.from_us { &self } else { &other };
+        let from_us = self.from_us.min(other.from_us);
+        let until_us = self.until_us.max(other.until_us);
+        let both = self.only.zip(other.only);
+        let only = both.map(|(new, old)| old.into_iter().chain(new).take(NAMESPACES_MAX).collect());
+        Self { only, is_eviction, ..Self::new(store, cause, from_us, until_us) }
+    }
+}

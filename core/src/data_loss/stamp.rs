@@ -1,0 +1,263 @@
+//! The entry that servers keep writing to a store, to notice lost data and jumps of its clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Cause, Loss};
+use crate::time::StoreTime;
+use crate::wire::state_v1;
+
+/// How often servers write the time into the store to detect data loss, in µs.
+pub const INTERVAL_US: u64 = 1_000_000;
+
+/// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects far less.
+pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
+
+/// After the store's clock jumps by over an hour, servers trust it again once it has been steady for six
+/// hours. That gives operators time to correct it.
+pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
+
+/// How many recent intervals between writes of the stamp are kept. Together they span more time than passes between an
+/// idle gateway's calls.
+pub(super) const RECENT_GAPS: usize = 16;
+
+/// How many older, long intervals between writes of the stamp are kept, so that a gateway that was
+/// disconnected can still prove a data loss.
+pub(super) const LONG_GAPS: usize = 8;
+const LONG_GAP_US: u64 = 5 * INTERVAL_US;
+
+/// What a server or a gateway remembers of a [`StoreStamp`] to detect data loss: its id and its time.
+pub type SeenStamp = state_v1::Sighting;
+
+/// For the address of each node of a store: the node's count of the keys that it has deleted to free memory.
+pub type Evictions = BTreeMap<String, u64>;
+
+/// How many nodes' counts are kept. A failover can bring any number of addresses.
+const NODES_MAX: usize = 64;
+
+/// The *stamp*: an entry with the store's id and a time, which servers keep updating to detect data loss.
+/// Times are µs of the store's clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreStamp {
+    /// The store's random id. A copy of the store has the same id.
+    pub id: u64,
+    /// When a server first wrote a stamp to the store.
+    pub born_us: u64,
+    /// When a server last wrote a stamp to the store. This value never decreases.
+    pub at_us: u64,
+    /// Intervals between consecutive writes of the stamp. If a server or gateway saw a stamp with a time inside
+    /// an interval, the store has lost that write. This proves data loss even after later writes.
+    pub(super) gaps: Vec<(u64, u64)>,
+    /// The store's latest data loss.
+    pub loss: Option<Loss>,
+    /// Whether copying another store's data into this store has begun, but not finished.
+    pub incomplete: bool,
+    /// The store to which this one's data has moved. `incomplete` is set too, so that versions up to 0.6.0 refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_to: Option<String>,
+    /// Admin tokens created before this time are distrusted, because the store may have lost their revocation.
+    #[serde(default)]
+    pub doubts_tokens_before_us: u64,
+    /// The store's clock when the stamp was last written. Only set if the clock has gone back to before `at_us`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) clock_us: Option<u64>,
+    /// How much longer the store's clock must be steady after a large jump before servers trust it. A server that
+    /// starts resumes this countdown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_doubt_left_us: Option<u64>,
+    /// The evictions that servers have seen, so that a restart hides none. Older servers drop this field.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) evictions: Evictions,
+}
+
+impl StoreStamp {
+    /// Creates a store's first stamp, which servers then keep updating to detect data loss.
+    #[must_use]
+    pub const fn new(id: u64, now: StoreTime) -> Self {
+        Self {
+            id,
+            born_us: now.0,
+            at_us: now.0,
+            gaps: Vec::new(),
+            loss: None,
+            incomplete: false,
+            moved_to: None,
+            doubts_tokens_before_us: 0,
+            clock_us: None,
+            clock_doubt_left_us: None,
+            evictions: BTreeMap::new(),
+        }
+    }
+
+    /// The part of the store's stamp that servers and gateways remember, to detect data loss later.
+    #[must_use]
+    pub const fn as_seen(&self) -> SeenStamp {
+        SeenStamp { store: self.id, born_us: self.born_us, at_us: self.at_us }
+    }
+
+    /// When the store's stamp was last written, for display. `at_us` is unsuitable because it
+    /// never decreases: after a clock jump to 2028 and back, it stays in 2028.
+    #[must_use]
+    pub fn written_at_us(&self) -> u64 {
+        self.clock_us.unwrap_or(self.at_us)
+    }
+
+    /// For how long a server that starts at `now` distrusts the store's clock, in µs. The server cannot distinguish
+    /// a long downtime of all servers from a clock jump.
+    #[must_use]
+    pub fn clock_doubt_at_start_us(&self, now: StoreTime) -> Option<u64> {
+        if now.0.abs_diff(self.written_at_us()) > LARGE_JUMP_US {
+            return Some(STEADY_US);
+        }
+        self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
+    }
+
+    /// Whether it is time to write the stamp again, even if the clock has gone back.
+    #[must_use]
+    pub const fn is_due(&self, now: StoreTime) -> bool {
+        now.0.abs_diff(self.at_us) >= INTERVAL_US
+    }
+
+    /// Advances the store's stamp, and records the interval since the previous stamp to
+    /// detect data loss.
+    pub fn advance(&mut self, now: StoreTime) {
+        let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
+        let next = now.0.max(last.saturating_add(1));
+        self.gaps.insert(0, (self.at_us, next));
+        self.at_us = next;
+        self.clock_us = (now.0 < next).then_some(now.0);
+        let older = self.gaps.split_off(self.gaps.len().min(RECENT_GAPS));
+        let long = older.into_iter().filter(|(from, to)| to.saturating_sub(*from) > LONG_GAP_US);
+        self.gaps.extend(long.take(LONG_GAPS));
+    }
+
+    /// Returns a data loss if the store has no trace of a stamp that was `seen` in it earlier. `self` must have
+    /// been read from the store after `seen`.
+    #[must_use]
+    pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
+        let (cause, from_us) = if seen.store != self.id {
+            (
+                if self.as_seen().began_after(seen) { Cause::Empty } else { Cause::Other },
+                seen.born_us,
+            )
+        } else if seen.at_us > self.at_us {
+            (Cause::Older, self.at_us)
+        } else {
+            let gap = self.gaps.iter().find(|(from, to)| *from < seen.at_us && seen.at_us < *to);
+            (Cause::Older, gap?.0)
+        };
+        Some(Loss::new(seen.store, cause, from_us, seen.at_us))
+    }
+
+    /// The loss that `seen` proves, unless it is recorded already. With `only_namespace`, the loss affects no other.
+    #[must_use]
+    pub fn unrecorded_loss(&self, seen: &SeenStamp, only_namespace: Option<&str>) -> Option<Loss> {
+        let only = only_namespace.map(|namespace| BTreeSet::from([namespace.to_owned()]));
+        Some(Loss { only, ..self.lacks(seen)? }).filter(|loss| !self.knows(loss))
+    }
+
+    /// Whether the data loss `found` is a part of the loss that is already recorded.
+    #[must_use]
+    pub fn knows(&self, found: &Loss) -> bool {
+        self.loss.as_ref().is_some_and(|known| {
+            let is_as_wide = match &found.only {
+                None => known.only.is_none(),
+                Some(namespaces) => namespaces.iter().all(|it| known.affects(it)),
+            };
+            let is_as_long = known.is_restored || known.from_us <= found.from_us;
+            found.until_us <= known.until_us && (known.acknowledged || is_as_wide && is_as_long)
+        })
+    }
+
+    /// Records a data loss, unless it is already known. Merges it with any unacknowledged loss.
+    pub fn record(&mut self, mut found: Loss, now: StoreTime) {
+        if found.only.is_some() {
+            // End the reported data loss at `now` at the latest. A time in the future would hide later losses.
+            found.until_us = found.until_us.min(now.0);
+        }
+        if self.knows(&found) {
+            return;
+        }
+        if found.cause == Cause::Empty && found.only.is_none() {
+            // Give the emptied store its old id back, so that a restored backup is recognised as the same store.
+            (self.id, self.born_us) = (found.store, found.from_us);
+        }
+        found.until_us = found.until_us.max(now.0);
+        found.from_us = found.from_us.min(found.until_us);
+        self.loss = Some(self.open_loss().cloned().into_iter().fold(found, Loss::and));
+        self.advance(now);
+    }
+
+    /// Records a loss if a node has evicted keys. `last` has the counts that this server has compared before.
+    ///
+    /// A node's first count proves nothing, because it may be older than our keys. A count can also be reset.
+    pub fn compare_evictions(
+        &mut self,
+        counts: &Evictions,
+        last: Option<&Evictions>,
+        now: StoreTime,
+    ) {
+        if self.evictions.len() > NODES_MAX {
+            self.evictions.retain(|node, _| counts.contains_key(node));
+        }
+        for (node, count) in counts {
+            let last = last.and_then(|last| last.get(node));
+            let known = self.evictions.entry(node.clone()).or_insert(*last.unwrap_or(count));
+            // An unchanged count says nothing, because another server may have read a newer one.
+            if last != Some(count) && std::mem::replace(known, *count) != *count && *count > 0 {
+                let loss = Loss::new(self.id, Cause::Older, self.born_us, now.0.max(self.at_us));
+                self.record(Loss { is_eviction: true, ..loss }, now);
+            }
+        }
+    }
+
+    /// Records a data loss that a gateway or a backup proves. If the loss is new, admin tokens are distrusted,
+    /// because no server remembers which were revoked. A loss from a gateway that is restricted to some namespaces
+    /// leaves the tokens trusted: that gateway must not be able to lock operators out.
+    pub fn record_unwitnessed(&mut self, found: Loss, now: StoreTime) {
+        if found.only.is_none() && !self.knows(&found) {
+            self.doubts_tokens_before_us =
+                self.doubts_tokens_before_us.max(found.until_us.min(now.0));
+        }
+        self.record(found, now);
+    }
+
+    /// Whether `backup` was taken from this store, or possibly from an earlier store that this store has replaced.
+    #[must_use]
+    pub fn follows(&self, backup: &Self) -> bool {
+        let lost = self.loss.as_ref();
+        self.id == backup.id
+            || lost
+                .map_or(self.as_seen().began_after(&backup.as_seen()), |it| it.store == backup.id)
+    }
+
+    /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was restored.
+    pub fn restored(&mut self, at_us: u64) {
+        let is_shorter = |it: &&mut Loss| (it.from_us..it.until_us).contains(&at_us);
+        if let Some(loss) = self.loss.as_mut().filter(is_shorter) {
+            (loss.cause, loss.from_us, loss.is_restored) = (Cause::Older, at_us, true);
+        }
+    }
+
+    /// Marks the data loss as acknowledged, unless it has grown beyond the `until_us` that the operator saw.
+    pub fn acknowledge(&mut self, until_us: u64) {
+        if let Some(loss) = self.loss.as_mut().filter(|it| it.until_us <= until_us) {
+            loss.acknowledged = true;
+        }
+    }
+
+    /// Trusts admin tokens again after a data loss, because an operator has confirmed those created before
+    /// `before_us`. Does nothing if newer tokens are distrusted too.
+    pub const fn confirm_tokens(&mut self, before_us: u64) {
+        if self.doubts_tokens_before_us <= before_us {
+            self.doubts_tokens_before_us = 0;
+        }
+    }
+
+    /// The data loss that no operator has acknowledged.
+    #[must_use]
+    pub fn open_loss(&self) -> Option<&Loss> {
+        self.loss.as_ref().filter(|loss| !loss.acknowledged)
+    }
+}

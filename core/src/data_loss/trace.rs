@@ -1,0 +1,58 @@
+//! Whether a data loss has removed an execution from its record, and whether the key has run again.
+
+use crate::record::attempts::{Attempt, Fate};
+use crate::record::counter::Counts;
+use crate::record::{ExecutionId, Fence, HISTORY_MAX, Record, State};
+use crate::time::StoreTime;
+
+/// Whether a store still knows an execution whose claim it has granted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trace {
+    /// The store has not lost the execution from its key's record.
+    Kept,
+    /// The store has lost the execution, and the next retry would run.
+    Missing,
+    /// The store has lost the execution, and the key has had another execution.
+    Repeated,
+}
+
+impl Trace {
+    /// Looks for `execution` in its key's record.
+    #[must_use]
+    pub fn of(execution: ExecutionId, fence: Fence, record: Option<&Record>) -> Self {
+        match record {
+            // The record's bounded history is full of later executions, so `execution` may have been evicted
+            // from it. That is no data loss.
+            Some(record)
+                if record.history.iter().filter(|past| past.fence > fence).count()
+                    == HISTORY_MAX =>
+            {
+                Self::Kept
+            }
+            Some(record) if record.tries().any(|tried| tried.knows(execution)) => Self::Kept,
+            Some(record) if !did_nothing(record) => Self::Repeated,
+            Some(_) | None => Self::Missing,
+        }
+    }
+}
+
+/// Adds an execution that the store lost, and that was then [repeated](Trace::Repeated), to its key's record.
+/// So it counts as one suspected duplicate, even if several servers find it or its outcome arrives late.
+/// Returns the increments for the statistics.
+pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Counts {
+    if record.attempts.get(fence).is_none() {
+        let lost = Attempt::unreported(fence, 0, StoreTime(fence.0));
+        record.attempts.put(Attempt { fate: Fate::Unknown, ..lost });
+    }
+    Counts {
+        suspected_duplicates: record.history.suspect(execution, fence).into(),
+        ..Counts::default()
+    }
+}
+
+pub(super) fn did_nothing(record: &Record) -> bool {
+    if record.is_order() {
+        return record.frees_order();
+    }
+    matches!(record.state, State::Retryable { unknown: false, .. })
+}
