@@ -87,7 +87,7 @@ async fn end(
         reason: reason.to_owned(),
         subject: Some(identity.to_hex()),
         label: Some(record.subject.label.clone()).filter(|label| !label.is_empty()),
-        key: Some(super::prepare::audited_key(&record)),
+        key: Some(super::change::audited_key(&record)),
         seen: Some(waiting.seen),
         proposed_by: (!is_own).then(|| waiting.actor.clone()),
         namespaces: vec![namespace.clone()],

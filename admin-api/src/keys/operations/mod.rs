@@ -23,6 +23,7 @@ use crate::auth::extract::Operator;
 use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
 
+mod change;
 mod command;
 pub(crate) mod end_proposal;
 mod grounds;
@@ -37,10 +38,11 @@ mod run;
 pub(crate) mod stored_errors;
 pub(crate) mod supplied;
 
+pub(crate) use change::Change;
 use command::Command;
 pub(crate) use command::{Requester, Target, What};
 pub(crate) use grounds::Grounds;
-pub(crate) use prepare::{Change, check_secret, prepare, prepare_with};
+pub(crate) use prepare::{check_secret, prepare, prepare_with};
 use run::run;
 pub(crate) use run::{commit, search_others};
 

@@ -20,9 +20,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
 
 use super::super::doubts::{Search, other_keys};
+use super::change::Step;
 use super::command::{Command, Requester, Target, late};
 use super::outcome::ChangeError;
-use super::prepare::{READ_TIMEOUT, Step, prepare_with};
+use super::prepare::{READ_TIMEOUT, prepare_with};
 use super::{Change, outcome, proposal};
 use crate::auth::Actor;
 use crate::http::problem::ApiResult;

@@ -1,0 +1,110 @@
+//! An operator's change to one key, after its checks and before the store gets it.
+
+use latchkey_api::audit::{Action, AuditedKey, RecordedResponse};
+use latchkey_api::keys::doubts::Doubt;
+use latchkey_api::keys::operations::SeenKey;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
+use latchkey_core::record::{Fence, Outcome, Record};
+use latchkey_state::StoreError;
+
+use super::command::{Target, What};
+use super::proposal::Draft;
+use super::supplied;
+use crate::Admin;
+use crate::auth::{Actor, Proof};
+use crate::keys::view::View;
+
+/// A change to one key, which was not made yet.
+pub(crate) struct Change {
+    pub(super) identity: Identity,
+    pub(super) seen: SeenKey,
+    pub(super) step: Step,
+    pub(super) action: Action,
+    pub(super) force: bool,
+    /// The doubts that the operator has overridden.
+    pub(super) despite: Vec<Doubt>,
+    pub(super) status: Option<u16>,
+    pub(super) response: Option<RecordedResponse>,
+    pub(super) keep_days: Option<u32>,
+    /// Unless the operator cannot see the key.
+    pub(super) namespace: Option<String>,
+    pub(super) proposed_by: Option<String>,
+    /// How the operator signed in. A proposal ends with that.
+    pub(super) proof: Option<Proof>,
+    /// Whether lists find a proposal for this key only through a pointer.
+    pub(super) needs_pointer: bool,
+    pub(super) label: Option<String>,
+    pub(super) key: Option<AuditedKey>,
+    /// The label, or else the key. A completed record no longer has the key.
+    pub(super) name: String,
+    /// What could not be checked before a release.
+    pub(super) note: Option<&'static str>,
+}
+
+/// What the store gets.
+pub(super) enum Step {
+    Apply(Box<Event>),
+    Propose(Box<Draft>),
+    /// Nothing, because these doubts speak against the change, or because of what `detail` says.
+    Doubted {
+        doubts: Vec<Doubt>,
+        detail: String,
+    },
+    /// Nothing, because this is the result.
+    Skip(Result<Reply, StoreError>),
+}
+
+impl Change {
+    /// A change to a key that has not been found yet.
+    pub(super) fn new(actor: &Actor, key: Target, what: &What) -> Self {
+        let (action, force) = what.action();
+        Self {
+            identity: key.identity,
+            seen: key.seen,
+            step: Step::Skip(Ok(Reply::Operator(OperatorReply::NotFound))),
+            action,
+            force,
+            despite: Vec::new(),
+            status: what.outcome().map(Outcome::status),
+            response: what.outcome().and_then(supplied::recorded),
+            keep_days: if let What::Keep { days } = what { Some(*days) } else { None },
+            namespace: None,
+            proposed_by: None,
+            proof: actor.proof.clone(),
+            needs_pointer: false,
+            label: None,
+            key: None,
+            name: String::new(),
+            note: None,
+        }
+    }
+
+    /// Copies what the response and the audit log say about the key from its `record`.
+    pub(super) fn describe_key(&mut self, admin: &Admin, record: &Record) {
+        let subject = &record.subject;
+        self.namespace = Some(subject.namespace.clone());
+        self.key = Some(audited_key(record));
+        self.label = (!subject.label.is_empty()).then(|| subject.label.clone());
+        self.name = self.label.clone().unwrap_or_else(|| subject.key.clone());
+
+        if self.action == Action::Release {
+            self.note = View::now(admin).summary(&self.identity, record).release_note();
+        }
+    }
+
+    /// Limits `event` to the version of the key that the operator saw.
+    pub(super) fn if_as_seen(&self, event: OperatorEvent) -> Box<Event> {
+        let seen = Seen { fence: Fence(self.seen.fence), revision: self.seen.revision };
+        Box::new(Event::Operator { seen, event })
+    }
+}
+
+/// What the audit log says about whose key this is.
+pub(super) fn audited_key(record: &Record) -> AuditedKey {
+    AuditedKey {
+        client: record.subject.client.clone(),
+        rule: record.subject.rule.clone(),
+        upstream_key: record.loggable_upstream_key().to_owned(),
+    }
+}

@@ -1,0 +1,110 @@
+//! Under `second_person`, turns a decision into a proposal, or into the approval of the proposal
+//! that waits for the key.
+
+use latchkey_api::audit::Action;
+use latchkey_api::keys::doubts;
+use latchkey_api::keys::operations::Proposal;
+use latchkey_core::operation::{OperatorEvent, Reply};
+use latchkey_core::record::State;
+
+use super::decision::PendingDecision;
+use crate::auth::names;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::keys::doubts::against_rerun;
+use crate::keys::operations::change::Step;
+use crate::keys::operations::grounds::Grounds;
+use crate::keys::operations::proposal::{Draft, Found};
+use crate::keys::operations::{outcome, proposal, proposal_pointers, supplied};
+use crate::keys::view::View;
+
+impl PendingDecision<'_> {
+    /// `unchanged` is the reply if the decision would change nothing.
+    pub(super) async fn propose_or_approve(&mut self, unchanged: Option<Reply>) -> ApiResult<Step> {
+        let identity = self.change.identity;
+        let Found { stored_id, waiting } =
+            proposal::find(self.admin, identity, self.record).await?;
+
+        // A service neither approves nor replaces what a person has proposed.
+        if self.is_answer()
+            && let Some(first) = &waiting
+            && !names::is_service(&first.actor)
+        {
+            let why = format!("A proposal of {} already waits for this key.", first.actor);
+            return Err(ApiError::unprocessable(why));
+        }
+
+        let mut is_rerun = matches!(self.grounds, Grounds::StoredError { .. });
+        let is_plain_delete = self.change.action == Action::Forget && !is_rerun;
+        let is_rerun_proposed = waiting.as_ref().is_some_and(|first| first.is_rerun);
+        if is_rerun_proposed && is_plain_delete && unchanged.is_none() {
+            if let Some(objection) = self.turn_into_rerun().await {
+                return Ok(objection);
+            }
+            is_rerun = true;
+        }
+
+        self.change.needs_pointer =
+            proposal_pointers::needs_pointer(View::now(self.admin), self.record);
+        if let Some(reply) = unchanged {
+            return Ok(Step::Skip(Ok(reply)));
+        }
+
+        let own = self.to_proposal(is_rerun);
+        let (proposal, detail) = match waiting {
+            Some(first) if !proposal::is_same_change(&first, &own) => (own, outcome::REPLACED),
+            Some(first) if proposal::is_same_author(&first, &own) => (first, outcome::REPEATED),
+            Some(first) if proposal::begin_approval(self.admin, identity, &first).await? => {
+                self.change.proposed_by = Some(first.actor);
+                return Ok(Step::Apply(self.guarded_event()));
+            }
+            Some(_) | None => (own, outcome::PROPOSED),
+        };
+        Ok(Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail })))
+    }
+
+    /// Gives a plain delete the checks and the event of the rerun that it approves. Returns the
+    /// objection if a doubt forbids that rerun.
+    ///
+    /// Anna proposes a rerun on Friday, and the client pays with a new key on Saturday. Ben's
+    /// approval on Monday is a plain delete, which would not look at that key.
+    async fn turn_into_rerun(&mut self) -> Option<Step> {
+        let namespaces = self.by.actor.sees();
+        let doubts =
+            against_rerun(self.admin, &namespaces, self.change.identity, self.record).await;
+        let weighed = self.grounds.weigh(doubts, self.change.force);
+        if !weighed.standing.is_empty() {
+            return Some(self.objection(weighed));
+        }
+
+        for doubt in weighed.overridden {
+            if !self.change.despite.contains(&doubt) {
+                self.change.despite.push(doubt);
+            }
+        }
+
+        // Anna has proposed to delete one try, and a plain delete would take the whole order.
+        if self.record.is_order()
+            && let State::Completed { outcome, .. } = &self.record.state
+        {
+            let location = outcome.location.as_deref().copied();
+            self.event = OperatorEvent::ForgetError { location };
+        }
+        None
+    }
+
+    fn to_proposal(&self, is_rerun: bool) -> Proposal {
+        Proposal {
+            id: String::new(),
+            actor: self.by.actor.name.clone(),
+            reason: self.by.reason.to_owned(),
+            action: self.change.action,
+            seen: self.change.seen,
+            force: self.change.force,
+            status: self.change.status,
+            response: self.what.outcome().and_then(supplied::as_supplied),
+            despite: doubts::kinds(&self.change.despite),
+            is_rerun,
+            upstream_key: None,
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Weighs the doubts about a release, a resolution or a delete.
+
+use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
+use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply};
+use latchkey_core::record::Record;
+
+use super::reply_if_unchanged;
+use crate::Admin;
+use crate::http::problem::ApiResult;
+use crate::keys::doubts::{Search, after_answer, of_case, other_keys};
+use crate::keys::operations::change::{Change, Step};
+use crate::keys::operations::command::{Requester, What};
+use crate::keys::operations::grounds::{Grounds, Weighed};
+
+/// A decision about one key, while it is being checked.
+pub(super) struct PendingDecision<'a> {
+    pub(super) admin: &'a Admin,
+    pub(super) by: Requester<'a>,
+    pub(super) record: &'a Record,
+    pub(super) what: &'a What,
+    pub(super) grounds: &'a Grounds,
+    /// What the store gets if the decision passes all checks.
+    pub(super) event: OperatorEvent,
+    pub(super) change: Change,
+}
+
+impl PendingDecision<'_> {
+    /// Returns what the store gets. Without `others`, it searches for the order's other keys.
+    pub(super) async fn check(&mut self, others: Option<OtherKeys>) -> ApiResult<Step> {
+        let unchanged = reply_if_unchanged(self.admin, self.record, &self.guarded_event());
+
+        // These two pass with time alone, so the store could make a change whose doubts nobody has
+        // checked.
+        if let Some(reply @ Reply::Operator(OperatorReply::Live | OperatorReply::TooSoon)) =
+            unchanged
+        {
+            return Ok(Step::Skip(Ok(reply)));
+        }
+
+        // Doubts matter only if the change would be made. Otherwise the operator needs to hear why
+        // it would not.
+        if unchanged.is_none() {
+            let others = match others {
+                Some(others) => others,
+                None => self.find_other_keys().await,
+            };
+
+            let weighed = self.weigh(&others);
+            if !weighed.standing.is_empty() {
+                return Ok(self.objection(weighed));
+            }
+            self.change.despite = weighed.overridden;
+
+            if !self.is_answer() && is_order_taken(self.record, &others) {
+                note_taken_order(&mut self.event);
+            }
+        }
+
+        if self.record.terms.second_person {
+            return self.propose_or_approve(unchanged).await;
+        }
+        Ok(Step::Apply(self.guarded_event()))
+    }
+
+    /// Whether the service has decided, and not a person.
+    pub(super) const fn is_answer(&self) -> bool {
+        matches!(self.grounds, Grounds::Answer)
+    }
+
+    /// The event, for the version of the key that the operator saw.
+    pub(super) fn guarded_event(&self) -> Box<Event> {
+        self.change.if_as_seen(self.event.clone())
+    }
+
+    pub(super) fn objection(&self, weighed: Weighed) -> Step {
+        let detail = self.grounds.objection(&weighed.standing);
+        Step::Doubted { doubts: weighed.standing, detail }
+    }
+
+    async fn find_other_keys(&self) -> OtherKeys {
+        // Other keys cannot speak against a service's "done". Only a person who approves that
+        // answer must see them.
+        let service_says_done = self.is_answer() && self.what.outcome().is_some();
+        if service_says_done && !self.record.terms.second_person {
+            return OtherKeys::default();
+        }
+
+        let search = match self.grounds {
+            // A stored error that is to run again has passed a stricter search already.
+            Grounds::StoredError { .. } => return OtherKeys::default(),
+            // A settlement's plan has searched the index for the keys of its file.
+            Grounds::File(_) => Search::LabelHistories,
+            Grounds::OneKey { .. } | Grounds::Selection | Grounds::Answer => {
+                Search::Whole(NamedBy::Label)
+            }
+        };
+        let keys = [(self.change.identity, self.record)];
+        let found = other_keys(self.admin, &self.by.actor.sees(), &keys, search).await;
+        found.into_iter().next().unwrap_or_default()
+    }
+
+    fn weigh(&self, others: &OtherKeys) -> Weighed {
+        let case = Case {
+            record: self.record,
+            decision: self.what.decision(&self.record.subject),
+            evidence: self.grounds.evidence(),
+            others,
+        };
+        if self.is_answer() {
+            return weigh_answer(self.admin, &case);
+        }
+        self.grounds.weigh(of_case(self.admin, &case), self.change.force)
+    }
+}
+
+/// Another key with the label has paid, or may have. The operator has seen that, or no doubt has objected to it.
+fn note_taken_order(event: &mut OperatorEvent) {
+    if let OperatorEvent::Release { accepts_other_keys, .. } = event {
+        *accepts_other_keys = true;
+    } else if let OperatorEvent::Resolve { outcome, .. } = event {
+        outcome.yields_to_other_key = outcome.kind.is_failure();
+    }
+}
+
+/// An answer overrides no doubt, but it ends some. A person still meets those, and can approve only a
+/// proposal that names them.
+fn weigh_answer(admin: &Admin, case: &Case<'_>) -> Weighed {
+    let overridden =
+        if case.record.terms.second_person { of_case(admin, case) } else { Vec::new() };
+    Weighed { overridden, standing: after_answer(admin, case) }
+}

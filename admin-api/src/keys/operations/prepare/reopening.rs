@@ -1,0 +1,75 @@
+//! Checks the reopening of an order, which lets a client pay it again.
+
+use latchkey_api::audit::{Action, AuditedKey};
+use latchkey_api::keys::operations::{Proposal, SeenKey};
+use latchkey_core::operation::OperatorEvent;
+use latchkey_core::record::{Fence, Record};
+
+use super::reply_if_unchanged;
+use crate::Admin;
+use crate::http::problem::ApiResult;
+use crate::keys::operations::change::{Change, Step, audited_key};
+use crate::keys::operations::command::Requester;
+use crate::keys::operations::proposal::{Draft, Found};
+use crate::keys::operations::{outcome, proposal, proposal_pointers};
+use crate::keys::view::View;
+
+/// Prepares that the try with `upstream_key` counts as declined.
+///
+/// With `second_person`, the call is a proposal, as a service's answer to a question is. A service repeats
+/// its calls, so this one never replaces a different proposal.
+pub(super) async fn prepare_reopening(
+    admin: &Admin,
+    Requester { actor, reason }: Requester<'_>,
+    record: &Record,
+    upstream_key: &str,
+    fence: Option<Fence>,
+    mut change: Change,
+) -> ApiResult<Change> {
+    change.key = Some(AuditedKey { upstream_key: upstream_key.to_owned(), ..audited_key(record) });
+    change.seen = SeenKey { fence: record.fence.0, revision: record.revision };
+    let event =
+        change.if_as_seen(OperatorEvent::Reopen { derived_key: upstream_key.to_owned(), fence });
+
+    if !record.terms.second_person {
+        return Ok(Change { step: Step::Apply(event), ..change });
+    }
+    if let Some(reply) = reply_if_unchanged(admin, record, &event) {
+        return Ok(Change { step: Step::Skip(Ok(reply)), ..change });
+    }
+
+    let own = Proposal {
+        id: String::new(),
+        actor: actor.name.clone(),
+        reason: reason.to_owned(),
+        action: Action::Reopen,
+        seen: change.seen,
+        force: false,
+        status: None,
+        response: None,
+        despite: Vec::new(),
+        is_rerun: false,
+        upstream_key: Some(upstream_key.to_owned()),
+    };
+    let Found { stored_id, waiting } = proposal::find(admin, change.identity, record).await?;
+    change.needs_pointer = proposal_pointers::needs_pointer(View::now(admin), record);
+
+    let (proposal, detail) = match waiting {
+        Some(first) if !proposal::is_same_change(&first, &own) => {
+            let detail = format!(
+                "A different proposal of {} waits for this order. Nothing was changed. Repeat the \
+                 call when that proposal has ended.",
+                first.actor
+            );
+            return Ok(Change { step: Step::Doubted { doubts: Vec::new(), detail }, ..change });
+        }
+        Some(first) if proposal::is_same_author(&first, &own) => (first, outcome::REPEATED),
+        Some(first) if proposal::begin_approval(admin, change.identity, &first).await? => {
+            change.proposed_by = Some(first.actor);
+            return Ok(Change { step: Step::Apply(event), ..change });
+        }
+        Some(_) | None => (own, outcome::PROPOSED),
+    };
+    let draft = Draft { proposal, replaces: stored_id, detail };
+    Ok(Change { step: Step::Propose(Box::new(draft)), ..change })
+}
