@@ -1,0 +1,89 @@
+//! Writes what Envoy needs next to its changed configuration: the filter, and the secret.
+
+use std::path::{Path, PathBuf};
+
+use latchkey_envoy_files::{Fitted, secret_variables};
+
+use super::users_files::UsersFiles;
+use crate::commands::envoy_config::pairing::{self, Pairing, Replacement};
+use crate::commands::envoy_config::{EnvoyConfigArguments, files};
+use crate::embedded::FILTER_FILE;
+
+/// Another name for the filter, if the file that `new` names does not suit its rules.
+pub(super) fn filter_replacement(
+    users_files: &UsersFiles,
+    arguments: &EnvoyConfigArguments,
+    new: &Fitted,
+) -> Option<Replacement> {
+    if arguments.files.is_none() && !users_files.is_changed() {
+        return None;
+    }
+
+    let pairing = if users_files.mentioned(&new.filter) {
+        Pairing::Existing
+    } else if arguments.filter.as_deref() == Some(FILTER_FILE) {
+        Pairing::Chosen
+    } else {
+        Pairing::New
+    };
+    let folder = output_folder(users_files, arguments).unwrap_or_else(|| users_files.folder());
+    pairing::replacement(&folder, &new.filter, &new.rules, pairing)
+}
+
+/// Writes the filter and the secret if the configuration needs them for the first time, or if
+/// --files asks for them. A gateway that runs has its secret, and a new one would lose its keys.
+///
+/// Returns notes for the user.
+pub(super) fn write(
+    users_files: &UsersFiles,
+    arguments: &EnvoyConfigArguments,
+    new: &Fitted,
+    replacement: Option<Replacement>,
+) -> Result<Vec<String>, String> {
+    if arguments.files.is_none() && !users_files.is_changed() {
+        return Ok(Vec::new());
+    }
+
+    let is_wanted = |name: &str| arguments.files.is_some() || !users_files.mentioned(name);
+    let filter = new.filter.as_str();
+    let is_ours = pairing::is_own_name(filter)
+        || arguments.filter.as_deref().is_some_and(pairing::is_name_of_a_release);
+    let needs_filter = replacement.is_some() || (is_ours && is_wanted(filter));
+    let mut secrets = secret_variables(&new.rules).map_err(|error| error.to_string())?;
+    secrets.retain(|variable| is_wanted(variable));
+
+    let mut notes = Vec::from_iter(replacement.map(|replacement| replacement.note));
+    if arguments.files.is_some() && arguments.filter.is_none() && !needs_filter {
+        notes.push(format!(
+            "wrote no filter, because the configuration loads {filter}. {}",
+            pairing::advice()
+        ));
+    }
+    if arguments.existing.diff || (!needs_filter && secrets.is_empty()) {
+        return Ok(notes);
+    }
+
+    let Some(folder) = output_folder(users_files, arguments) else {
+        let note = "Envoy also needs the filter and a secret. To write them, add --files DIRECTORY";
+        notes.push(note.to_owned());
+        return Ok(notes);
+    };
+    notes.extend(files::write(&folder, needs_filter.then_some(filter), &secrets)?);
+    if needs_filter && Path::new(filter).is_relative() {
+        notes.push("Envoy seeks the filter where it starts. --filter sets another path".to_owned());
+    }
+    Ok(notes)
+}
+
+/// Where the filter and the secret go. A pipe has no folder, and a diff writes nothing.
+fn output_folder(users_files: &UsersFiles, arguments: &EnvoyConfigArguments) -> Option<PathBuf> {
+    if arguments.existing.diff {
+        None
+    } else if let Some(folder) = &arguments.files {
+        Some(folder.clone())
+    } else if arguments.write {
+        Some(users_files.folder())
+    } else {
+        files::folder_of_output()
+    }
+}

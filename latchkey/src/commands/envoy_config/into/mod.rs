@@ -1,0 +1,144 @@
+//! `latchkey envoy-config --into`: prints, shows or writes a user's file with Latchkey in it.
+
+mod arguments;
+mod filter_and_secret;
+mod users_files;
+
+use std::path::Path;
+
+use latchkey_envoy_files::{IntoError, Output, RESTART, as_lines, brief, human};
+
+pub(super) use self::arguments::IntoArguments;
+use self::users_files::UsersFiles;
+use super::EnvoyConfigArguments;
+use crate::commands::shared::terminal;
+use crate::environment::{self, hide_from_git};
+use crate::output::print_aside;
+
+/// The exit code if Latchkey cannot be added safely.
+const EXIT_REFUSED: u8 = 1;
+
+/// # Errors
+/// Why a file cannot be read or written. The user's file is unchanged then.
+pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Output, String> {
+    let files = UsersFiles::read(file, &arguments.existing.resources, arguments.write)?;
+    if arguments.existing.remove { remove(files, arguments) } else { add(files, arguments) }
+}
+
+fn remove(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output, String> {
+    let old = &files.main.old;
+    let listener = arguments.existing.listener.as_deref();
+    let new = match latchkey_envoy_files::remove(old, &files.old_resources(), listener) {
+        Ok(new) => new,
+        Err(error) => return refuse(error, &format!("take Latchkey out of {}", old.name)),
+    };
+
+    files.update(&new.text, &new.resources);
+    ensure_printable(&files, arguments)?;
+    finish(&files, arguments, new.reasons, RESTART)
+}
+
+fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output, String> {
+    let old = files.main.old.clone();
+    let mut request = arguments::request(arguments, &old, files.old_resources())?;
+    let mut fitted = latchkey_envoy_files::into(&old, &request);
+
+    // Only the result tells which filter the configuration loads. If that filter needs another
+    // name, start again with that name.
+    let mut replacement = None;
+    if let Ok(new) = &fitted {
+        files.update(&new.text, &new.resources);
+        replacement = filter_and_secret::filter_replacement(&files, arguments, new);
+    }
+    if let Some(replacement) = &replacement {
+        request.filter = Some(replacement.filter.clone());
+        fitted = latchkey_envoy_files::into(&old, &request);
+    }
+
+    let new = match fitted {
+        Ok(new) => new,
+        Err(error) => return refuse(error, &format!("add Latchkey to {}", old.name)),
+    };
+    files.update(&new.text, &new.resources);
+    ensure_printable(&files, arguments)?;
+    print_aside(&(brief(&new.findings) + &as_lines(&new.reasons)));
+
+    let mut warnings = as_lines(&new.dropped);
+    let replaces_rules = arguments.write && arguments.config.is_some();
+    if !warnings.is_empty() && replaces_rules && terminal::is_there() {
+        print_aside(&std::mem::take(&mut warnings));
+        if !terminal::agrees().unwrap_or(false) {
+            return Ok(refusal("Nothing was changed.\n".to_owned()));
+        }
+    }
+
+    // These come first, because Envoy cannot start from the new configuration without them.
+    let mut notes = filter_and_secret::write(&files, arguments, &new, replacement)?;
+    if new.unchanged_findings > 0 {
+        notes.push(format!(
+            "unchanged findings: {}. See `latchkey check --envoy {}`",
+            new.unchanged_findings, old.name
+        ));
+    }
+
+    let start = if files.mentioned(&new.filter) { "" } else { "start `latchkey serve`. Then " };
+    let mut output = finish(&files, arguments, notes, &format!("{start}{RESTART}"))?;
+    output.stderr += &warnings;
+    Ok(output)
+}
+
+fn refuse(error: IntoError, aim: &str) -> Result<Output, String> {
+    match error {
+        IntoError::Input(error) => Err(error.to_string()),
+        IntoError::Refused(findings) => {
+            let note = format!("cannot {aim} safely. Nothing was changed");
+            Ok(refusal(human(&findings) + &as_lines(&[note])))
+        }
+    }
+}
+
+const fn refusal(stderr: String) -> Output {
+    Output { stdout: String::new(), stderr, code: EXIT_REFUSED }
+}
+
+/// Standard output holds only the main file.
+fn ensure_printable(files: &UsersFiles, arguments: &EnvoyConfigArguments) -> Result<(), String> {
+    if arguments.write || arguments.existing.diff {
+        return Ok(());
+    }
+
+    match files.changed_resource() {
+        Some(file) => Err(format!("{} has to change too, so add --diff or --write", file.old.name)),
+        None => Ok(()),
+    }
+}
+
+/// Writes, shows or prints the new files. `next` is what the user has to do after --write.
+fn finish(
+    files: &UsersFiles,
+    arguments: &EnvoyConfigArguments,
+    mut notes: Vec<String>,
+    next: &str,
+) -> Result<Output, String> {
+    let main = &files.main;
+    let name = &main.old.name;
+    if !files.is_changed() {
+        notes.push(format!("{name} is up to date"));
+    } else if arguments.write {
+        notes.extend(files.write()?);
+        // Earlier releases did not list this file.
+        hide_from_git(&main.path.with_file_name(environment::FILE));
+        notes.push(format!("next, {next}"));
+    } else if main.path.is_file() {
+        notes.push(format!("{name} is unchanged. To change it, run this with --write"));
+    }
+
+    let stdout = if arguments.write {
+        String::new()
+    } else if arguments.existing.diff {
+        files.diff()
+    } else {
+        main.new.clone()
+    };
+    Ok(Output { stdout, stderr: as_lines(&notes), code: 0 })
+}
