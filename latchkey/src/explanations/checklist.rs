@@ -5,9 +5,6 @@ use clap::ValueEnum;
 use latchkey_envoy_files::drain_and_restart;
 use serde::Serialize;
 
-/// Its table has the texts. A test demands a row for each item.
-const PAGE: &str = include_str!("../../../docs/production.md");
-
 const APPLY_RULES: &str = concat!(
     " Run `latchkey envoy-config --into FILE --config rules.json --write`. Then ",
     drain_and_restart!(),
@@ -44,6 +41,20 @@ pub(crate) enum Item {
     Shedding,
 }
 
+/// An item's texts, in Markdown. They also generate the table in `docs/production.md`.
+pub(super) struct Texts {
+    pub(super) requirement: &'static str,
+    pub(super) remedy: Remedy,
+}
+
+/// What to do if an item does not hold. `tests/tests/examples/production/remedies.py` runs each.
+pub(super) enum Remedy {
+    /// All steps.
+    Steps(&'static str),
+    /// A change of `rules.json`, which you then have to apply.
+    ChangeRules(&'static str),
+}
+
 impl Item {
     pub(crate) fn id(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
@@ -51,10 +62,232 @@ impl Item {
 
     /// What must hold, and what to do if it does not.
     pub(crate) fn explained(self) -> (&'static str, String) {
-        let start = format!("| `{}` | ", self.id());
-        let row = PAGE.lines().find_map(|line| line.strip_prefix(&start)?.strip_suffix(" |"));
-        let (requirement, remedy) = row.and_then(|row| row.split_once(" | ")).unwrap_or_default();
-        let last_step = if remedy.contains("rules.json") { APPLY_RULES } else { "" };
-        (requirement, format!("{remedy}{last_step}"))
+        let Texts { requirement, remedy } = self.texts();
+        let steps = match remedy {
+            Remedy::Steps(steps) => steps.to_owned(),
+            Remedy::ChangeRules(change) => format!("{change}{APPLY_RULES}"),
+        };
+        (requirement, steps)
+    }
+
+    pub(super) const fn texts(self) -> Texts {
+        match self {
+            Self::Routes => Texts {
+                requirement: "Envoy's routes reach each rule, and `latchkey check` finds no error.",
+                remedy: Remedy::Steps(
+                    "Run `latchkey check --envoy FILE` with any --against or --resources, and \
+                     follow [its advice](check.md).",
+                ),
+            },
+            Self::Clients => Texts {
+                requirement: "Your authentication has verified each client's name. If that name \
+                              changes after a new sign-in, a retry runs again.",
+                remedy: Remedy::Steps(
+                    "Run `latchkey check --envoy FILE` with any --against or --resources, and \
+                     follow [its advice](identify.md).",
+                ),
+            },
+            Self::Orders => Texts {
+                requirement: "No rule takes a session for an order. A rule needs no order, but \
+                              each new key is then a new payment.",
+                remedy: Remedy::Steps(
+                    "Run `latchkey check --envoy FILE` with any --against or --resources, and \
+                     follow [its advice](orders.md).",
+                ),
+            },
+            Self::Retention => Texts {
+                requirement: "Keys are kept for at least a day. An expired key runs again.",
+                remedy: Remedy::ChangeRules(
+                    "In rules.json, give the rule `\"ttl_s\": SECONDS`: at least a day, and longer \
+                     than your clients retry. Remove a lower held_ttl_s.",
+                ),
+            },
+            Self::Timeout => Texts {
+                requirement: "Under 5 % of the last hour's requests ended without a result, and \
+                              Envoy ends none before its rule's timeout.",
+                remedy: Remedy::ChangeRules(
+                    "Make a payment, and look for crashes in your service's log. If the service is \
+                     only [slow](timeouts.md), give the rule a higher `\"execute\": { \
+                     \"timeout_ms\": MS }` in rules.json.",
+                ),
+            },
+            Self::UnknownOutcomes => Texts {
+                requirement: "A request whose outcome is unknown is held, and does not run again.",
+                remedy: Remedy::ChangeRules(
+                    "If the rule [asks](asking.md#2-test-your-answers), test a staging service: \
+                     `latchkey ask-test --ask URL --pay URL --body JSON --webhook-secret-file \
+                     FILE`. If that test passes, or your service removes duplicates, add \
+                     `--accept unknown-outcomes`. Otherwise give the rule `\"on_ambiguous\": \
+                     \"hold\"` in rules.json.",
+                ),
+            },
+            Self::DurableStore => Texts {
+                requirement: "The keys are in Postgres or Redis, which writes each key to disk and \
+                              evicts none. No loss is open.",
+                remedy: Remedy::Steps(
+                    "[Use Postgres or Redis](server.md): `latchkey init --store URL` says how to \
+                     move your keys. Accept SQLite if you have only one machine. Know [what a \
+                     failover can lose](guarantees.md#failovers).",
+                ),
+            },
+            Self::StoreMustExist => Texts {
+                requirement: "No server starts on an empty store, or overlooks an old dump. \
+                              Retries of the missing keys would run again.",
+                remedy: Remedy::Steps(
+                    "Run `latchkey init --store URL` for each server. Give a further machine the \
+                     first one's server.store before that. In server.toml, set `data_dir = \
+                     'FOLDER'` to a writable folder outside the store's own, and restart the \
+                     server. In a container without a volume, set store_must_exist, and accept \
+                     this item if a gateway keeps running during a restore.",
+                ),
+            },
+            Self::TwoServers => Texts {
+                requirement: "Two servers run, and Envoy can use both. Without a server, new \
+                              payments get 503.",
+                remedy: Remedy::Steps(
+                    "[Start a second server](server-details.md#several-servers) from the first \
+                     one's server.toml, server.env and server.store, and name both: `latchkey \
+                     envoy-config --into FILE --state HOST:PORT --state HOST:PORT --write`. Then \
+                     drain and restart Envoy \
+                     ([docs/upgrading.md#the-drain](upgrading.md#the-drain)).",
+                ),
+            },
+            Self::Room => Texts {
+                requirement: "A tenth of the store's disk or memory is free. Only you know whether \
+                              the rest is enough.",
+                remedy: Remedy::Steps(
+                    "[Give the store more room](performance.md#what-the-store-needs), and let your \
+                     monitoring watch it.",
+                ),
+            },
+            Self::Backup => Texts {
+                requirement: "`latchkey store backup` has run in the last 26 hours. If you use \
+                              your store's own tools, accept this item. A container needs [a \
+                              volume for the file](backups.md). Without the secret in \
+                              latchkey.env, retries of restored keys get 503.",
+                remedy: Remedy::Steps(
+                    "Run `latchkey store backup NEW_FILE` every night. Save latchkey.env too.",
+                ),
+            },
+            Self::StoreLoss => Texts {
+                requirement: "Each rule says what happens after the store has lost keys: `reject` \
+                              stops payments until you have looked, and `continue` lets retries \
+                              run again.",
+                remedy: Remedy::ChangeRules(
+                    "To stop payments after a loss, give the rule `\"on_store_loss\": \"reject\"` \
+                     in rules.json.",
+                ),
+            },
+            Self::StateFailure => Texts {
+                requirement: "No rule has `on_state_failure: pass`, under which each retry runs \
+                              again during an outage.",
+                remedy: Remedy::ChangeRules(
+                    "Unless a second attempt is harmless, give the rule `\"on_state_failure\": \
+                     \"reject\"` in rules.json.",
+                ),
+            },
+            Self::Access => Texts {
+                requirement: "Gateways need a token or a certificate, and use TLS between \
+                              machines. Whoever gets in can make a payment run again. \
+                              [Security](security.md#before-production) has further steps.",
+                remedy: Remedy::Steps(
+                    "For a token, run `latchkey init --store URL`. For TLS, read \
+                     [docs/server-details.md#tls](server-details.md#tls), set `tls_cert_file = \
+                     'FILE'` and `tls_key_file = 'FILE'` in server.toml, and run `latchkey \
+                     envoy-config --into FILE --state-tls FOLDER --write`. Run `latchkey drain \
+                     --envoy ADMIN_URL --stop` for each Envoy, while it still reaches the \
+                     servers. Only then restart the servers, and start Envoy.",
+                ),
+            },
+            Self::Changes => Texts {
+                requirement: "The gateways run this configuration, and no other. With `--against`, \
+                              the change also keeps the stored keys.",
+                remedy: Remedy::Steps(
+                    "[Compare a changed rule](changes.md) with the old one: `latchkey check \
+                     --envoy FILE --against OLD`. Give each gateway the new file. Then drain and \
+                     restart Envoy ([docs/upgrading.md#the-drain](upgrading.md#the-drain)).",
+                ),
+            },
+            Self::ClientKeys => Texts {
+                requirement: "Each rule has had a success in the last hour, and under 5 % of its \
+                              requests had an invalid or reused key, or lacked a required one. \
+                              Fewer than ten such requests never fail.",
+                remedy: Remedy::Steps(
+                    "`latchkey conflicts` names the clients that do not [keep their \
+                     key](clients.md). Their requests count for an hour. Make a payment through \
+                     each idle rule.",
+                ),
+            },
+            Self::Alerts => Texts {
+                requirement: "Somebody has collected the metrics in the last five minutes, or the \
+                              last notification has arrived. A stuck key that nobody decides \
+                              expires after 30 days, and its retry then runs.",
+                remedy: Remedy::Steps(
+                    "Let Prometheus [scrape the servers and load the alerts](metrics.md). Or set \
+                     [`notify_url = 'URL'`](notifications.md) in server.toml, restart the \
+                     servers, and [make a stuck key](stuck-keys.md#make-a-stuck-key-for-practice) \
+                     as a test.",
+                ),
+            },
+            Self::OnCall => Texts {
+                requirement: "An operator can sign in, and decide a stuck key.",
+                remedy: Remedy::Steps(
+                    "Run `latchkey token create --role operator --name NAME` for whoever is on \
+                     call. They must be able to search your provider's records.",
+                ),
+            },
+            Self::Enforced => Texts {
+                requirement: "Each rule enforces. An observing rule stops nothing.",
+                remedy: Remedy::ChangeRules(
+                    "Read [`latchkey observations`](observe.md). In rules.json, change each mode \
+                     to `\"mode\": \"enforce\"`.",
+                ),
+            },
+            Self::Statuses => Texts {
+                requirement: "Does your service answer a declined card with an error, or does your \
+                              rule name the decline?",
+                remedy: Remedy::ChangeRules(
+                    "If a decline has a 2xx status, [name it](outcomes.md) in your rule in \
+                     rules.json: `\"outcomes\": { \"declined\": [{ \"status\": STATUS, \
+                     \"body:FIELD\": \"VALUE\" }] }`.",
+                ),
+            },
+            Self::Proxies => Texts {
+                requirement: "Are you sure that no proxy behind the gateway repeats a POST, and \
+                              that Envoy calls HAProxy only over HTTP/1.1?",
+                remedy: Remedy::ChangeRules(
+                    "[Turn such retries off](service-details.md#behind-another-proxy). Over \
+                     HTTP/2, HAProxy can report a charge as not sent, so give its cluster \
+                     HTTP/1.1 \
+                     ([docs/guarantees.md#haproxy-and-http2](guarantees.md#haproxy-and-http2)). \
+                     If Caddy or Traefik calls a service that does not remove duplicates, give \
+                     the rule `\"key\": { \"upstream\": \"operation\" }` in rules.json.",
+                ),
+            },
+            Self::Drain => Texts {
+                requirement: "Do you drain Envoy before you stop it?",
+                remedy: Remedy::Steps(
+                    "Stop it with `latchkey drain --envoy URL --stop` \
+                     ([docs/upgrading.md#the-drain](upgrading.md#the-drain)). Each payment that \
+                     Envoy cuts off has an unknown outcome.",
+                ),
+            },
+            Self::Restarts => Texts {
+                requirement: "Does your service finish its requests before it restarts?",
+                remedy: Remedy::Steps(
+                    "[Restart it gracefully](deploying.md). Otherwise each deploy leaves stuck \
+                     keys.",
+                ),
+            },
+            Self::Shedding => Texts {
+                requirement: "Do you accept that a 503 of your service blocks retries?",
+                remedy: Remedy::ChangeRules(
+                    "If your service itself answers 503 only before any work, give the rule \
+                     `\"outcomes\": { \"not_done\": [503] }`, so that retries run. That is not \
+                     safe behind a sidecar or another proxy, which also answers 503 for a lost \
+                     response. Edit rules.json.",
+                ),
+            },
+        }
     }
 }

@@ -1,3 +1,4 @@
+use super::checklist::{Remedy, Texts};
 use super::*;
 use crate::generated::assert_table;
 
@@ -99,4 +100,15 @@ fn the_manual_has_the_same_texts() {
         rows(recording_findings()),
     );
     assert!(Item::Shedding.explained().1.starts_with(latchkey_core::config::ADVICE_ON_503));
+}
+
+#[test]
+fn the_manual_has_the_items_of_the_checklist() {
+    let items = Item::value_variants().iter().map(|item| {
+        let Texts { requirement, remedy } = item.texts();
+        // The page says once how to apply a change of the rules.
+        let (Remedy::Steps(remedy) | Remedy::ChangeRules(remedy)) = remedy;
+        [format!("`{}`", item.id()), requirement.to_owned(), remedy.to_owned()]
+    });
+    assert_table("production.md", "checklist", ["id", "what must hold", "otherwise"], items);
 }
