@@ -62,7 +62,7 @@ impl Loss {
 
     /// Merges the unacknowledged data losses in `stamps`.
     pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a StoreStamp>) -> Option<Self> {
-        stamps.into_iter().filter_map(StoreStamp::open_loss).cloned().reduce(Self::and)
+        stamps.into_iter().filter_map(StoreStamp::open_loss).cloned().reduce(Self::merge)
     }
 
     /// Whether the data loss affects rules in `namespace`.
@@ -71,13 +71,18 @@ impl Loss {
         self.only.as_ref().is_none_or(|only| only.contains(namespace))
     }
 
-    pub(super) fn and(self, other: Self) -> Self {
-        let &Self { store, cause, is_eviction, .. } =
-            if self.from_us < other.from_us { &self } else { &other };
-        let from_us = self.from_us.min(other.from_us);
+    /// One loss that spans both. Store and cause are those of the loss that begins first.
+    pub(super) fn merge(self, other: Self) -> Self {
+        let earlier = if self.from_us < other.from_us { &self } else { &other };
+        let Self { store, cause, from_us, is_eviction, .. } = *earlier;
         let until_us = self.until_us.max(other.until_us);
-        let both = self.only.zip(other.only);
-        let only = both.map(|(new, old)| old.into_iter().chain(new).take(NAMESPACES_MAX).collect());
+
+        let only = match (self.only, other.only) {
+            (Some(new), Some(old)) => {
+                Some(old.into_iter().chain(new).take(NAMESPACES_MAX).collect())
+            }
+            (None, _) | (_, None) => None,
+        };
         Self { only, is_eviction, ..Self::new(store, cause, from_us, until_us) }
     }
 }

@@ -50,7 +50,7 @@ impl Keys {
 }
 
 fn lets_request_run(record: &Record) -> bool {
-    matches!(record.state, State::Retryable { .. }) || record.is_order() && record.frees_order()
+    matches!(record.state, State::Retryable { .. }) || (record.is_order() && record.frees_order())
 }
 
 /// How a move ends with one usable store.

@@ -22,9 +22,11 @@ pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
     if !backup.is_order() || !present.is_order() {
         return replaces(backup, present).then(|| backup.clone());
     }
+
     let without_journal = |order: &Record| Some(Record { journal: None, ..order.clone() });
     let mut old_tries = Vec::new();
     rearrange(without_journal(backup), |tries| old_tries.append(tries));
+
     let mut has_changed = false;
     let mut order = rearrange(without_journal(present), |tries| {
         for old in old_tries {
@@ -36,6 +38,7 @@ pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
             has_changed = true;
         }
     })?;
+
     // Raise the order's revision, to reject an operator's decision that is based on its state before the restore.
     order.revision = order.revision.saturating_add(1);
     has_changed.then_some(order)
@@ -46,7 +49,7 @@ pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
 /// are ignored: a server that finds a data loss adds them to a record that they did not come from.
 fn is_same_try(backup: &Record, present: &Record) -> bool {
     let is_earlier_attempt = |past: &Past| past.fence == backup.fence && !past.suspected;
-    backup.created_at == present.created_at && backup.try_key() == present.try_key()
+    (backup.created_at == present.created_at && backup.try_key() == present.try_key())
         || (backup.execution, backup.fence) == (present.execution, present.fence)
         || present.history.iter().any(is_earlier_attempt)
 }

@@ -127,6 +127,7 @@ impl StoreStamp {
         self.gaps.insert(0, (self.at_us, next));
         self.at_us = next;
         self.clock_us = (now.0 < next).then_some(now.0);
+
         let older = self.gaps.split_off(self.gaps.len().min(RECENT_GAPS));
         let long = older.into_iter().filter(|(from, to)| to.saturating_sub(*from) > LONG_GAP_US);
         self.gaps.extend(long.take(LONG_GAPS));
@@ -136,38 +137,40 @@ impl StoreStamp {
     /// been read from the store after `seen`.
     #[must_use]
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
-        let (cause, from_us) = if seen.store != self.id {
-            (
-                if self.as_seen().began_after(seen) { Cause::Empty } else { Cause::Other },
-                seen.born_us,
-            )
-        } else if seen.at_us > self.at_us {
-            (Cause::Older, self.at_us)
-        } else {
-            let gap = self.gaps.iter().find(|(from, to)| *from < seen.at_us && seen.at_us < *to);
-            (Cause::Older, gap?.0)
-        };
-        Some(Loss::new(seen.store, cause, from_us, seen.at_us))
+        if seen.store != self.id {
+            let cause = if self.as_seen().began_after(seen) { Cause::Empty } else { Cause::Other };
+            return Some(Loss::new(seen.store, cause, seen.born_us, seen.at_us));
+        }
+        if seen.at_us > self.at_us {
+            return Some(Loss::new(seen.store, Cause::Older, self.at_us, seen.at_us));
+        }
+
+        // Servers may have written newer stamps since a rollback. Then `seen` lies inside a gap.
+        let &(from_us, _) =
+            self.gaps.iter().find(|(from, to)| *from < seen.at_us && seen.at_us < *to)?;
+        Some(Loss::new(seen.store, Cause::Older, from_us, seen.at_us))
     }
 
     /// The loss that `seen` proves, unless it is recorded already. With `only_namespace`, the loss affects no other.
     #[must_use]
     pub fn unrecorded_loss(&self, seen: &SeenStamp, only_namespace: Option<&str>) -> Option<Loss> {
-        let only = only_namespace.map(|namespace| BTreeSet::from([namespace.to_owned()]));
-        Some(Loss { only, ..self.lacks(seen)? }).filter(|loss| !self.knows(loss))
+        let mut loss = self.lacks(seen)?;
+        loss.only = only_namespace.map(|namespace| BTreeSet::from([namespace.to_owned()]));
+        if self.knows(&loss) { None } else { Some(loss) }
     }
 
     /// Whether the data loss `found` is a part of the loss that is already recorded.
     #[must_use]
     pub fn knows(&self, found: &Loss) -> bool {
-        self.loss.as_ref().is_some_and(|known| {
-            let is_as_wide = match &found.only {
-                None => known.only.is_none(),
-                Some(namespaces) => namespaces.iter().all(|it| known.affects(it)),
-            };
-            let is_as_long = known.is_restored || known.from_us <= found.from_us;
-            found.until_us <= known.until_us && (known.acknowledged || is_as_wide && is_as_long)
-        })
+        let Some(known) = &self.loss else { return false };
+
+        let covers_namespaces = match &found.only {
+            None => known.only.is_none(),
+            Some(namespaces) => namespaces.iter().all(|namespace| known.affects(namespace)),
+        };
+        let covers_start = known.is_restored || known.from_us <= found.from_us;
+        let covers_end = found.until_us <= known.until_us;
+        covers_end && (known.acknowledged || (covers_namespaces && covers_start))
     }
 
     /// Records a data loss, unless it is already known. Merges it with any unacknowledged loss.
@@ -179,13 +182,19 @@ impl StoreStamp {
         if self.knows(&found) {
             return;
         }
+
         if found.cause == Cause::Empty && found.only.is_none() {
             // Give the emptied store its old id back, so that a restored backup is recognised as the same store.
-            (self.id, self.born_us) = (found.store, found.from_us);
+            self.id = found.store;
+            self.born_us = found.from_us;
         }
+
         found.until_us = found.until_us.max(now.0);
         found.from_us = found.from_us.min(found.until_us);
-        self.loss = Some(self.open_loss().cloned().into_iter().fold(found, Loss::and));
+        if let Some(open) = self.open_loss() {
+            found = found.merge(open.clone());
+        }
+        self.loss = Some(found);
         self.advance(now);
     }
 
@@ -201,11 +210,17 @@ impl StoreStamp {
         if self.evictions.len() > NODES_MAX {
             self.evictions.retain(|node, _| counts.contains_key(node));
         }
+
         for (node, count) in counts {
             let last = last.and_then(|last| last.get(node));
             let known = self.evictions.entry(node.clone()).or_insert(*last.unwrap_or(count));
             // An unchanged count says nothing, because another server may have read a newer one.
-            if last != Some(count) && std::mem::replace(known, *count) != *count && *count > 0 {
+            if last == Some(count) {
+                continue;
+            }
+
+            let previous = std::mem::replace(known, *count);
+            if previous != *count && *count > 0 {
                 let loss = Loss::new(self.id, Cause::Older, self.born_us, now.0.max(self.at_us));
                 self.record(Loss { is_eviction: true, ..loss }, now);
             }
@@ -226,23 +241,31 @@ impl StoreStamp {
     /// Whether `backup` was taken from this store, or possibly from an earlier store that this store has replaced.
     #[must_use]
     pub fn follows(&self, backup: &Self) -> bool {
-        let lost = self.loss.as_ref();
-        self.id == backup.id
-            || lost
-                .map_or(self.as_seen().began_after(&backup.as_seen()), |it| it.store == backup.id)
+        if self.id == backup.id {
+            return true;
+        }
+        match &self.loss {
+            Some(loss) => loss.store == backup.id,
+            None => self.as_seen().began_after(&backup.as_seen()),
+        }
     }
 
     /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was restored.
     pub fn restored(&mut self, at_us: u64) {
-        let is_shorter = |it: &&mut Loss| (it.from_us..it.until_us).contains(&at_us);
-        if let Some(loss) = self.loss.as_mut().filter(is_shorter) {
-            (loss.cause, loss.from_us, loss.is_restored) = (Cause::Older, at_us, true);
+        if let Some(loss) = &mut self.loss
+            && (loss.from_us..loss.until_us).contains(&at_us)
+        {
+            loss.cause = Cause::Older;
+            loss.from_us = at_us;
+            loss.is_restored = true;
         }
     }
 
     /// Marks the data loss as acknowledged, unless it has grown beyond the `until_us` that the operator saw.
     pub fn acknowledge(&mut self, until_us: u64) {
-        if let Some(loss) = self.loss.as_mut().filter(|it| it.until_us <= until_us) {
+        if let Some(loss) = &mut self.loss
+            && loss.until_us <= until_us
+        {
             loss.acknowledged = true;
         }
     }

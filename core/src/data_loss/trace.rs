@@ -20,19 +20,19 @@ impl Trace {
     /// Looks for `execution` in its key's record.
     #[must_use]
     pub fn of(execution: ExecutionId, fence: Fence, record: Option<&Record>) -> Self {
-        match record {
+        let Some(record) = record else { return Self::Missing };
+
+        let later_executions = record.history.iter().filter(|past| past.fence > fence).count();
+        if later_executions == HISTORY_MAX {
             // The record's bounded history is full of later executions, so `execution` may have been evicted
             // from it. That is no data loss.
-            Some(record)
-                if record.history.iter().filter(|past| past.fence > fence).count()
-                    == HISTORY_MAX =>
-            {
-                Self::Kept
-            }
-            Some(record) if record.tries().any(|tried| tried.knows(execution)) => Self::Kept,
-            Some(record) if !did_nothing(record) => Self::Repeated,
-            Some(_) | None => Self::Missing,
+            return Self::Kept;
         }
+        if record.tries().any(|tried| tried.knows(execution)) {
+            return Self::Kept;
+        }
+
+        if did_nothing(record) { Self::Missing } else { Self::Repeated }
     }
 }
 
@@ -44,10 +44,9 @@ pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Cou
         let lost = Attempt::unreported(fence, 0, StoreTime(fence.0));
         record.attempts.put(Attempt { fate: Fate::Unknown, ..lost });
     }
-    Counts {
-        suspected_duplicates: record.history.suspect(execution, fence).into(),
-        ..Counts::default()
-    }
+
+    let is_newly_suspected = record.history.suspect(execution, fence);
+    Counts { suspected_duplicates: is_newly_suspected.into(), ..Counts::default() }
 }
 
 pub(super) fn did_nothing(record: &Record) -> bool {
