@@ -111,8 +111,9 @@ impl Record {
     /// "paid" if no other attempt can have paid.
     fn is_contradicted(&self, attempt: &Attempt, answer: Answer) -> bool {
         if answer.may_be_receipt {
-            let has_stored_failure = !self.unresolved() && !self.may_have_stored_receipt();
-            return has_stored_failure || attempt.is_closed();
+            let is_completed_without_receipt =
+                !self.unresolved() && !self.may_have_stored_receipt();
+            return is_completed_without_receipt || attempt.is_closed();
         }
 
         match answer.fate {

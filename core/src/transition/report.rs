@@ -110,7 +110,7 @@ pub(super) fn complete(
     let is_ignored = is_success && !takes_success(&record, is_owner, env);
     let is_newly_noted = !is_ignored && record.note_answer(ticket.fence, answer, env);
 
-    let is_result = if is_success {
+    let becomes_result = if is_success {
         !is_ignored && !record.has_stored_success()
     } else if may_be_receipt {
         // This redirect may lead to a successful payment's receipt page, so store it, and let no further attempt run.
@@ -121,7 +121,7 @@ pub(super) fn complete(
         is_latest && record.unresolved() && !is_rejected_as_closed
     };
 
-    let mut step = if !is_result {
+    let mut step = if !becomes_result {
         fenced(record, Some(fingerprint), env)
     } else if !may_be_receipt && record.known_success().is_some() {
         let counts_as_hold = hold_for_known_success(&mut record, Some(outcome.status), env);
