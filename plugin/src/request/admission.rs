@@ -1,0 +1,208 @@
+//! Decides whether a request passes, is rejected or is guarded, before its key is claimed.
+
+use latchkey_core::config::{Config, KeyRule, Part, Rule, RuleMode};
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::http::problem::Problem;
+use latchkey_core::key;
+use latchkey_core::request::find_key::{self, Arrived};
+use latchkey_core::request::misses::Reached;
+
+use super::choice::{self, BodySoFar, NotChosen, Undecided};
+use super::errors::{key_invalid, key_missing, not_guardable, unreadable};
+use super::headers::{Headers, is_guardable, text};
+use super::{Plan, client, masks, observe};
+
+/// Looks up Envoy's attributes of a request, such as its route's metadata, by attribute path.
+pub trait Attributes {
+    /// The value of Envoy's request attribute at `path`, or `None` if it is not set.
+    fn get(&self, path: &[&str]) -> Option<Vec<u8>>;
+}
+
+/// Lets `()` stand for a request that has no Envoy attributes, such as route metadata.
+impl Attributes for () {
+    fn get(&self, _: &[&str]) -> Option<Vec<u8>> {
+        None
+    }
+}
+
+/// What to do with a request whose headers are here, and the index of its rule where it has one.
+#[derive(Debug)]
+pub struct Admission {
+    /// The index of the request's rule in the configuration.
+    pub rule: Option<usize>,
+    /// What to do with the request, such as to pass or reject it.
+    pub decision: Decision,
+    /// If the request is not guarded: how far the choice has come, and the request's headers.
+    pub unguarded: Option<(Reached, Headers)>,
+}
+
+impl Admission {
+    const fn new(rule: Option<usize>, decision: Decision) -> Self {
+        Self { rule, decision, unguarded: None }
+    }
+}
+
+/// What to do with a request whose headers are here.
+#[derive(Debug)]
+pub enum Decision {
+    /// Pass the request unchanged: it has no rule, or nothing that a rule can guard.
+    Pass,
+    /// Pass the request: its method is unsafe, but no rule matches.
+    Unmatched,
+    /// Pass the request: it has no key, and its rule requires none.
+    Unkeyed,
+    /// Pass the request unguarded although it has a key, and mark its response as `bypassed`.
+    Bypass,
+    /// Reject the request with this error.
+    Reject(Problem),
+    /// Decide again when the request's body has arrived.
+    ReadBody(Box<Undecided>),
+    /// Buffer the body, then claim the request's idempotency key.
+    Guard(Box<Plan>),
+    /// Let the request pass unchanged, and report what the rule would have done.
+    Observe(Box<Plan>),
+    /// Let the request pass unchanged, and report that the rule would have rejected it.
+    ObserveRefused(Problem),
+}
+
+/// Decides on a request by its headers and attributes.
+#[must_use]
+pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> Admission {
+    admit_with(config, headers, attributes, BodySoFar { arrived: Arrived::Headers, bytes: &[] })
+}
+
+/// Decides on a request by its headers, its attributes and the `body` so far, which `match.when` may need.
+#[must_use]
+pub fn admit_with(
+    config: &Config,
+    headers: Headers,
+    attributes: &dyn Attributes,
+    body: BodySoFar<'_>,
+) -> Admission {
+    let (method, path) = (headers.first(":method"), headers.first(":path"));
+    let (Some(method), Some(path)) = (method, path) else {
+        // Only CONNECT has no path. Reject any other request without a method or path, so that it
+        // cannot bypass its rule.
+        let connect = method == Some(b"CONNECT");
+        let decision = if connect { Decision::Pass } else { Decision::Reject(unreadable()) };
+        return Admission::new(None, decision);
+    };
+    match choice::rule(config, &headers, [method, path], attributes, body) {
+        Ok((index, rule)) => {
+            let key = has_key(rule, &headers);
+            // Observe mode still compares requests without a key, but not those without a session.
+            if matches!(key, Ok(false))
+                && needs_no_key(rule)
+                && !rule.keys().any(KeyRule::reads_body)
+                && (rule.mode == RuleMode::Enforce || rule.key.is_session)
+            {
+                return Admission {
+                    rule: Some(index),
+                    decision: Decision::Unkeyed,
+                    unguarded: Some((Reached::NoKey(index), headers)),
+                };
+            }
+            let decision = match rule.mode {
+                RuleMode::Enforce => key
+                    .and_then(|key| decide(index, rule, key, headers, attributes))
+                    .unwrap_or_else(Decision::Reject),
+                RuleMode::Observe => observe::decide(index, rule, key, headers, attributes)
+                    .unwrap_or_else(Decision::ObserveRefused),
+            };
+            Admission::new(Some(index), decision)
+        }
+        Err(NotChosen { rule, decision, reached }) => {
+            Admission { rule, decision, unguarded: reached.map(|reached| (reached, headers)) }
+        }
+    }
+}
+
+pub(super) fn decide(
+    index: usize,
+    rule: &Rule,
+    has_key: bool,
+    headers: Headers,
+    attributes: &dyn Attributes,
+) -> Result<Decision, Problem> {
+    let is_in_body = rule.keys().any(KeyRule::reads_body);
+    if !is_guardable(&headers) {
+        let has_no_key = (is_in_body || !has_key) && needs_no_key(rule);
+        return if has_no_key { Ok(Decision::Unkeyed) } else { Err(not_guardable(&headers)) };
+    }
+    if !has_key && !is_in_body && rule.key.required {
+        return Err(key_missing(rule));
+    }
+    plan(index, rule, has_key, headers, attributes)
+}
+
+const fn needs_no_key(rule: &Rule) -> bool {
+    !rule.key.required && rule.once_per.is_none()
+}
+
+/// Whether the headers alone have a key, under the current rule or a previous one.
+fn has_key(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
+    let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
+    match rule.one_at_a_time() {
+        // Patterns are slow, so a session in the path is read only once, with the body.
+        Some(Part::Path(_)) if is_guardable(headers) => return Ok(true),
+        Some(part) => return Ok(!request.lacks_session(part)),
+        None => {}
+    }
+    let mut found =
+        rule.keys().map(|source| Ok(!source.reads_body() && request.key(source)?.is_some()));
+    let own = found.next().unwrap_or(Ok(false));
+    let found =
+        if own == Ok(true) || found.any(|has_key| has_key == Ok(true)) { Ok(true) } else { own };
+    found.map_err(|error| key_invalid(rule, &error))
+}
+
+/// Finds the request's client, and plans to guard the request. Without a client, the request may be
+/// rejected or bypassed.
+pub(super) fn plan(
+    index: usize,
+    rule: &Rule,
+    has_key: bool,
+    headers: Headers,
+    attributes: &dyn Attributes,
+) -> Result<Decision, Problem> {
+    let previous =
+        rule.previous.iter().map(|previous| client::name(&previous.client, &headers, attributes));
+    let previous_clients: Vec<_> = previous.map(|name| name.ok().flatten()).collect();
+    let client = match client::name(&rule.client, &headers, attributes) {
+        Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
+        Ok(client) => Ok(client),
+        // Defer the error: only a request with a key needs a client, and the body may have no key either.
+        Err(problem) if !has_key => Err(problem),
+        Err(problem) => return Err(problem),
+    };
+    let mut headers = text(headers)?;
+    // HTTP/2 accepts a method in lower case, but an internal listener's HTTP/1 codec rejects it.
+    for (_, method) in headers.iter_mut().filter(|(name, _)| name == ":method") {
+        method.make_ascii_uppercase();
+    }
+    Ok(Decision::Guard(Box::new(Plan { rule: index, client, previous_clients, headers })))
+}
+
+/// Lets a request from an unidentified client pass unguarded. Rejects it if its key looks like a placeholder
+/// that the client has not filled in: see [`key::template`].
+fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
+    let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
+    if !rule.key.reads_body()
+        && let Ok(Some(found)) = request.key(&rule.key)
+        && let Some(shape) = key::template(found.key.as_str())
+    {
+        return Err(key_invalid(rule, &key::KeyError::Placeholder(shape)));
+    }
+    Ok(Decision::Bypass)
+}
+
+/// The client's name for display to operators, masked if it is a credential. Empty if the client is unknown.
+pub(crate) fn shown_client(
+    rule: &Rule,
+    headers: &Headers,
+    attributes: &dyn Attributes,
+    secrets: &[Secret],
+) -> String {
+    let client = client::name(&rule.client, headers, attributes).ok().flatten();
+    masks::shown_client(&rule.client, &client.unwrap_or_default(), secrets)
+}

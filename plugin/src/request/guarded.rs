@@ -1,0 +1,118 @@
+//! A guarded request whose body has arrived, and how it is sent upstream.
+
+use latchkey_core::config::{Execute, Rule, UnkeyedRetries, UpstreamKey};
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::Claim;
+use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached};
+use latchkey_core::request::recipient::Recipient;
+use latchkey_core::request::redirect::Delivery;
+
+use super::{Digests, size_of};
+
+/// A guarded request whose body has arrived.
+#[derive(Debug)]
+pub struct Guarded {
+    /// The index of the request's rule.
+    pub rule: usize,
+    /// The digest under which the request's key is stored.
+    pub identity: Identity,
+    /// The claim to send to the server.
+    pub claim: Claim,
+    /// The digests from which the request's fingerprints are computed.
+    pub digests: Digests,
+    /// The request's method, address and body, to recognise a request that follows a redirect.
+    pub delivery: Delivery,
+    /// Whether the request has a payment header, as in x402.
+    pub has_payment: bool,
+    /// The request headers that carry the client's idempotency key.
+    pub client_key: Vec<(String, String)>,
+    /// How the request is sent to the upstream once the claim is granted.
+    pub send: Send,
+    /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's headers.
+    pub cross_origin: bool,
+    /// Set for an unauthenticated webhook event or a JSON-RPC request, whose replay must be checked or adapted.
+    pub recipient: Option<Recipient>,
+}
+
+/// How a guarded request is sent upstream. Latchkey's own headers are added later.
+#[derive(Debug)]
+pub enum Send {
+    /// The gateway sends the request with an HTTP call of its own.
+    Detached {
+        /// The headers to send upstream, including pseudo headers.
+        headers: Vec<(String, String)>,
+        /// The body.
+        body: Vec<u8>,
+    },
+    /// Envoy's router, which already has the request, forwards it.
+    Attached {
+        /// The request headers to remove before Envoy forwards the request.
+        remove: Vec<String>,
+    },
+}
+
+impl Guarded {
+    /// The memory of the request's body and headers, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        let sent = match &self.send {
+            Send::Detached { headers, body } => size_of(headers).saturating_add(body.len()),
+            Send::Attached { .. } => 0,
+        };
+        // `digests` holds a copy of a small request. Take the larger size, so that the request is not counted twice.
+        sent.max(self.digests.size()) as u64
+    }
+}
+
+/// Adds to `claim` the digests by which the server recognises a request that follows an HTTP redirect, or a
+/// webhook event with the same body. Does nothing if the claim already has them.
+pub(crate) fn add_deliveries(
+    claim: &mut Claim,
+    delivery: &Delivery,
+    recipient: Option<&Recipient>,
+    secrets: &[Secret],
+) {
+    if std::mem::take(&mut claim.omits_deliveries) {
+        claim.deliveries = delivery.signed(secrets);
+        claim.deliveries.extend(secrets.iter().filter_map(|secret| recipient?.signed_body(secret)));
+    }
+}
+
+pub(super) fn send(rule: &Rule, mut headers: Vec<(String, String)>, body: Vec<u8>) -> Send {
+    match rule.execute {
+        Execute::Detached { .. } => {
+            headers.retain(|(name, _)| {
+                is_pseudo(name) || forwarded(name, &rule.key) && !is_lookalike(name, rule)
+            });
+            Send::Detached { headers, body }
+        }
+        Execute::Attached => {
+            let mut remove: Vec<_> = headers.into_iter().map(|(name, _)| name).collect();
+            remove.retain(|name| !kept_attached(name, &rule.key) || is_lookalike(name, rule));
+            Send::Attached { remove }
+        }
+    }
+}
+
+/// Whether the upstream gets an idempotency key that the gateway derives, instead of the client's own.
+#[must_use]
+pub fn derives_key(rule: &Rule) -> bool {
+    match rule.key.upstream {
+        UpstreamKey::Derived | UpstreamKey::Operation => true,
+        UpstreamKey::Client => false,
+    }
+}
+
+/// Whether the rule also stops Envoy's retries of requests that it does not guard.
+#[must_use]
+pub fn strips_retries(rule: &Rule) -> bool {
+    match rule.unkeyed_retries {
+        UnkeyedRetries::Strip => true,
+        UnkeyedRetries::Keep => false,
+    }
+}
+
+fn is_pseudo(name: &str) -> bool {
+    matches!(name, ":method" | ":path" | ":authority" | ":scheme")
+}
