@@ -5,6 +5,7 @@
 
 mod arriving;
 mod bodies;
+mod deprecated;
 pub mod host;
 mod mailbox;
 mod metrics;

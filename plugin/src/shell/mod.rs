@@ -21,37 +21,37 @@ struct StreamShell(Stream);
 
 impl Context for RootShell {
     fn on_http_call_response(&mut self, token: u32, headers: usize, body_size: usize, _: usize) {
-        self.0.call_ended(token, headers, body_size);
+        self.0.on_http_call_response(token, headers, body_size);
     }
 
     fn on_grpc_stream_message(&mut self, token: u32, size: usize) {
-        self.0.message(token, size);
+        self.0.on_grpc_stream_message(token, size);
     }
 
     fn on_grpc_stream_close(&mut self, token: u32, status: u32) {
-        self.0.stream_closed(token, status);
+        self.0.on_grpc_stream_close(token, status);
     }
 
     fn on_done(&mut self) -> bool {
-        self.0.over()
+        self.0.on_done()
     }
 }
 
 impl RootContext for RootShell {
     fn on_configure(&mut self, _: usize) -> bool {
-        self.0.configure()
+        self.0.on_configure()
     }
 
     fn on_queue_ready(&mut self, queue: u32) {
-        self.0.woken(queue);
+        self.0.on_queue_ready(queue);
     }
 
     fn on_tick(&mut self) {
-        self.0.tick();
+        self.0.on_tick();
     }
 
     fn create_http_context(&self, id: u32) -> Option<Box<dyn HttpContext>> {
-        Some(Box::new(StreamShell(self.0.stream(id))))
+        Some(Box::new(StreamShell(self.0.create_http_context(id))))
     }
 
     fn get_type(&self) -> Option<ContextType> {
@@ -63,31 +63,31 @@ impl Context for StreamShell {}
 
 impl HttpContext for StreamShell {
     fn on_http_request_headers(&mut self, _: usize, end_of_stream: bool) -> Action {
-        action(self.0.request_headers(end_of_stream))
+        action(self.0.on_http_request_headers(end_of_stream))
     }
 
     fn on_http_request_body(&mut self, size: usize, end_of_stream: bool) -> Action {
-        action(self.0.request_body(size, end_of_stream))
+        action(self.0.on_http_request_body(size, end_of_stream))
     }
 
     fn on_http_request_trailers(&mut self, _: usize) -> Action {
-        action(self.0.request_trailers())
+        action(self.0.on_http_request_trailers())
     }
 
     fn on_http_response_headers(&mut self, _: usize, end_of_stream: bool) -> Action {
-        action(self.0.response_headers(end_of_stream))
+        action(self.0.on_http_response_headers(end_of_stream))
     }
 
     fn on_http_response_body(&mut self, size: usize, end_of_stream: bool) -> Action {
-        action(self.0.response_body(size, end_of_stream))
+        action(self.0.on_http_response_body(size, end_of_stream))
     }
 
     fn on_http_response_trailers(&mut self, _: usize) -> Action {
-        action(self.0.response_trailers())
+        action(self.0.on_http_response_trailers())
     }
 
     fn on_log(&mut self) {
-        self.0.over();
+        self.0.on_log();
     }
 }
 

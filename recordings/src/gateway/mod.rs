@@ -54,7 +54,7 @@ impl<'a> Gateway<'a> {
             ..MemoryHost::default()
         });
         let mut root = Root::new(ROOT, Rc::clone(&host) as Rc<_>);
-        root.configure();
+        root.on_configure();
         let (open, responses, running, ended, last_busy_us) = Default::default();
         let server = MemoryServer::new(began_us);
         Self { rules, host, root, server, open, responses, running, ended, began_us, last_busy_us }
@@ -68,10 +68,10 @@ impl<'a> Gateway<'a> {
         let data = StreamData { request, route_rule, ..StreamData::default() };
         self.host.streams.borrow_mut().insert(id, data);
         self.host.context.set(id);
-        let mut stream = self.root.stream(id);
-        let mut turn = stream.request_headers(size == 0);
+        let mut stream = self.root.create_http_context(id);
+        let mut turn = stream.on_http_request_headers(size == 0);
         if size > 0 {
-            turn = stream.request_body(size, true);
+            turn = stream.on_http_request_body(size, true);
         }
         self.open.insert(id, stream);
         if turn == Turn::Continue {
@@ -140,14 +140,14 @@ impl<'a> Gateway<'a> {
             }
         }
         self.host.context.set(ROOT);
-        self.root.tick();
+        self.root.on_tick();
         self.carry_messages();
     }
 
     fn carry_messages(&mut self) {
         while self.host.is_woken.get() || !self.host.outgoing.borrow().is_empty() {
             self.host.context.set(ROOT);
-            self.root.woken(0);
+            self.root.on_queue_ready(0);
             for outgoing in self.host.outgoing.take() {
                 match outgoing {
                     Outgoing::ToServer { token, is_batch, body } => {
@@ -177,7 +177,7 @@ impl<'a> Gateway<'a> {
         let (headers, size) = (response.headers.len(), response.body.len());
         self.host.call_response.replace(response);
         self.host.context.set(ROOT);
-        self.root.call_ended(token, headers, size);
+        self.root.on_http_call_response(token, headers, size);
     }
 
     /// Under an attached rule, the response comes on the client's own stream.
@@ -185,16 +185,16 @@ impl<'a> Gateway<'a> {
         let (Some(stream), size) = (self.open.get_mut(&id), response.body.len()) else { return };
         self.host.context.set(id);
         self.host.stream(|data| (data.response, data.code_details) = (response, "via_upstream"));
-        stream.response_headers(size == 0);
+        stream.on_http_response_headers(size == 0);
         if size > 0 {
-            stream.response_body(size, true);
+            stream.on_http_response_body(size, true);
         }
     }
 
     fn end(&mut self, id: u32) {
         let Some(mut stream) = self.open.remove(&id) else { return };
         self.host.context.set(id);
-        stream.over();
+        stream.on_log();
         self.responses.remove(&id);
         self.ended
             .extend(self.host.streams.borrow_mut().remove(&id).map(|data| (id, data.handling)));

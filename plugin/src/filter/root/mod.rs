@@ -75,7 +75,7 @@ impl Root {
     }
 
     /// Reads the configuration. Returns false if it is invalid.
-    pub fn configure(&mut self) -> bool {
+    pub fn on_configure(&mut self) -> bool {
         let json = self.host.buffer(Buffer::Configuration, CONFIGURATION_BYTES_MAX);
         let started = Running::start(self.id, Rc::clone(&self.host), &json);
         publish_rejection(self.host.as_ref(), started.is_err().then_some(json.as_slice()));
@@ -92,14 +92,14 @@ impl Root {
     }
 
     /// Handles the end of the filter's HTTP call to the server or to an upstream.
-    pub fn call_ended(&mut self, token: u32, headers: usize, body_size: usize) {
+    pub fn on_http_call_response(&mut self, token: u32, headers: usize, body_size: usize) {
         if let Some(running) = &mut self.running {
             running.call_ended(token, headers, body_size);
         }
     }
 
     /// A message has arrived on a stream to the server.
-    pub fn message(&mut self, token: u32, size: usize) {
+    pub fn on_grpc_stream_message(&mut self, token: u32, size: usize) {
         let Some(running) = &mut self.running else { return };
         let message = self.host.buffer(Buffer::Message, size);
         // Treat a truncated message as unreadable.
@@ -110,7 +110,7 @@ impl Root {
     }
 
     /// A stream to the server has ended, with this gRPC status.
-    pub fn stream_closed(&mut self, token: u32, status: u32) {
+    pub fn on_grpc_stream_close(&mut self, token: u32, status: u32) {
         if let Some(running) = &mut self.running
             && let Some(call) = running.state_streams.closed(self.host.as_ref(), token, status)
         {
@@ -119,7 +119,7 @@ impl Root {
     }
 
     /// Handles the inputs that HTTP streams have queued for the root context.
-    pub fn woken(&mut self, queue: u32) {
+    pub fn on_queue_ready(&mut self, queue: u32) {
         // Discard all wake-up messages: this one callback handles every input that HTTP streams have queued.
         while self.host.dequeue(queue) {}
         if let Some(running) = &mut self.running {
@@ -128,7 +128,7 @@ impl Root {
     }
 
     /// Handles Envoy's periodic timer: checks deadlines and gRPC streams, and sends background reports.
-    pub fn tick(&mut self) {
+    pub fn on_tick(&mut self) {
         if let Some(running) = &mut self.running {
             let (cluster, token) = (&running.shared.config.state.cluster, running.token.as_deref());
             let late = running.state_streams.tick(self.host.as_ref(), cluster, token);
@@ -145,13 +145,13 @@ impl Root {
     }
 
     /// Starts draining, because the configuration is being replaced. Returns false while work is in flight.
-    pub fn over(&mut self) -> bool {
+    pub fn on_done(&mut self) -> bool {
         self.running.as_mut().is_none_or(Running::drain)
     }
 
     /// The context of a new stream.
     #[must_use]
-    pub fn stream(&self, id: u32) -> Stream {
+    pub fn create_http_context(&self, id: u32) -> Stream {
         let shared = self.running.as_ref().map(|running| Rc::clone(&running.shared));
         Stream::new(id, Rc::clone(&self.host), shared)
     }

@@ -7,7 +7,7 @@ use crate::filter::shared::{RequestState, Sent};
 impl Stream {
     /// The stream is over. If the filter has not answered it, its client has hung up, or Envoy has
     /// answered.
-    pub fn over(&mut self) {
+    pub fn on_log(&mut self) {
         let Some(shared) = self.shared.clone() else { return };
         self.uncount_body();
         if let StreamState::Choosing(_) = self.state {

@@ -22,7 +22,7 @@ use crate::responses::{self, Reader};
 
 impl Stream {
     /// The request's headers are here.
-    pub fn request_headers(&mut self, end_of_stream: bool) -> Turn {
+    pub fn on_http_request_headers(&mut self, end_of_stream: bool) -> Turn {
         let Some(shared) = self.shared.clone() else {
             return self.reject(&responses::overloaded(Backoff::default()), None);
         };
@@ -155,7 +155,7 @@ impl Stream {
         }
         self.state = StreamState::Buffering { plan, cluster, size: 0 };
         if buffered > 0 {
-            self.request_body(buffered, end_of_stream)
+            self.on_http_request_body(buffered, end_of_stream)
         } else if end_of_stream {
             self.submit()
         } else {
@@ -179,7 +179,7 @@ impl Stream {
     }
 
     /// More of the request's body is here: `size` bytes in all.
-    pub fn request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
+    pub fn on_http_request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
         self.uncount_body();
         match (&mut self.state, &self.shared) {
             (StreamState::Passed | StreamState::Bypassed | StreamState::Observed { .. }, _) => {
@@ -234,7 +234,7 @@ impl Stream {
     }
 
     /// The request's trailers are here. They end the body without another body callback.
-    pub fn request_trailers(&mut self) -> Turn {
+    pub fn on_http_request_trailers(&mut self) -> Turn {
         self.uncount_body();
         match (&self.state, &self.shared) {
             (StreamState::Passed | StreamState::Bypassed | StreamState::Observed { .. }, _) => {

@@ -13,7 +13,7 @@ use crate::responses;
 
 impl Stream {
     /// The response's headers are here.
-    pub fn response_headers(&mut self, end_of_stream: bool) -> Turn {
+    pub fn on_http_response_headers(&mut self, end_of_stream: bool) -> Turn {
         if let (StreamState::Submitted, Some(shared)) = (&self.state, self.shared.clone()) {
             match shared.request_state(self.id) {
                 Some(RequestState::Sent(sent)) => return self.respond(sent, end_of_stream),
@@ -107,7 +107,7 @@ impl Stream {
     }
 
     /// More of the response's body is here: `size` bytes in all.
-    pub fn response_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
+    pub fn on_http_response_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
         match (&mut self.state, &self.shared) {
             (StreamState::Responding { sent, answer }, Some(_)) => {
                 answer.size = size;
@@ -142,7 +142,7 @@ impl Stream {
     }
 
     /// The response's trailers are here. They end the body without another body callback.
-    pub fn response_trailers(&mut self) -> Turn {
+    pub fn on_http_response_trailers(&mut self) -> Turn {
         match self.state {
             StreamState::Responding { .. } => self.pause_response(),
             StreamState::Streaming { .. } => self.copy(0, true),

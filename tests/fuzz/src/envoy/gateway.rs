@@ -62,7 +62,7 @@ impl Gateway {
         *self.envoy.configuration.borrow_mut() = self.setup.json.to_string().into_bytes();
         self.envoy.roots.borrow_mut().insert(id, RootModel::default());
         let mut root = Root::new(id, Rc::clone(&self.envoy) as Rc<_>);
-        let taken = self.envoy.enter(Running::Root(id), || root.configure());
+        let taken = self.envoy.enter(Running::Root(id), || root.on_configure());
         if taken {
             self.roots.insert(id, root);
             self.newest = id;
@@ -82,7 +82,7 @@ impl Gateway {
             if id == newest || is_done || has_streams(id) {
                 continue;
             }
-            let over = envoy.enter(Running::Root(id), || root.over());
+            let over = envoy.enter(Running::Root(id), || root.on_done());
             if let Some(model) = envoy.roots.borrow_mut().get_mut(&id) {
                 (model.owes_done, model.done) = (!over, over);
             }
@@ -136,11 +136,11 @@ impl Gateway {
     pub fn open(&mut self, model: Model, whole: bool) -> u32 {
         let root = &self.roots[&self.newest];
         let id = self.envoy.fresh_id();
-        let stream = root.stream(id);
+        let stream = root.create_http_context(id);
         let model = Model { root: self.newest, request_is_whole: whole, ..model };
         self.envoy.streams.borrow_mut().insert(id, model);
         self.streams.insert(id, stream);
-        if let Some(turn) = self.stream(id, |stream| stream.request_headers(whole)) {
+        if let Some(turn) = self.stream(id, |stream| stream.on_http_request_headers(whole)) {
             self.model(id, |model| model.request_turn(turn));
         }
         self.settle_acts();
@@ -155,7 +155,7 @@ impl Gateway {
             model.body.len() - model.held
         });
         let Some(size) = size else { return };
-        if let Some(turn) = self.stream(id, |stream| stream.request_body(size, end)) {
+        if let Some(turn) = self.stream(id, |stream| stream.on_http_request_body(size, end)) {
             self.model(id, |model| model.request_turn(turn));
         }
         self.settle_acts();
@@ -164,7 +164,7 @@ impl Gateway {
     /// Trailers.
     pub fn end_of_request(&mut self, id: u32) {
         self.model(id, |model| model.request_is_whole = true);
-        if let Some(turn) = self.stream(id, Stream::request_trailers) {
+        if let Some(turn) = self.stream(id, Stream::on_http_request_trailers) {
             self.model(id, |model| model.request_turn(turn));
         }
         self.settle_acts();
@@ -206,7 +206,7 @@ impl Gateway {
             model.attempts = *attempts;
             model.response_is_whole = whole;
         });
-        self.response_turn(id, |stream| stream.response_headers(whole));
+        self.response_turn(id, |stream| stream.on_http_response_headers(whole));
         if whole {
             return;
         }
@@ -226,11 +226,11 @@ impl Gateway {
                 model.response_body.len()
             });
             let Some(size) = size else { return };
-            self.response_turn(id, |stream| stream.response_body(size, last));
+            self.response_turn(id, |stream| stream.on_http_response_body(size, last));
         }
         if trailers {
             self.model(id, |model| model.response_is_whole = true);
-            self.response_turn(id, Stream::response_trailers);
+            self.response_turn(id, Stream::on_http_response_trailers);
         }
     }
 
@@ -250,7 +250,7 @@ impl Gateway {
 
     fn end_stream(&mut self, id: u32) {
         let Some(mut stream) = self.streams.remove(&id) else { return };
-        self.envoy.enter(Running::Log(id), || stream.over());
+        self.envoy.enter(Running::Log(id), || stream.on_log());
         let model = self.envoy.streams.borrow_mut().remove(&id);
         if let Some(model) = model {
             model.check_answer();
@@ -289,7 +289,7 @@ impl Gateway {
             waiting.map(|(id, root)| (*id, root.queue)).collect()
         };
         for (id, queue) in waiting {
-            self.root(id, |root| root.woken(queue));
+            self.root(id, |root| root.on_queue_ready(queue));
         }
     }
 
@@ -315,7 +315,7 @@ impl Gateway {
         let pairs = answer.pairs(self.setup.manner);
         let (count, size) = (pairs.len(), answer.body.len());
         *self.envoy.ended.borrow_mut() = (pairs, answer.body.clone());
-        self.root(call.root, |root| root.call_ended(token, count, size));
+        self.root(call.root, |root| root.on_http_call_response(token, count, size));
         *self.envoy.ended.borrow_mut() = (Pairs::new(), Vec::new());
     }
 
@@ -329,7 +329,7 @@ impl Gateway {
         self.tick_state_streams();
         let roots: Vec<u32> = self.roots.keys().copied().collect();
         for id in roots {
-            self.root(id, Root::tick);
+            self.root(id, Root::on_tick);
         }
     }
 
@@ -357,11 +357,11 @@ impl Gateway {
     fn comes_by(&mut self, id: u32, depth: usize) {
         let body = self.model(id, |model| model.answer.as_ref().map(|it| it.body.len())).flatten();
         let Some(size) = body else { return self.act(depth) };
-        let turn = self.stream(id, |stream| stream.response_headers(size == 0));
+        let turn = self.stream(id, |stream| stream.on_http_response_headers(size == 0));
         self.act(depth);
         assert_ne!(turn, Some(Turn::Pause), "it would stay paused");
         if size > 0 {
-            let turn = self.stream(id, |stream| stream.response_body(size, true));
+            let turn = self.stream(id, |stream| stream.on_http_response_body(size, true));
             self.act(depth);
             assert_ne!(turn, Some(Turn::Pause), "it would stay paused");
         }

@@ -67,7 +67,7 @@ impl Gateway {
     fn message(&mut self, token: u32, status: u16, body: &[u8], next: Next) {
         let Some(root) = self.set_next(token, Next::Receiving) else { return };
         self.envoy.ended.borrow_mut().1 = [&status.to_be_bytes(), body].concat();
-        self.root(root, |root| root.message(token, body.len() + 2));
+        self.root(root, |root| root.on_grpc_stream_message(token, body.len() + 2));
         if self.envoy.state_streams.borrow()[&token].next == Next::Receiving {
             self.set_next(token, next);
         }
@@ -75,7 +75,7 @@ impl Gateway {
 
     fn close(&mut self, token: u32) {
         let Some(root) = self.set_next(token, Next::End) else { return };
-        self.root(root, |root| root.stream_closed(token, UNAVAILABLE));
+        self.root(root, |root| root.on_grpc_stream_close(token, UNAVAILABLE));
         assert!(
             !self.envoy.state_streams.borrow().contains_key(&token),
             "Envoy keeps a dead pointer"
