@@ -19,7 +19,8 @@ pub(super) struct Arriving {
 impl Arriving {
     /// Counts the `bytes` of an incomplete request body of `client`. Returns false if that exceeds a memory limit.
     pub(super) fn add(&self, client: &str, bytes: usize, limits: &Limits) -> bool {
-        self.ledger.try_borrow_mut().is_ok_and(|mut it| it.add(client, bytes as u64, limits))
+        let Ok(mut ledger) = self.ledger.try_borrow_mut() else { return false };
+        ledger.add(client, bytes as u64, limits)
     }
 
     /// Stops counting the `bytes` of an incomplete request body of `client`.

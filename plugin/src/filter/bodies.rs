@@ -6,24 +6,24 @@
 
 use std::cell::{Cell, RefCell};
 
-use super::host::Host;
+use super::host::{Host, integer_property};
 
 /// The most requests that are watched at once for a body that Envoy withholds from the filter.
 const WATCHED_MAX: usize = 1024;
 
 /// How long to wait for body bytes that Envoy has received, before they count as withheld from the
 /// filter. Earlier filters may hold a body while it arrives.
-const PATIENCE_US: u64 = 2_000_000;
+const WITHHELD_AFTER_US: u64 = 2_000_000;
 
 /// How long requests are rejected immediately after Envoy has withheld a body from the filter. Then
 /// one request is admitted as a probe.
-const REJECTED_US: u64 = 10_000_000;
+const REJECT_FOR_US: u64 = 10_000_000;
 
 /// Tracks whether Envoy hands request bodies to the filter.
 #[derive(Default)]
-pub(super) struct Bodies {
+pub(super) struct BodyWatchdog {
     /// Set once any body has reached the filter, which proves that Envoy does not withhold them.
-    come: Cell<bool>,
+    has_seen_body: Cell<bool>,
     watched: RefCell<Vec<Watched>>,
     rejected_until_us: Cell<u64>,
 }
@@ -35,64 +35,100 @@ struct Watched {
     /// The bytes of the request that Envoy had received at the last check.
     bytes: u64,
     /// When a check last found that Envoy had received more bytes of the request.
-    more_since_us: Option<u64>,
+    last_growth_us: Option<u64>,
 }
 
-// === impl Bodies ===
+/// A request whose body Envoy withholds from the filter.
+pub(super) struct WithheldBody {
+    pub(super) stream: u32,
+    /// The index of the request's rule.
+    pub(super) rule: usize,
+}
 
-impl Bodies {
-    /// Starts watching for the active stream's request body. Returns true if Envoy will withhold it from the filter.
-    pub(super) fn expect(&self, host: &dyn Host, stream: u32, rule: usize) -> bool {
-        if self.come.get() {
-            return false;
+/// Envoy does not hand request bodies to the filter.
+pub(super) struct BodiesUnavailable;
+
+// === impl BodyWatchdog ===
+
+impl BodyWatchdog {
+    /// Starts watching for the active stream's request body. Fails if Envoy will withhold it from the filter.
+    pub(super) fn watch(
+        &self,
+        host: &dyn Host,
+        stream: u32,
+        rule: usize,
+    ) -> Result<(), BodiesUnavailable> {
+        if self.has_seen_body.get() {
+            return Ok(());
         }
-        let Ok(mut watched) = self.watched.try_borrow_mut() else { return false };
-        let until_us = self.rejected_until_us.get();
-        if until_us > 0 && (!watched.is_empty() || host.now_us() < until_us) {
-            return true;
+        let Ok(mut watched) = self.watched.try_borrow_mut() else { return Ok(()) };
+
+        // After a withheld body, reject all requests for a while, and then all but one probe.
+        let rejected_until_us = self.rejected_until_us.get();
+        let has_withheld = rejected_until_us > 0;
+        if has_withheld && (!watched.is_empty() || host.now_us() < rejected_until_us) {
+            return Err(BodiesUnavailable);
         }
+
         if watched.len() < WATCHED_MAX {
-            watched.push(Watched { stream, rule, bytes: received(host), more_since_us: None });
+            watched.push(Watched { stream, rule, bytes: received(host), last_growth_us: None });
         }
-        false
+        Ok(())
     }
 
     /// Notes that a request body has reached the filter, and stops watching for withheld bodies.
-    pub(super) fn came(&self) {
-        if !self.come.replace(true) {
+    pub(super) fn note_body_arrived(&self) {
+        if !self.has_seen_body.replace(true) {
             self.watched.take();
         }
     }
 
-    /// The streams whose request bodies Envoy withholds from the filter, with their rules. Changes the active context.
-    pub(super) fn withheld(&self, host: &dyn Host) -> Vec<(u32, usize)> {
+    /// Takes the requests whose bodies Envoy withholds from the filter. Changes the active context.
+    pub(super) fn take_withheld(&self, host: &dyn Host) -> Vec<WithheldBody> {
         let Ok(mut watched) = self.watched.try_borrow_mut() else { return Vec::new() };
         if watched.is_empty() {
             return Vec::new();
         }
+
         let now_us = host.now_us();
-        watched.retain_mut(|it| {
-            let is_here = host.set_effective_context(it.stream);
-            let bytes = if is_here { received(host) } else { 0 };
-            if bytes > it.bytes {
-                (it.bytes, it.more_since_us) = (bytes, Some(now_us));
-            }
-            is_here
-        });
-        let is_due = |it: &mut Watched| {
-            it.more_since_us.is_some_and(|since| now_us.saturating_sub(since) > PATIENCE_US)
-        };
-        let withheld: Vec<_> =
-            watched.extract_if(.., is_due).map(|it| (it.stream, it.rule)).collect();
+        watched.retain_mut(|request| request.refresh(host, now_us));
+
+        let withheld: Vec<_> = watched
+            .extract_if(.., |request| request.is_withheld(now_us))
+            .map(|Watched { stream, rule, .. }| WithheldBody { stream, rule })
+            .collect();
         if !withheld.is_empty() {
-            self.rejected_until_us.set(now_us.saturating_add(REJECTED_US));
+            self.rejected_until_us.set(now_us.saturating_add(REJECT_FOR_US));
         }
         withheld
     }
 }
 
+// === impl Watched ===
+
+impl Watched {
+    /// Checks whether Envoy has received more of the request. Returns false if its stream is gone.
+    /// Changes the active context.
+    fn refresh(&mut self, host: &dyn Host, now_us: u64) -> bool {
+        if !host.set_effective_context(self.stream) {
+            return false;
+        }
+
+        let bytes = received(host);
+        if bytes > self.bytes {
+            self.bytes = bytes;
+            self.last_growth_us = Some(now_us);
+        }
+        true
+    }
+
+    fn is_withheld(&self, now_us: u64) -> bool {
+        self.last_growth_us
+            .is_some_and(|since_us| now_us.saturating_sub(since_us) > WITHHELD_AFTER_US)
+    }
+}
+
 /// How many bytes Envoy has received of the active stream's request.
 pub(super) fn received(host: &dyn Host) -> u64 {
-    let size = host.property(&["request", "total_size"]);
-    size.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?))).unwrap_or(0)
+    integer_property(host, &["request", "total_size"]).unwrap_or(0)
 }

@@ -60,13 +60,33 @@ pub enum Turn {
 }
 
 /// Splits a response's header map into its status, and its headers without pseudo headers.
-pub(super) fn response(map: Vec<(Vec<u8>, Vec<u8>)>) -> (Option<u16>, Vec<(String, Vec<u8>)>) {
-    let status = map.iter().find(|(name, _)| name == b":status");
-    let status = status.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
-    // Envoy's header names are ASCII, so this drops no header.
-    let text = |(name, value)| Some((String::from_utf8(name).ok()?, value));
-    let headers = map.into_iter().filter(|(name, _)| !name.starts_with(b":")).filter_map(text);
-    (status, headers.collect())
+pub(super) fn split_response(
+    map: Vec<(Vec<u8>, Vec<u8>)>,
+) -> (Option<u16>, Vec<(String, Vec<u8>)>) {
+    let status = map
+        .iter()
+        .find(|(name, _)| name == b":status")
+        .and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
+
+    // Envoy's header names are ASCII, so the conversion to text drops no header.
+    let headers = map
+        .into_iter()
+        .filter(|(name, _)| !name.starts_with(b":"))
+        .filter_map(|(name, value)| Some((String::from_utf8(name).ok()?, value)))
+        .collect();
+
+    (status, headers)
+}
+
+/// Up to `size` bytes of a buffer. Does not call Envoy if `size` is 0.
+pub(super) fn read_buffer(host: &dyn Host, buffer: Buffer, size: usize) -> Vec<u8> {
+    if size == 0 { Vec::new() } else { host.buffer(buffer, size) }
+}
+
+/// Reads an attribute that is an integer. Envoy encodes it as eight bytes, little-endian.
+pub(super) fn integer_property(host: &dyn Host, path: &[&str]) -> Option<u64> {
+    let bytes = host.property(path)?;
+    Some(u64::from_le_bytes(bytes.try_into().ok()?))
 }
 
 /// Envoy, as a filter sees it. Functions return failures and never panic.

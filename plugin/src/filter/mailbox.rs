@@ -11,16 +11,16 @@ use super::host::Host;
 use crate::engine::Input;
 
 /// The queue of inputs from a worker's HTTP streams to its root context.
-#[derive(Default)]
 pub(super) struct Mailbox {
     inputs: RefCell<VecDeque<Input>>,
-    queue: Cell<Option<u32>>,
-    woken: Cell<bool>,
+    queue: Option<u32>,
+    /// Whether a callback of the root context is already scheduled.
+    is_wake_pending: Cell<bool>,
 }
 
 impl Mailbox {
-    pub(super) fn set_queue(&self, queue: Option<u32>) {
-        self.queue.set(queue);
+    pub(super) fn new(queue: Option<u32>) -> Self {
+        Self { inputs: RefCell::default(), queue, is_wake_pending: Cell::new(false) }
     }
 
     pub(super) fn put(&self, host: &dyn Host, input: Input) {
@@ -32,17 +32,17 @@ impl Mailbox {
 
     /// Schedules a callback of the root context. If that fails, the root's next tick empties the mailbox.
     pub(super) fn wake(&self, host: &dyn Host) {
-        if !self.woken.get()
-            && let Some(queue) = self.queue.get()
+        if !self.is_wake_pending.get()
+            && let Some(queue) = self.queue
         {
-            self.woken.set(host.enqueue(queue));
+            self.is_wake_pending.set(host.enqueue(queue));
         }
     }
 
     /// Removes and returns all inputs that HTTP streams have queued for the engine, oldest first.
     pub(super) fn take(&self) -> VecDeque<Input> {
-        self.woken.set(false);
-        let taken = self.inputs.try_borrow_mut().map(|mut inputs| std::mem::take(&mut *inputs));
-        taken.unwrap_or_default()
+        self.is_wake_pending.set(false);
+        let Ok(mut inputs) = self.inputs.try_borrow_mut() else { return VecDeque::new() };
+        std::mem::take(&mut *inputs)
     }
 }

@@ -16,6 +16,7 @@ use crate::metric::{
 
 pub(super) struct Metrics {
     host: Rc<dyn Host>,
+    /// Each counter, with its id in Envoy.
     counters: Vec<(Metric, u32)>,
     in_flight: Gauge,
     listening: Gauge,
@@ -33,11 +34,15 @@ struct Gauge {
 
 impl Metrics {
     pub(super) fn define(host: Rc<dyn Host>) -> Self {
-        let counter = |metric: Metric| {
-            host.define_metric(MetricType::Counter, metric.name()).map(|id| (metric, id))
-        };
+        let counters = Metric::ALL
+            .into_iter()
+            .filter_map(|metric| {
+                Some((metric, host.define_metric(MetricType::Counter, metric.name())?))
+            })
+            .collect();
+
         Self {
-            counters: Metric::ALL.into_iter().filter_map(counter).collect(),
+            counters,
             in_flight: Gauge::define(host.as_ref(), EXECUTIONS_IN_FLIGHT),
             listening: Gauge::define(host.as_ref(), EXECUTIONS_LISTENING),
             reporting: Gauge::define(host.as_ref(), WORKERS_REPORTING),
@@ -52,11 +57,11 @@ impl Metrics {
         self.add(metric, 1);
     }
 
-    pub(super) fn add(&self, metric: Metric, n: usize) {
-        if let Some((_, id)) = self.counters.iter().find(|(it, _)| *it == metric)
-            && n > 0
+    pub(super) fn add(&self, metric: Metric, count: usize) {
+        if let Some((_, id)) = self.counters.iter().find(|(counter, _)| *counter == metric)
+            && count > 0
         {
-            self.host.add(*id, i64::try_from(n).unwrap_or(i64::MAX));
+            self.host.add(*id, i64::try_from(count).unwrap_or(i64::MAX));
         }
     }
 
@@ -74,7 +79,7 @@ impl Metrics {
     }
 
     /// Sets this root context's share of the gauges of requests in flight, and of those that wait for a late response.
-    pub(super) fn executions(&self, in_flight: usize, listening: usize) {
+    pub(super) fn set_executions(&self, in_flight: usize, listening: usize) {
         self.in_flight.set(self.host.as_ref(), in_flight);
         self.listening.set(self.host.as_ref(), listening);
     }

@@ -3,9 +3,11 @@
 //! A stream reads its request and puts it into the worker's mailbox. The root context owns the
 //! engine and all calls. It answers streams, or lets their requests and responses continue.
 
+mod access_log;
 mod arriving;
 mod bodies;
 mod deprecated;
+mod headers;
 pub mod host;
 mod mailbox;
 mod metrics;

@@ -12,7 +12,7 @@ use super::metrics::Metrics;
 use crate::metric::Metric;
 
 /// The capacity of each queue of unsent reports for the server, such as those about requests in observe mode.
-const WAITING_MAX: usize = 4096;
+const QUEUED_MAX: usize = 4096;
 /// The most reports of one kind, such as those about requests in observe mode, in one call to the server.
 const CALL_MAX: usize = 1000;
 
@@ -28,7 +28,7 @@ const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// A worker's unsent background reports: about requests in observe mode, webhook events and waiting duplicates.
 #[derive(Default)]
 pub(super) struct Observations {
-    waiting: RefCell<Vec<Queued>>,
+    observed: RefCell<Vec<Queued>>,
     refused_events: RefCell<Vec<Queued>>,
     differing_events: RefCell<Vec<Queued>>,
     waited: RefCell<Vec<Waited>>,
@@ -44,26 +44,28 @@ struct Queued {
 }
 
 /// A copy of a body that streams through the filter. It counts towards [`COPIED_BYTES_MAX`] until it is dropped.
-pub(super) struct Copied {
+pub(super) struct BodyCopy {
     pub(super) bytes: Vec<u8>,
-    all: Rc<Cell<usize>>,
+    /// The bytes of all of this worker's copies.
+    total_bytes: Rc<Cell<usize>>,
 }
 
 // === impl Observations ===
 
 impl Observations {
-    pub(super) fn put(&self, metrics: &Metrics, at_us: u64, observation: Observation) {
+    /// Queues the report about a request in observe mode.
+    pub(super) fn push_observed(&self, metrics: &Metrics, at_us: u64, report: Observation) {
         metrics.count(Metric::Observed);
-        match self.waiting.try_borrow_mut() {
-            Ok(mut waiting) if waiting.len() < WAITING_MAX => {
-                waiting.push(Queued { at_us, report: observation })
+        match self.observed.try_borrow_mut() {
+            Ok(mut observed) if observed.len() < QUEUED_MAX => {
+                observed.push(Queued { at_us, report })
             }
-            Ok(_) | Err(_) => self.lose(metrics, &observation.rule),
+            Ok(_) | Err(_) => self.count_lost(metrics, &report.rule),
         }
     }
 
     /// Counts a dropped observe-mode report of `rule`. The next call sends the count to the server.
-    pub(super) fn lose(&self, metrics: &Metrics, rule: &str) {
+    pub(super) fn count_lost(&self, metrics: &Metrics, rule: &str) {
         metrics.count(Metric::Unreported);
         self.add_lost(rule, 1);
     }
@@ -75,27 +77,25 @@ impl Observations {
         }
     }
 
-    pub(super) fn refuse(&self, metrics: &Metrics, at_us: u64, event: Observation) {
-        queue(&self.refused_events, metrics, Queued { at_us, report: event });
+    /// Reports a webhook event that the gateway has rejected permanently.
+    pub(super) fn push_refused_event(&self, metrics: &Metrics, at_us: u64, event: Observation) {
+        push(&self.refused_events, metrics, Queued { at_us, report: event });
     }
 
     /// Reports a webhook event that got the replay of an earlier delivery with a different body.
-    pub(super) fn differs(&self, metrics: &Metrics, at_us: u64, event: Observation) {
-        queue(&self.differing_events, metrics, Queued { at_us, report: event });
+    pub(super) fn push_differing_event(&self, metrics: &Metrics, at_us: u64, event: Observation) {
+        push(&self.differing_events, metrics, Queued { at_us, report: event });
     }
 
-    pub(super) fn waited(&self, metrics: &Metrics, waited: Waited) {
-        queue(&self.waited, metrics, waited);
+    pub(super) fn push_waited(&self, metrics: &Metrics, waited: Waited) {
+        push(&self.waited, metrics, waited);
     }
 
     /// Whether a whole call's worth of reports is queued.
     pub(super) fn fills_a_call(&self) -> bool {
-        let has = |queue: &RefCell<Vec<Queued>>| {
-            queue.try_borrow().is_ok_and(|queue| queue.len() >= CALL_MAX)
-        };
-        has(&self.waiting)
-            || has(&self.differing_events)
-            || self.waited.try_borrow().is_ok_and(|waited| waited.len() >= WAITED_CALL_MAX)
+        has_at_least(&self.observed, CALL_MAX)
+            || has_at_least(&self.differing_events, CALL_MAX)
+            || has_at_least(&self.waited, WAITED_CALL_MAX)
     }
 
     pub(super) fn has_lost(&self) -> bool {
@@ -104,81 +104,108 @@ impl Observations {
 
     /// Takes the oldest reports of each kind, as many as fit in one call.
     pub(super) fn take(&self, now_us: u64) -> wire::Observations {
-        let with_age = |Queued { at_us, report }| Observation {
-            ago_us: now_us.saturating_sub(at_us),
-            ..report
-        };
-        let oldest = |queue, max| first(queue, max).into_iter().map(with_age).collect();
-        let mut bytes = 0_usize;
-        let fits = |queued: &&Queued| {
-            bytes = bytes.saturating_add(queued.report.encoded_len());
-            bytes <= CALL_BYTES_MAX
-        };
-        let fitting = self
-            .waiting
-            .try_borrow()
-            .map_or(0, |waiting| waiting.iter().take(CALL_MAX).take_while(fits).count());
+        // Take at least one report, so that an oversized one cannot block the queue.
+        let observed_max = self.count_fitting_observed().max(1);
         wire::Observations {
-            observations: oldest(&self.waiting, fitting.max(1)),
-            refusals: oldest(&self.refused_events, CALL_MAX),
-            waited: first(&self.waited, WAITED_CALL_MAX),
-            differing_events: oldest(&self.differing_events, CALL_MAX),
+            observations: take_with_ages(&self.observed, observed_max, now_us),
+            refusals: take_with_ages(&self.refused_events, CALL_MAX, now_us),
+            waited: take_oldest(&self.waited, WAITED_CALL_MAX),
+            differing_events: take_with_ages(&self.differing_events, CALL_MAX, now_us),
             lost: self.lost.take(),
             ..wire::Observations::default()
         }
     }
 
+    /// How many of the oldest observe-mode reports fit in one call.
+    fn count_fitting_observed(&self) -> usize {
+        let Ok(observed) = self.observed.try_borrow() else { return 0 };
+
+        let mut bytes = 0_usize;
+        for (index, queued) in observed.iter().take(CALL_MAX).enumerate() {
+            bytes = bytes.saturating_add(queued.report.encoded_len());
+            if bytes > CALL_BYTES_MAX {
+                return index;
+            }
+        }
+        observed.len().min(CALL_MAX)
+    }
+
     /// Counts the reports of a call that will not be sent again.
     pub(super) fn give_up(&self, metrics: &Metrics, call: &wire::Observations) {
-        call.observations.iter().for_each(|observation| self.lose(metrics, &observation.rule));
-        call.lost.iter().for_each(|(rule, count)| self.add_lost(rule, *count));
+        for observation in &call.observations {
+            self.count_lost(metrics, &observation.rule);
+        }
+        for (rule, count) in &call.lost {
+            self.add_lost(rule, *count);
+        }
         for count in [call.refusals.len(), call.waited.len(), call.differing_events.len()] {
             metrics.add(Metric::Unreported, count);
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        [&self.waiting, &self.refused_events, &self.differing_events]
-            .iter()
-            .all(|it| it.try_borrow().is_ok_and(|it| it.is_empty()))
-            && self.waited.try_borrow().is_ok_and(|it| it.is_empty())
+        is_empty(&self.observed)
+            && is_empty(&self.refused_events)
+            && is_empty(&self.differing_events)
+            && is_empty(&self.waited)
     }
 
-    pub(super) fn copy(&self) -> Copied {
-        Copied { bytes: Vec::new(), all: Rc::clone(&self.copied_bytes) }
+    pub(super) fn new_body_copy(&self) -> BodyCopy {
+        BodyCopy { bytes: Vec::new(), total_bytes: Rc::clone(&self.copied_bytes) }
     }
 }
 
-fn queue<T>(reports: &RefCell<Vec<T>>, metrics: &Metrics, report: T) {
+/// Queues `report`, or counts it as unreported if the queue is full.
+fn push<T>(reports: &RefCell<Vec<T>>, metrics: &Metrics, report: T) {
     match reports.try_borrow_mut() {
-        Ok(mut reports) if reports.len() < WAITING_MAX => reports.push(report),
+        Ok(mut reports) if reports.len() < QUEUED_MAX => reports.push(report),
         Ok(_) | Err(_) => metrics.count(Metric::Unreported),
     }
 }
 
-fn first<T>(reports: &RefCell<Vec<T>>, max: usize) -> Vec<T> {
+fn take_oldest<T>(reports: &RefCell<Vec<T>>, max: usize) -> Vec<T> {
     let Ok(mut reports) = reports.try_borrow_mut() else { return Vec::new() };
     let count = reports.len().min(max);
     reports.drain(..count).collect()
 }
 
-// === impl Copied ===
+/// Takes the `max` oldest reports, and sets the age that each has at `now_us`.
+fn take_with_ages(reports: &RefCell<Vec<Queued>>, max: usize, now_us: u64) -> Vec<Observation> {
+    take_oldest(reports, max)
+        .into_iter()
+        .map(|Queued { at_us, report }| Observation {
+            ago_us: now_us.saturating_sub(at_us),
+            ..report
+        })
+        .collect()
+}
 
-impl Copied {
+fn has_at_least<T>(reports: &RefCell<Vec<T>>, count: usize) -> bool {
+    reports.try_borrow().is_ok_and(|reports| reports.len() >= count)
+}
+
+fn is_empty<T>(reports: &RefCell<Vec<T>>) -> bool {
+    reports.try_borrow().is_ok_and(|reports| reports.is_empty())
+}
+
+// === impl BodyCopy ===
+
+impl BodyCopy {
     /// Appends a chunk to the body's copy. Returns false if that would exceed the worker's limit for body copies.
-    pub(super) fn add(&mut self, part: &[u8]) -> bool {
-        let all = self.all.get().saturating_add(part.len());
-        let fits = all <= COPIED_BYTES_MAX;
-        if fits {
-            self.all.set(all);
-            self.bytes.extend_from_slice(part);
+    pub(super) fn try_append(&mut self, chunk: &[u8]) -> bool {
+        let total_bytes = self.total_bytes.get().saturating_add(chunk.len());
+        if total_bytes > COPIED_BYTES_MAX {
+            return false;
         }
-        fits
+
+        self.total_bytes.set(total_bytes);
+        self.bytes.extend_from_slice(chunk);
+        true
     }
 }
 
-impl Drop for Copied {
+impl Drop for BodyCopy {
     fn drop(&mut self) {
-        self.all.set(self.all.get().saturating_sub(self.bytes.len()));
+        self.total_bytes.set(self.total_bytes.get().saturating_sub(self.bytes.len()));
     }
 }

@@ -10,7 +10,6 @@ use std::rc::Rc;
 use latchkey_core::config::{ClientName, Config};
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::request::misses::{MissCounts, Missed, Reason, keep_leading};
-
 use latchkey_core::wire::state_v1::{MissCount, ResultCount, ResultReport};
 
 use super::host::{Host, IdMap};
@@ -42,7 +41,7 @@ const LOG_LEVEL_EVERY_US: u64 = 1_000_000;
 
 /// The rule and client under which a request is counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Origin {
+pub(super) struct Attribution {
     /// The index of the request's rule.
     pub(super) rule: Option<usize>,
     /// The client's name, masked if it is a credential. Empty if it is unknown.
@@ -57,12 +56,17 @@ struct MissKind {
     may_pay: bool,
 }
 
-/// A result, and its headline if it has one.
-type Got = [&'static str; 2];
+/// What a client has got.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ClientResult {
+    result: &'static str,
+    /// Empty unless the client has got a response of the service.
+    headline: &'static str,
+}
 
 /// A guarded request that has not been answered and counted yet.
 struct OpenRequest {
-    origin: Origin,
+    attribution: Attribution,
     meaning: Option<Meaning>,
     is_conflict: bool,
 }
@@ -82,13 +86,12 @@ pub(super) struct Results {
     fixed_clients: Vec<bool>,
     /// By stream.
     open: RefCell<IdMap<OpenRequest>>,
-    counts: RefCell<BTreeMap<(Origin, Got), Count>>,
+    counts: RefCell<BTreeMap<(Attribution, ClientResult), Count>>,
     misses: RefCell<MissCounts<MissKind, 1>>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the server.
     counted_since_us: Cell<Option<u64>>,
     /// The reports of request counts that wait for a call. Each has the time of its first count.
     unsent: RefCell<VecDeque<(u64, ResultReport)>>,
-
     next_report_us: Cell<u64>,
     is_debugging: Cell<bool>,
     next_log_level_us: Cell<u64>,
@@ -108,7 +111,6 @@ impl Results {
             counts: RefCell::default(),
             counted_since_us: Cell::default(),
             unsent: RefCell::default(),
-
             next_report_us: Cell::default(),
             is_debugging: Cell::new(host.is_debugging()),
             next_log_level_us: Cell::default(),
@@ -117,15 +119,15 @@ impl Results {
     }
 
     /// Saves the rule and client of the request on `stream`, to count the request once it is answered.
-    pub(super) fn begin(&self, stream: u32, origin: Origin) {
+    pub(super) fn begin(&self, stream: u32, attribution: Attribution) {
         if let Ok(mut open) = self.open.try_borrow_mut() {
-            open.insert(stream, OpenRequest { origin, meaning: None, is_conflict: false });
+            open.insert(stream, OpenRequest { attribution, meaning: None, is_conflict: false });
         }
     }
 
     /// Removes and returns the rule and client that [`Self::begin`] saved for `stream`, without counting the request.
-    pub(super) fn cancel(&self, stream: u32) -> Option<Origin> {
-        self.open.try_borrow_mut().ok()?.remove(&stream).map(|request| request.origin)
+    pub(super) fn cancel(&self, stream: u32) -> Option<Attribution> {
+        self.open.try_borrow_mut().ok()?.remove(&stream).map(|request| request.attribution)
     }
 
     pub(super) fn note_meaning(&self, stream: u32, meaning: Meaning) {
@@ -147,34 +149,41 @@ impl Results {
     /// Counts the result of the request on `stream`, at most once. That stream's context must be active.
     pub(super) fn end(&self, stream: u32, result: impl FnOnce() -> &'static str) {
         let open = self.open.try_borrow_mut().ok().and_then(|mut open| open.remove(&stream));
-        let Some(OpenRequest { origin, meaning, is_conflict }) = open else { return };
+        let Some(OpenRequest { attribution, meaning, is_conflict }) = open else { return };
+
         let result = result();
         if result == BYPASSED {
-            let reasons = vec![(origin.rule, Reason::NoServer)];
-            self.count_missed(
-                Missed { reasons, request: String::new(), resembles_payment: true },
-                None,
-            );
+            let reasons = vec![(attribution.rule, Reason::NoServer)];
+            let missed = Missed { reasons, request: String::new(), resembles_payment: true };
+            self.count_missed(missed, None);
         }
-        let meaning = meaning.filter(|_| matches!(result, EXECUTED | REPLAYED));
-        self.add(origin, [result, meaning.map_or("", Meaning::headline)], is_conflict);
+
+        let headline = match meaning {
+            Some(meaning) if matches!(result, EXECUTED | REPLAYED) => meaning.headline(),
+            Some(_) | None => "",
+        };
+        self.add(attribution, ClientResult { result, headline }, is_conflict);
     }
 
     /// Counts the active stream's request, which the service has not answered, under its rule, client and `result`.
-    pub(super) fn count(&self, origin: Origin, result: &'static str) {
-        self.add(origin, [result, ""], false);
+    pub(super) fn count(&self, attribution: Attribution, result: &'static str) {
+        self.add(attribution, ClientResult { result, headline: "" }, false);
     }
 
-    fn add(&self, origin: Origin, got @ [result, headline]: Got, is_conflict: bool) {
+    fn add(&self, attribution: Attribution, client_result: ClientResult, is_conflict: bool) {
         if self.is_debugging.get() {
+            let ClientResult { result, headline } = client_result;
             self.host.note_result(result, headline);
-            self.log("verdict", origin.rule, &format!("result={result}"));
+            self.log("verdict", attribution.rule, &format!("result={result}"));
         }
+
         let Ok(mut counts) = self.counts.try_borrow_mut() else { return };
-        let mut key = (origin, got);
+        let mut key = (attribution, client_result);
         if counts.len() >= NAMED_MAX && !counts.contains_key(&key) {
-            key.0.client.clear();
+            let (attribution, _) = &mut key;
+            attribution.client.clear();
         }
+
         let count = counts.entry(key).or_default();
         count.requests = count.requests.saturating_add(1);
         if is_conflict {
@@ -186,6 +195,7 @@ impl Results {
     pub(super) fn count_missed(&self, missed: Missed, status: Option<u16>) {
         let Ok(mut misses) = self.misses.try_borrow_mut() else { return };
         let may_pay = missed.may_pay(status);
+
         let copies = std::iter::repeat_n(missed.request, missed.reasons.len());
         for ((rule, reason), request) in missed.reasons.into_iter().zip(copies) {
             if self.is_debugging.get() {
@@ -196,23 +206,20 @@ impl Results {
                 misses.entry((MissKind { rule, reason, may_pay }, request)).or_default();
             *requests = requests.saturating_add(1);
         }
+
         // Each rule has its own counters for rare paths.
-        if misses.len()
-            > self
-                .rule_names
-                .len()
-                .saturating_mul(const { 2 * Reason::ALL.len() })
-                .saturating_add(8 * PATHS_MAX)
-        {
+        let rare_counters = self.rule_names.len().saturating_mul(const { 2 * Reason::ALL.len() });
+        if misses.len() > rare_counters.saturating_add(8 * PATHS_MAX) {
             keep_leading(&mut misses, PATHS_MAX);
         }
     }
 
-    fn log(&self, what: &str, rule: Option<usize>, details: &str) {
+    fn log(&self, event: &str, rule: Option<usize>, details: &str) {
         let request_id = self.host.property(&["request", "id"]).unwrap_or_default();
-        let (request_id, rule) = (request_id.escape_ascii(), self.rule_name(rule));
+        let request_id = request_id.escape_ascii();
+        let rule = self.rule_name(rule);
         self.host.debug(&format!(
-            "latchkey: {what} request_id=\"{request_id}\" rule={rule:?} {details}"
+            "latchkey: {event} request_id=\"{request_id}\" rule={rule:?} {details}"
         ));
     }
 
@@ -226,47 +233,62 @@ impl Results {
             self.next_log_level_us.set(now_us.saturating_add(LOG_LEVEL_EVERY_US));
             self.is_debugging.set(self.host.is_debugging());
         }
+
         let Ok(mut unsent) = self.unsent.try_borrow_mut() else { return };
         if !self.has_counts() {
             return;
         }
+
         let since_us = self.counted_since_us.get().unwrap_or(now_us);
         self.counted_since_us.set(Some(since_us));
         let is_due = is_draining || now_us >= self.next_report_us.get();
         if !is_due || unsent.len() >= UNSENT_MAX {
             return;
         }
-        let counts = self.counts.take().into_iter().map(
-            |((Origin { rule, client }, [result, headline]), count)| ResultCount {
-                rule: self.rule_name(rule).to_owned(),
-                client,
-                result: result.to_owned(),
-                requests: count.requests.into(),
-                conflicts: Some(count.conflicts.into()),
-                headline: headline.to_owned(),
-                is_fixed_client: rule.and_then(|index| self.fixed_clients.get(index))
-                    == Some(&true),
-            },
-        );
-        let mut misses = self.misses.take();
-        keep_leading(&mut misses, PATHS_MAX);
-        let misses = misses.into_iter().map(
-            |((MissKind { rule, reason, may_pay }, request), [requests])| MissCount {
-                rule: self.rule_name(rule).to_owned(),
-                reason: reason.name().to_owned(),
-                request,
-                may_pay,
-                requests,
-            },
-        );
+
         let report = ResultReport {
-            counts: counts.collect(),
-            misses: misses.collect(),
+            counts: self.take_counts(),
+            misses: self.take_misses(),
             ..ResultReport::default()
         };
         unsent.push_back((since_us, report));
         self.counted_since_us.set(None);
         self.next_report_us.set(now_us.saturating_add(REPORT_EVERY_US));
+    }
+
+    fn take_counts(&self) -> Vec<ResultCount> {
+        let counts = self.counts.take().into_iter();
+        counts
+            .map(|((attribution, ClientResult { result, headline }), count)| ResultCount {
+                rule: self.rule_name(attribution.rule).to_owned(),
+                client: attribution.client,
+                result: result.to_owned(),
+                requests: count.requests.into(),
+                conflicts: Some(count.conflicts.into()),
+                headline: headline.to_owned(),
+                is_fixed_client: self.has_fixed_client(attribution.rule),
+            })
+            .collect()
+    }
+
+    fn take_misses(&self) -> Vec<MissCount> {
+        let mut misses = self.misses.take();
+        keep_leading(&mut misses, PATHS_MAX);
+
+        misses
+            .into_iter()
+            .map(|((kind, request), [requests])| MissCount {
+                rule: self.rule_name(kind.rule).to_owned(),
+                reason: kind.reason.name().to_owned(),
+                request,
+                may_pay: kind.may_pay,
+                requests,
+            })
+            .collect()
+    }
+
+    fn has_fixed_client(&self, rule: Option<usize>) -> bool {
+        rule.and_then(|index| self.fixed_clients.get(index)) == Some(&true)
     }
 
     fn has_counts(&self) -> bool {

@@ -12,10 +12,10 @@ use latchkey_core::config::Limits;
 use crate::request::Headers;
 
 /// An upload is stalled after this time without a new piece, and slow after this time without a rule.
-const PATIENCE_US: u64 = 5_000_000;
+const SLOW_AFTER_US: u64 = 5_000_000;
 
-/// The most uploads that one tick reads or moves on.
-const MOVED_MAX: usize = 4;
+/// The most uploads that one tick reads, resumes or rejects.
+const PER_TICK_MAX: usize = 4;
 
 /// An upload between two callbacks of its stream.
 pub(super) struct Upload {
@@ -37,16 +37,18 @@ pub(super) struct Upload {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum UploadState {
+    /// Envoy holds it, and nothing has gone to the service.
     Held,
-    /// It goes to the service, and the filter reads along.
+    /// It goes to the service, and the filter reads each piece first.
     Watched,
-    /// It goes to the service, and the filter needed the room of its copy.
+    /// It goes to the service, and the filter has dropped its copy to free memory.
     Unwatched,
+    /// The root context has answered it with an error.
     Rejected,
 }
 
 /// What the root context has to do with a slow upload's stream.
-pub(super) enum Move {
+pub(super) enum UploadAction {
     Resume,
     Reject { rule: usize },
 }
@@ -66,58 +68,72 @@ impl Uploads {
 
     pub(super) fn put(&self, stream: u32, upload: Upload) {
         if let Ok(mut waiting) = self.waiting.try_borrow_mut() {
-            self.bytes.update(|all| all.saturating_add(upload.size));
+            self.bytes.update(|total| total.saturating_add(upload.size));
             waiting.insert(stream, upload);
         }
     }
 
     pub(super) fn take(&self, stream: u32) -> Option<Upload> {
         let upload = self.waiting.try_borrow_mut().ok()?.remove(&stream)?;
-        self.bytes.update(|all| all.saturating_sub(upload.size));
+        self.bytes.update(|total| total.saturating_sub(upload.size));
         Some(upload)
     }
 
     /// Lets stalled uploads go on. Slow ones keep at most half of the room, so that a payment with a file finds some.
     ///
     /// Nothing goes on unless it `would_pass` with the fields that have arrived.
-    pub(super) fn move_on(
+    pub(super) fn check_slow(
         &self,
         now_us: u64,
         limits: &Limits,
         would_pass: impl Fn(u32, &Upload) -> bool,
-    ) -> Vec<(u32, Move)> {
-        let (mut moves, mut readings) = (Vec::new(), 0_usize);
-        let Ok(mut waiting) = self.waiting.try_borrow_mut() else { return moves };
-        let is_over = |since_us: u64| now_us.saturating_sub(since_us) >= PATIENCE_US;
+    ) -> Vec<(u32, UploadAction)> {
+        let mut actions = Vec::new();
+        let Ok(mut waiting) = self.waiting.try_borrow_mut() else { return actions };
+
+        let mut reads = 0_usize;
         for (&stream, upload) in waiting.iter_mut().filter(|(_, upload)| upload.size > 0) {
             let is_held = upload.state == UploadState::Held;
-            let is_crowded = self.bytes.get().saturating_sub(upload.size) as u64 > room(limits) / 2;
-            if upload.may_pass
-                && (is_held && is_over(upload.last_piece_us) || is_crowded && upload.is_too_long)
-            {
+            let is_stalled =
+                is_held && now_us.saturating_sub(upload.last_piece_us) >= SLOW_AFTER_US;
+            let is_slow = now_us.saturating_sub(upload.began_us) >= SLOW_AFTER_US;
+            let other_bytes = self.bytes.get().saturating_sub(upload.size);
+            let is_crowded = other_bytes as u64 > room(limits) / 2;
+
+            if upload.may_pass && (is_stalled || (is_crowded && upload.is_too_long)) {
                 upload.may_pass = would_pass(stream, upload);
-                readings = readings.saturating_add(1);
+                reads = reads.saturating_add(1);
             }
+
             // An upload that no rule could guard loses nothing with its room.
-            let loses_nothing = upload.may_pass && upload.is_too_long;
-            if is_crowded && (loses_nothing || is_over(upload.began_us)) {
-                self.bytes.update(|all| all.saturating_sub(upload.size));
-                (upload.bytes, upload.size, upload.state) = (Vec::new(), 0, UploadState::Unwatched);
-                if is_held && loses_nothing {
-                    moves.push((stream, Move::Resume));
+            let is_unguardable = upload.may_pass && upload.is_too_long;
+            if is_crowded && (is_unguardable || is_slow) {
+                self.drop_copy(upload);
+                if is_held && is_unguardable {
+                    actions.push((stream, UploadAction::Resume));
                 } else if is_held {
                     upload.state = UploadState::Rejected;
-                    moves.push((stream, Move::Reject { rule: upload.rule }));
+                    actions.push((stream, UploadAction::Reject { rule: upload.rule }));
                 }
-            } else if is_held && upload.may_pass && is_over(upload.last_piece_us) {
+            } else if is_stalled && upload.may_pass {
                 upload.state = UploadState::Watched;
-                moves.push((stream, Move::Resume));
+                actions.push((stream, UploadAction::Resume));
             }
-            if moves.len().max(readings) >= MOVED_MAX {
+
+            if actions.len().max(reads) >= PER_TICK_MAX {
                 break;
             }
         }
-        moves
+
+        actions
+    }
+
+    /// Frees the room that `upload` takes.
+    fn drop_copy(&self, upload: &mut Upload) {
+        self.bytes.update(|total| total.saturating_sub(upload.size));
+        upload.bytes = Vec::new();
+        upload.size = 0;
+        upload.state = UploadState::Unwatched;
     }
 }
 
@@ -140,7 +156,7 @@ mod tests {
         for is_too_long in [false, true] {
             let uploads = Uploads::default();
             for stream in 0..10 {
-                let (bytes, last_piece_us, state) = (vec![0], PATIENCE_US, UploadState::Held);
+                let (bytes, last_piece_us, state) = (vec![0], SLOW_AFTER_US, UploadState::Held);
                 uploads.put(
                     stream,
                     Upload {
@@ -158,11 +174,13 @@ mod tests {
                 );
             }
             assert!(!uploads.has_room(1, &limits));
-            let moves = uploads.move_on(PATIENCE_US, &limits, |_, _| true);
+            let moves = uploads.check_slow(SLOW_AFTER_US, &limits, |_, _| true);
             assert!(uploads.has_room(4, &limits) && !uploads.has_room(5, &limits));
             let streams: Vec<_> = moves.iter().map(|(stream, _)| *stream).collect();
             assert_eq!(streams, [0, 1, 2, 3], "the oldest uploads make room");
-            assert!(moves.iter().all(|(_, step)| matches!(step, Move::Resume) == is_too_long));
+            assert!(
+                moves.iter().all(|(_, step)| matches!(step, UploadAction::Resume) == is_too_long)
+            );
         }
     }
 }

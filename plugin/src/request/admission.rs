@@ -8,9 +8,8 @@ use latchkey_core::request::find_key::{self, Arrived};
 use latchkey_core::request::misses::Reached;
 
 use super::choice::{self, BodySoFar, NotChosen, Undecided};
-use super::errors::{key_invalid, key_missing, not_guardable, unreadable};
-use super::headers::{Headers, is_guardable, text};
-use super::{Plan, client, masks, observe};
+use super::errors::{key_invalid, key_missing, method_or_path_missing, not_guardable};
+use super::{Headers, Plan, client, masks, observe};
 
 /// Looks up Envoy's attributes of a request, such as its route's metadata, by attribute path.
 pub trait Attributes {
@@ -79,44 +78,50 @@ pub fn admit_with(
     attributes: &dyn Attributes,
     body: BodySoFar<'_>,
 ) -> Admission {
-    let (method, path) = (headers.first(":method"), headers.first(":path"));
-    let (Some(method), Some(path)) = (method, path) else {
+    let method = headers.first(":method");
+    let (Some(method), Some(path)) = (method, headers.first(":path")) else {
         // Only CONNECT has no path. Reject any other request without a method or path, so that it
         // cannot bypass its rule.
-        let connect = method == Some(b"CONNECT");
-        let decision = if connect { Decision::Pass } else { Decision::Reject(unreadable()) };
+        let is_connect = method == Some(b"CONNECT");
+        let decision =
+            if is_connect { Decision::Pass } else { Decision::Reject(method_or_path_missing()) };
         return Admission::new(None, decision);
     };
-    match choice::rule(config, &headers, [method, path], attributes, body) {
-        Ok((index, rule)) => {
-            let key = has_key(rule, &headers);
-            // Observe mode still compares requests without a key, but not those without a session.
-            if matches!(key, Ok(false))
-                && needs_no_key(rule)
-                && !rule.keys().any(KeyRule::reads_body)
-                && (rule.mode == RuleMode::Enforce || rule.key.is_session)
-            {
-                return Admission {
-                    rule: Some(index),
-                    decision: Decision::Unkeyed,
-                    unguarded: Some((Reached::NoKey(index), headers)),
-                };
-            }
-            let decision = match rule.mode {
-                RuleMode::Enforce => key
-                    .and_then(|key| decide(index, rule, key, headers, attributes))
-                    .unwrap_or_else(Decision::Reject),
-                RuleMode::Observe => observe::decide(index, rule, key, headers, attributes)
-                    .unwrap_or_else(Decision::ObserveRefused),
-            };
-            Admission::new(Some(index), decision)
-        }
+
+    let (index, rule) = match choice::choose_rule(config, &headers, method, path, attributes, body)
+    {
+        Ok(chosen) => chosen,
         Err(NotChosen { rule, decision, reached }) => {
-            Admission { rule, decision, unguarded: reached.map(|reached| (reached, headers)) }
+            let unguarded = reached.map(|reached| (reached, headers));
+            return Admission { rule, decision, unguarded };
         }
+    };
+
+    let has_key = has_key_in_headers(rule, &headers);
+    // Observe mode still compares requests without a key, but not those without a session.
+    if matches!(has_key, Ok(false))
+        && needs_no_key(rule)
+        && !rule.keys().any(KeyRule::reads_body)
+        && (rule.mode == RuleMode::Enforce || rule.key.is_session)
+    {
+        return Admission {
+            rule: Some(index),
+            decision: Decision::Unkeyed,
+            unguarded: Some((Reached::NoKey(index), headers)),
+        };
     }
+
+    let decision = match rule.mode {
+        RuleMode::Enforce => has_key
+            .and_then(|has_key| decide(index, rule, has_key, headers, attributes))
+            .unwrap_or_else(Decision::Reject),
+        RuleMode::Observe => observe::decide(index, rule, has_key, headers, attributes)
+            .unwrap_or_else(Decision::ObserveRefused),
+    };
+    Admission::new(Some(index), decision)
 }
 
+/// Decides on a request in enforce mode. `Err` has the error for the client.
 pub(super) fn decide(
     index: usize,
     rule: &Rule,
@@ -124,15 +129,20 @@ pub(super) fn decide(
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
-    let is_in_body = rule.keys().any(KeyRule::reads_body);
-    if !is_guardable(&headers) {
-        let has_no_key = (is_in_body || !has_key) && needs_no_key(rule);
-        return if has_no_key { Ok(Decision::Unkeyed) } else { Err(not_guardable(&headers)) };
+    let key_may_be_in_body = rule.keys().any(KeyRule::reads_body);
+
+    if !headers.is_guardable() {
+        if (key_may_be_in_body || !has_key) && needs_no_key(rule) {
+            return Ok(Decision::Unkeyed);
+        }
+        return Err(not_guardable(&headers));
     }
-    if !has_key && !is_in_body && rule.key.required {
+
+    if !has_key && !key_may_be_in_body && rule.key.required {
         return Err(key_missing(rule));
     }
-    plan(index, rule, has_key, headers, attributes)
+
+    make_plan(index, rule, has_key, headers, attributes)
 }
 
 const fn needs_no_key(rule: &Rule) -> bool {
@@ -140,34 +150,40 @@ const fn needs_no_key(rule: &Rule) -> bool {
 }
 
 /// Whether the headers alone have a key, under the current rule or a previous one.
-fn has_key(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
+fn has_key_in_headers(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     match rule.one_at_a_time() {
         // Patterns are slow, so a session in the path is read only once, with the body.
-        Some(Part::Path(_)) if is_guardable(headers) => return Ok(true),
+        Some(Part::Path(_)) if headers.is_guardable() => return Ok(true),
         Some(part) => return Ok(!request.lacks_session(part)),
         None => {}
     }
-    let mut found =
+
+    // The current rule comes first. Its error counts only if no previous rule finds a key.
+    let mut lookups =
         rule.keys().map(|source| Ok(!source.reads_body() && request.key(source)?.is_some()));
-    let own = found.next().unwrap_or(Ok(false));
-    let found =
-        if own == Ok(true) || found.any(|has_key| has_key == Ok(true)) { Ok(true) } else { own };
-    found.map_err(|error| key_invalid(rule, &error))
+    let current = lookups.next().unwrap_or(Ok(false));
+    if current == Ok(true) || lookups.any(|previous| previous == Ok(true)) {
+        return Ok(true);
+    }
+
+    current.map_err(|error| key_invalid(rule, &error))
 }
 
 /// Finds the request's client, and plans to guard the request. Without a client, the request may be
 /// rejected or bypassed.
-pub(super) fn plan(
+pub(super) fn make_plan(
     index: usize,
     rule: &Rule,
     has_key: bool,
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
-    let previous =
-        rule.previous.iter().map(|previous| client::name(&previous.client, &headers, attributes));
-    let previous_clients: Vec<_> = previous.map(|name| name.ok().flatten()).collect();
+    let previous_clients: Vec<_> = rule
+        .previous
+        .iter()
+        .map(|previous| client::name(&previous.client, &headers, attributes).ok().flatten())
+        .collect();
     let client = match client::name(&rule.client, &headers, attributes) {
         Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
         Ok(client) => Ok(client),
@@ -175,11 +191,13 @@ pub(super) fn plan(
         Err(problem) if !has_key => Err(problem),
         Err(problem) => return Err(problem),
     };
-    let mut headers = text(headers)?;
+
+    let mut headers = headers.into_text()?;
     // HTTP/2 accepts a method in lower case, but an internal listener's HTTP/1 codec rejects it.
     for (_, method) in headers.iter_mut().filter(|(name, _)| name == ":method") {
         method.make_ascii_uppercase();
     }
+
     Ok(Decision::Guard(Box::new(Plan { rule: index, client, previous_clients, headers })))
 }
 
@@ -193,6 +211,7 @@ fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     {
         return Err(key_invalid(rule, &key::KeyError::Placeholder(shape)));
     }
+
     Ok(Decision::Bypass)
 }
 

@@ -3,11 +3,11 @@
 use latchkey_core::config::{
     Config, NO_RULE, OnUnmatched, Rule, RuleMode, Target, overrides_method,
 };
-use latchkey_core::http::problem::{Kind, Problem};
 use latchkey_core::request::find_key::{Arrived, Request, Selection};
 use latchkey_core::request::misses::Reached;
 
-use super::{Attributes, Decision, Headers, is_guardable, rule_unknown, too_large, unmatched};
+use super::errors::{path_too_long, rule_undecidable, rule_unknown, too_large, unmatched};
+use super::{Attributes, Decision, Headers};
 
 /// Where a route names its rule: `metadata: {filter_metadata: {latchkey: {rule: payments}}}`.
 const ROUTE_RULE: [&str; 5] = ["xds", "route_metadata", "filter_metadata", "latchkey", "rule"];
@@ -36,6 +36,21 @@ pub struct Undecided {
     pub length: Option<u64>,
 }
 
+impl Undecided {
+    /// `possible` has the rules that may apply, and begins with `first`.
+    fn new(headers: &Headers, first: &Rule, possible: &[(usize, &Rule)]) -> Self {
+        let request = Request { headers: &headers.0, body: &[], matches: &first.matches };
+        let body_limits = possible.iter().map(|(_, rule)| rule.request_body_max_bytes as usize);
+        Self {
+            may_be_upload: request.may_be_upload(),
+            length: request.length(),
+            headers: headers.clone(),
+            must_wait: possible.iter().any(|(_, rule)| rule.mode == RuleMode::Enforce),
+            bytes_max: body_limits.max().unwrap_or(0),
+        }
+    }
+}
+
 /// What to do with a request for which no rule can be chosen.
 pub(super) struct NotChosen {
     pub(super) rule: Option<usize>,
@@ -45,7 +60,7 @@ pub(super) struct NotChosen {
 }
 
 impl NotChosen {
-    const fn under(rule: usize, decision: Decision) -> Self {
+    const fn under_rule(rule: usize, decision: Decision) -> Self {
         Self { rule: Some(rule), decision, reached: None }
     }
 
@@ -56,64 +71,89 @@ impl NotChosen {
 
 /// The rule that the route names in its metadata, or the first that matches. If no rule can be
 /// chosen, `Err` says what to do with the request.
-pub(super) fn rule<'a>(
+pub(super) fn choose_rule<'a>(
     config: &'a Config,
     headers: &Headers,
-    [method, path]: [&[u8]; 2],
+    method: &[u8],
+    path: &[u8],
     attributes: &dyn Attributes,
     body: BodySoFar<'_>,
 ) -> Result<(usize, &'a Rule), NotChosen> {
-    let named = match attributes.get(&ROUTE_RULE).filter(|name| !name.is_empty()) {
-        Some(name) if name == NO_RULE.as_bytes() => {
-            return Err(NotChosen::missed(Reached::NoRule(None), Decision::Pass));
-        }
-        Some(name) => {
-            let unknown = || NotChosen {
-                rule: None,
-                decision: Decision::Reject(rule_unknown()),
-                reached: None,
-            };
-            Some(config.rule_named(&name).ok_or_else(unknown)?)
-        }
-        None => None,
-    };
-    let without_rule =
-        |decision| NotChosen::missed(Reached::NoRule(named.map(|(index, _)| index)), decision);
-    let overrides = headers.0.iter().filter(|(name, _)| overrides_method(name));
-    let methods: Vec<_> =
-        [method].into_iter().chain(overrides.map(|(_, value)| value.as_slice())).collect();
-    // Most requests are pages, and need no spellings of their path.
-    let guards_get = |rule: &Rule| rule.matches.methods.iter().any(|method| method == "GET");
+    let route_rule = route_rule(config, attributes)?;
+    let no_rule = Reached::NoRule(route_rule.map(|(index, _)| index));
+
+    let overrides = headers
+        .0
+        .iter()
+        .filter(|(name, _)| overrides_method(name))
+        .map(|(_, value)| value.as_slice());
+    let methods: Vec<_> = [method].into_iter().chain(overrides).collect();
+    // Most requests are GETs. Unless a rule guards GET, skip the work of normalizing their path.
     if matches!(methods[..], [b"GET"]) && !config.rules.iter().any(guards_get) {
-        return Err(without_rule(Decision::Pass));
+        return Err(NotChosen::missed(no_rule, Decision::Pass));
     }
+
     let target = Target::new(methods, headers.first(":authority").unwrap_or_default(), path);
-    let first = match named {
-        Some((_, rule)) => named.filter(|_| rule.matches.has_method(&target)),
+    let first_match = match route_rule {
+        Some((index, rule)) if rule.matches.has_method(&target) => Some((index, rule)),
+        Some(_) => None,
         None => config.rule_for(&target),
     };
-    let Some((index, rule)) = first else {
-        return Err(without_rule(match config.on_unmatched {
-            _ if !target.is_unsafe() => Decision::Pass,
-            OnUnmatched::Pass => Decision::Unmatched,
-            OnUnmatched::Reject => Decision::Reject(unmatched()),
-        }));
+    let Some((index, rule)) = first_match else {
+        return Err(NotChosen::missed(no_rule, decide_unmatched(config, &target)));
     };
-    let is_alone = config.rules.len() == 1;
+
+    let is_only_rule = config.rules.len() == 1;
     if rule.matches.when.is_none()
         && !rule.matches.is_path_too_long(&target)
-        && (is_alone || by_session(rule, headers, body) == Selection::Fits)
+        && (is_only_rule || select_by_session(rule, headers, body) == Selection::Fits)
     {
         return Ok((index, rule));
     }
+
     let mut candidates = config.rules_for(&target);
     candidates.retain(|(other, _)| *other != index);
     candidates.insert(0, (index, rule));
-    by_condition(&candidates, &target, headers, body)
+    choose_by_condition(&candidates, &target, headers, body)
+}
+
+/// The rule that the route names in its metadata, if any. `Err` if the route is exempt from all
+/// rules, or names an unknown rule.
+fn route_rule<'a>(
+    config: &'a Config,
+    attributes: &dyn Attributes,
+) -> Result<Option<(usize, &'a Rule)>, NotChosen> {
+    let Some(name) = attributes.get(&ROUTE_RULE).filter(|name| !name.is_empty()) else {
+        return Ok(None);
+    };
+    if name == NO_RULE.as_bytes() {
+        return Err(NotChosen::missed(Reached::NoRule(None), Decision::Pass));
+    }
+
+    let Some(named) = config.rule_named(&name) else {
+        let decision = Decision::Reject(rule_unknown());
+        return Err(NotChosen { rule: None, decision, reached: None });
+    };
+    Ok(Some(named))
+}
+
+fn guards_get(rule: &Rule) -> bool {
+    rule.matches.methods.iter().any(|method| method == "GET")
+}
+
+/// What to do with a request whose method, host and path match no rule.
+fn decide_unmatched(config: &Config, target: &Target<'_>) -> Decision {
+    if !target.is_unsafe() {
+        return Decision::Pass;
+    }
+    match config.on_unmatched {
+        OnUnmatched::Pass => Decision::Unmatched,
+        OnUnmatched::Reject => Decision::Reject(unmatched()),
+    }
 }
 
 /// A request without a session does not fit a rule with `one_at_a_time`.
-fn by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Selection {
+fn select_by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Selection {
     let Some(part) = rule.one_at_a_time() else { return Selection::Fits };
     let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
     match body.arrived {
@@ -127,25 +167,28 @@ fn by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Selection 
 }
 
 /// The first of the `candidates` whose `match.when` fits, and whose session the request has.
-fn by_condition<'a>(
+fn choose_by_condition<'a>(
     candidates: &[(usize, &'a Rule)],
     target: &Target<'_>,
     headers: &Headers,
     body: BodySoFar<'_>,
 ) -> Result<(usize, &'a Rule), NotChosen> {
+    // The rules that may still apply once the body has arrived.
     let mut possible = Vec::new();
     let mut observed_refusal = None;
     let mut without_session = None;
     let mut reached = Reached::Condition(candidates.first().map_or(0, |(index, _)| *index));
+
     for &(index, rule) in candidates {
         let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
         let mut selection = request.selection(body.arrived);
         if selection == Selection::Fits && candidates.len() > 1 {
-            selection = by_session(rule, headers, body);
+            selection = select_by_session(rule, headers, body);
             if selection == Selection::Other {
                 without_session.get_or_insert((index, rule));
             }
         }
+
         let problem = match selection {
             _ if rule.matches.is_path_too_long(target) => path_too_long(),
             Selection::Other => continue,
@@ -155,7 +198,7 @@ fn by_condition<'a>(
             }
             // The body of an upgrade or a gRPC request may never end, so such a request gets the
             // rule without waiting for its body.
-            Selection::NeedsBody if is_guardable(headers) => {
+            Selection::NeedsBody if headers.is_guardable() => {
                 possible.push((index, rule));
                 continue;
             }
@@ -168,45 +211,33 @@ fn by_condition<'a>(
             }
             Selection::TooLarge => too_large(rule),
             Selection::Unreadable(error) => {
-                not_guardable(&format!("the gateway cannot tell which operation it is: {error}"))
+                rule_undecidable(&format!("the gateway cannot tell which operation it is: {error}"))
             }
-            Selection::Batch => not_guardable(
+            Selection::Batch => rule_undecidable(
                 "it is a batch that may have a guarded operation. Send that operation alone",
             ),
         };
+
         if rule.mode == RuleMode::Enforce {
-            return Err(NotChosen::under(index, Decision::Reject(problem)));
+            return Err(NotChosen::under_rule(index, Decision::Reject(problem)));
         }
         // Keep looking: a rule in observe mode must not let the request past a later rule in enforce mode.
-        observed_refusal.get_or_insert(NotChosen::under(index, Decision::ObserveRefused(problem)));
+        observed_refusal
+            .get_or_insert(NotChosen::under_rule(index, Decision::ObserveRefused(problem)));
     }
-    let Some((index, first)) = possible.first() else {
-        // The session's rule lets the request pass, and counts it as `unkeyed`.
-        if let Some(rule) = without_session.filter(|_| observed_refusal.is_none()) {
-            return Ok(rule);
-        }
-        // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its path has a rule.
-        return Err(observed_refusal.unwrap_or(NotChosen::missed(reached, Decision::Unmatched)));
-    };
-    let request = Request { headers: &headers.0, body: &[], matches: &first.matches };
-    let undecided = Undecided {
-        may_be_upload: request.may_be_upload(),
-        length: request.length(),
-        headers: headers.clone(),
-        must_wait: possible.iter().any(|(_, rule)| rule.mode == RuleMode::Enforce),
-        bytes_max: possible
-            .iter()
-            .map(|(_, rule)| rule.request_body_max_bytes as usize)
-            .max()
-            .unwrap_or(0),
-    };
-    Err(NotChosen::under(*index, Decision::ReadBody(Box::new(undecided))))
-}
 
-fn not_guardable(why: &str) -> Problem {
-    Problem::new(Kind::NotGuardable, 400, format!("This request was not sent, because {why}."))
-}
+    if let Some(&(index, first)) = possible.first() {
+        let undecided = Undecided::new(headers, first, &possible);
+        return Err(NotChosen::under_rule(index, Decision::ReadBody(Box::new(undecided))));
+    }
+    if let Some(refusal) = observed_refusal {
+        return Err(refusal);
+    }
+    // The session's rule lets the request pass, and counts it as `unkeyed`.
+    if let Some(session_rule) = without_session {
+        return Ok(session_rule);
+    }
 
-fn path_too_long() -> Problem {
-    Problem { status: 414, ..not_guardable("its path is longer than 8 KiB. Send a shorter path") }
+    // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its path has a rule.
+    Err(NotChosen::missed(reached, Decision::Unmatched))
 }

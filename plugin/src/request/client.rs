@@ -24,18 +24,22 @@ pub(super) fn name(
     headers: &Headers,
     attributes: &dyn Attributes,
 ) -> Result<Option<String>, Problem> {
-    let Some(name) = own_name(rule, headers, attributes)? else { return Ok(None) };
+    let Some(name) = name_without_realm(rule, headers, attributes)? else { return Ok(None) };
     let name = match &rule.realm {
         Some(realm) => format!("{realm}:{name}"),
         None => name,
     };
+
     if name.len() > CLIENT_BYTES_MAX {
-        return Err(unclear(rule, &format!("is too long. Use at most {CLIENT_BYTES_MAX} bytes")));
+        return Err(invalid_name(
+            rule,
+            &format!("is too long. Use at most {CLIENT_BYTES_MAX} bytes"),
+        ));
     }
     Ok(Some(name))
 }
 
-fn own_name(
+fn name_without_realm(
     rule: &ClientRule,
     headers: &Headers,
     attributes: &dyn Attributes,
@@ -43,10 +47,10 @@ fn own_name(
     let value = match &rule.name {
         ClientName::Fixed(client) => return Ok(Some(client.clone())),
         ClientName::Header(name) => {
-            let mut lines = headers.all(name);
-            let value = lines.next().map(<[u8]>::to_vec);
-            if lines.next().is_some() {
-                return Err(unclear(rule, "is repeated. Send it once"));
+            let mut values = headers.all(name);
+            let value = values.next().map(<[u8]>::to_vec);
+            if values.next().is_some() {
+                return Err(invalid_name(rule, "is repeated. Send it once"));
             }
             value
         }
@@ -56,38 +60,41 @@ fn own_name(
         }
         ClientName::UriSan => attributes.get(&URI_SAN),
     };
+
     match value.filter(|value| !value.is_empty()) {
-        Some(value) => text(rule, value).map(Some),
+        Some(value) => validate(rule, value).map(Some),
         None => match rule.missing {
             MissingClient::Bypass => Ok(None),
             MissingClient::Anonymous => Ok(Some(ANONYMOUS.to_owned())),
-            MissingClient::Reject => Err(unclear(rule, "is missing. Authenticate")),
+            MissingClient::Reject => Err(invalid_name(rule, "is missing. Authenticate")),
         },
     }
 }
 
 /// Checks that a client's name can be stored and shown. A numeric JWT claim arrives with NUL bytes, so it is
 /// rejected.
-fn text(rule: &ClientRule, value: Vec<u8>) -> Result<String, Problem> {
+fn validate(rule: &ClientRule, value: Vec<u8>) -> Result<String, Problem> {
     let name =
-        String::from_utf8(value).map_err(|_| unclear(rule, "has invalid bytes. Use UTF-8"))?;
+        String::from_utf8(value).map_err(|_| invalid_name(rule, "has invalid bytes. Use UTF-8"))?;
     if name.chars().any(char::is_control) {
-        return Err(unclear(rule, "is not text. Use a string without control characters"));
+        return Err(invalid_name(rule, "is not text. Use a string without control characters"));
     }
-    let realm = name.split_once(':').map(|(start, _)| start);
+
+    let realm = name.split_once(':').map(|(realm, _)| realm);
     if rule.other_realms.iter().any(|other_realm| Some(other_realm.as_str()) == realm) {
-        return Err(unclear(rule, "begins with the realm of other clients. Use another name"));
+        return Err(invalid_name(rule, "begins with the realm of other clients. Use another name"));
     }
+
     Ok(name)
 }
 
-fn unclear(rule: &ClientRule, fault: &str) -> Problem {
-    let place = match &rule.name {
+fn invalid_name(rule: &ClientRule, fault: &str) -> Problem {
+    let source = match &rule.name {
         ClientName::Header(name) => format!("`{name}`"),
         ClientName::JwtClaim { claim, .. } => format!("the token's claim `{claim}`"),
         ClientName::UriSan => "the certificate's URI".to_owned(),
         ClientName::Fixed(_) => "the rule".to_owned(),
     };
-    let detail = format!("The client's name in {place} {fault}, and retry with the same key.");
+    let detail = format!("The client's name in {source} {fault}, and retry with the same key.");
     Problem::new(Kind::ClientUnknown, 400, detail)
 }

@@ -25,60 +25,84 @@ pub(super) fn request(rule: &Rule, headers: &[(String, String)], other_parts: &s
     if !rule.store.request {
         return String::new();
     }
-    let method = value(headers, ":method");
-    let path = value(headers, ":path").split(['?', '#']).next().unwrap_or_default();
-    let hidden = rule.hidden_path_parts();
-    let shown = (!hidden.is_empty()).then(|| {
-        let target = Target::new(Vec::new(), b"", path.as_bytes());
-        rule.matches
-            .path_without(&target, &hidden)
-            .or_else(|| rule.matches.is_path_too_long(&target).then(String::new))
-    });
-    let mut text = [method, " ", shown.flatten().as_deref().unwrap_or(path)].concat();
+
+    let method = header(headers, ":method");
+    let path = header(headers, ":path").split(['?', '#']).next().unwrap_or_default();
+    let redacted = redact_path(rule, path);
+    let mut text = [method, " ", redacted.as_deref().unwrap_or(path)].concat();
     if rule.is_for_events() && !other_parts.is_empty() {
         text = format!("{text} ({other_parts})");
     }
-    cut(&text, REQUEST_BYTES_MAX).to_owned()
+
+    truncate(&text, REQUEST_BYTES_MAX).to_owned()
+}
+
+/// The path without the parameters that `rule` hides, or `None` if there is nothing to hide. Empty
+/// if the path is too long to find them.
+fn redact_path(rule: &Rule, path: &str) -> Option<String> {
+    let hidden = rule.hidden_path_parts();
+    if hidden.is_empty() {
+        return None;
+    }
+
+    let target = Target::new(Vec::new(), b"", path.as_bytes());
+    if let Some(redacted) = rule.matches.path_without(&target, &hidden) {
+        return Some(redacted);
+    }
+    rule.matches.is_path_too_long(&target).then(String::new)
 }
 
 /// The hosts under which the client and the proxies before the gateway know the service, and those of `rule`.
 pub(super) fn own_hosts(rule: &Rule, headers: &[(String, String)]) -> Box<str> {
-    let mut named = Vec::new();
+    let mut list = String::new();
+
+    for host in hosts_in_headers(headers).into_iter().take(NAMED_HOSTS_MAX) {
+        let host = host.as_bytes().trim_ascii();
+        if host.len() <= HOST_BYTES_MAX && !host.contains(&b'*') {
+            append_host(&mut list, "", std::str::from_utf8(&plain_host(host)).unwrap_or_default());
+        }
+    }
+
+    for host in &rule.matches.hosts {
+        match host {
+            Host::Exact(host) => append_host(&mut list, "", host),
+            Host::Below(suffix) => append_host(&mut list, "*", suffix),
+        }
+    }
+
+    list.into()
+}
+
+/// The request's `:authority`, and then the hosts that proxies have recorded in its headers.
+fn hosts_in_headers(headers: &[(String, String)]) -> Vec<&str> {
+    let mut hosts = Vec::new();
     for (name, value) in headers {
         match name.as_str() {
-            ":authority" => named.insert(0, value.as_str()),
+            ":authority" => hosts.insert(0, value.as_str()),
             "x-forwarded-host" | "x-envoy-original-host" => {
-                named.extend(value.split(',').take(NAMED_HOSTS_MAX))
+                hosts.extend(value.split(',').take(NAMED_HOSTS_MAX));
             }
-            "forwarded" => {
-                let pairs = value.split([';', ',']).filter_map(|pair| pair.split_once('='));
-                named.extend(
-                    pairs
-                        .filter(|(name, _)| name.trim().eq_ignore_ascii_case("host"))
-                        .map(|(_, host)| host.trim_matches([' ', '"'])),
-                );
-            }
+            "forwarded" => hosts.extend(forwarded_hosts(value)),
             _ => {}
         }
     }
-    let mut hosts = String::new();
-    let mut add = |wildcard: &str, host: &str| {
-        if hosts.len().saturating_add(host.len()) < OWN_HOSTS_BYTES_MAX {
-            hosts.extend([wildcard, host, " "]);
-        }
-    };
-    for host in named.into_iter().take(NAMED_HOSTS_MAX).map(|host| host.as_bytes().trim_ascii()) {
-        if host.len() <= HOST_BYTES_MAX && !host.contains(&b'*') {
-            add("", std::str::from_utf8(&plain_host(host)).unwrap_or_default());
-        }
+    hosts
+}
+
+/// The values of `host` in a `Forwarded` header.
+fn forwarded_hosts(value: &str) -> impl Iterator<Item = &str> {
+    value
+        .split([';', ','])
+        .filter_map(|pair| pair.split_once('='))
+        .filter(|(name, _)| name.trim().eq_ignore_ascii_case("host"))
+        .map(|(_, host)| host.trim_matches([' ', '"']))
+}
+
+/// Appends a host and a space to `list`, if they fit.
+fn append_host(list: &mut String, wildcard: &str, host: &str) {
+    if list.len().saturating_add(host.len()) < OWN_HOSTS_BYTES_MAX {
+        list.extend([wildcard, host, " "]);
     }
-    for host in &rule.matches.hosts {
-        match host {
-            Host::Exact(host) => add("", host),
-            Host::Below(end) => add("*", end),
-        }
-    }
-    hosts.into()
 }
 
 /// Envoy's request id, or else the id of the trace.
@@ -86,20 +110,24 @@ pub(super) fn request_id(rule: &Rule, headers: &[(String, String)]) -> String {
     if !rule.store.request {
         return String::new();
     }
-    let trace = || value(headers, "traceparent").split('-').nth(1).unwrap_or_default();
-    let id = Some(value(headers, "x-request-id")).filter(|id| !id.is_empty()).unwrap_or_else(trace);
-    cut(id, ID_BYTES_MAX).to_owned()
+
+    let mut id = header(headers, "x-request-id");
+    if id.is_empty() {
+        id = header(headers, "traceparent").split('-').nth(1).unwrap_or_default();
+    }
+    truncate(id, ID_BYTES_MAX).to_owned()
 }
 
-fn value<'a>(headers: &'a [(String, String)], wanted: &str) -> &'a str {
+/// The first value of the header `wanted`, for display. Empty if the header is missing.
+fn header<'a>(headers: &'a [(String, String)], wanted: &str) -> &'a str {
     headers
         .iter()
         .find(|(name, _)| name == wanted)
         .map_or("", |(_, value)| value.trim_end_matches(MARK))
 }
 
-fn cut(text: &str, most: usize) -> &str {
-    text.get(..text.floor_char_boundary(most)).unwrap_or(text)
+fn truncate(text: &str, bytes_max: usize) -> &str {
+    text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text)
 }
 
 /// The header in which the service gets its key. `None` in the usual case: a derived key in `Idempotency-Key`.
@@ -109,9 +137,11 @@ pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Bo
         (RuleMode::Enforce, UpstreamKey::Operation) => Some(ours::OPERATION.into()),
         (RuleMode::Observe, _) | (_, UpstreamKey::Client) => {
             // The record has only the mask of a credential.
-            let is_sent =
-                |name: &&String| !rule.key.is_credential && !value(headers, name).is_empty();
-            Some(rule.key.headers.iter().find(is_sent).map_or("", String::as_str).into())
+            if rule.key.is_credential {
+                return Some("".into());
+            }
+            let sent = rule.key.headers.iter().find(|name| !header(headers, name).is_empty());
+            Some(sent.map_or("", String::as_str).into())
         }
     }
 }

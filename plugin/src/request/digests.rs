@@ -38,54 +38,36 @@ pub struct Digests {
 
 #[derive(Debug)]
 struct Digest {
+    /// The recipe's checksum.
     recipe: u32,
     value: RequestDigest,
     framed: Framed,
+    /// Whether `framed` can still compute the digest for another spelling of the host.
     has_body: bool,
+}
+
+impl Digest {
+    fn new(recipe: &Recipe, mut framed: Framed, host: &[u8]) -> Self {
+        let value = framed.digest(host);
+        let has_body = framed.size() <= FRAMED_BYTES_MAX;
+        if !has_body {
+            framed.drop_body();
+        }
+        Self { recipe: recipe.checksum(), value, framed, has_body }
+    }
 }
 
 impl Digests {
     /// Hashes `request`. `names` has the fingerprint settings for each name under which the key may
     /// be stored: the current name first, and then those from before the rule changed.
     pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>], rule: &Rule) -> Self {
-        let (mut recipes, mut by_name) = (Vec::<Cow<'_, Recipe>>::new(), Vec::new());
+        let mut recipes = Vec::new();
+        let mut by_name = Vec::new();
         for name in names {
-            let mut indexes = Vec::new();
-            // New keys are stored with the first fingerprint variant. Other variants omit the request headers
-            // that select an account, to match keys whose stored fingerprint did not cover those headers.
-            let mut variants: Vec<_> =
-                name.iter().flat_map(|recipe| recipe.variants(request)).collect();
-            // Under `once_per`, the fingerprint leaves out the idempotency key. Rules without `once_per` try
-            // such a fingerprint last, to recognise requests that were stored under `once_per`.
-            let without_key = without_key(name, rule, request);
-            if !without_key.is_empty() {
-                let place = if rule.once_per.is_some() { 0 } else { variants.len() };
-                variants.splice(place..place, without_key);
-            }
-            let with_account = variants.iter().map(|variant| {
-                variant
-                    .with_headers(rule.account_headers)
-                    .map_or_else(|| variant.clone(), Cow::Owned)
-            });
-            for recipe in with_account.chain(variants.iter().cloned()) {
-                let at = recipes.iter().position(|known| *known == recipe).unwrap_or(recipes.len());
-                if at == recipes.len() {
-                    recipes.push(recipe);
-                }
-                if !indexes.contains(&at) {
-                    indexes.push(at);
-                }
-            }
-            by_name.push(indexes);
+            let variants = recipe_variants(name, rule, request);
+            by_name.push(add_recipes(&mut recipes, &variants, rule));
         }
-        let digest = |(recipe, mut framed): (&Cow<'_, Recipe>, Framed)| {
-            let (value, has_body) =
-                (framed.digest(request.authority), framed.size() <= FRAMED_BYTES_MAX);
-            if !has_body {
-                framed.drop_body();
-            }
-            Digest { recipe: recipe.checksum(), value, framed, has_body }
-        };
+
         let mut frames = Recipe::frame_all(&recipes, request);
         // Also hash the normalised path, because Envoy may have normalised that of the first
         // attempt: every Envoy configuration that 0.3.0 generated did so.
@@ -93,33 +75,43 @@ impl Digests {
             frames.extend(Recipe::frame_all(&recipes, &Parts { path: &path, ..*request }));
             for indexes in &mut by_name {
                 let normalized: Vec<_> =
-                    indexes.iter().map(|at| at.saturating_add(recipes.len())).collect();
+                    indexes.iter().map(|index| index.saturating_add(recipes.len())).collect();
                 indexes.extend(normalized);
             }
         }
-        let digests: Vec<_> = recipes.iter().cycle().zip(frames).map(digest).collect();
-        let is_attached = rule.execute == Execute::Attached;
-        let needs_body = is_attached && digests.iter().any(|digest| digest.framed.has_changed());
-        let body =
-            (needs_body && request.body.len() <= COPIED_BYTES_MAX).then(|| request.body.to_vec());
+
+        let digests: Vec<_> = recipes
+            .iter()
+            .cycle()
+            .zip(frames)
+            .map(|(recipe, framed)| Digest::new(recipe, framed, request.authority))
+            .collect();
+
+        let copies_body = rule.execute == Execute::Attached
+            && digests.iter().any(|digest| digest.framed.has_changed())
+            && request.body.len() <= COPIED_BYTES_MAX;
+        let body = copies_body.then(|| request.body.to_vec());
         Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
     }
 
     /// Hashes a `request` whose session is in `part`.
     pub(super) fn of_session(request: &Parts<'_>, part: &Part, rule: &Rule) -> Self {
-        let found = find_key::Request {
+        let lookup = find_key::Request {
             headers: request.headers,
             body: request.body,
             matches: &rule.matches,
         };
-        let of_caller = found.identifying_headers(part);
+
+        // The fingerprint also covers the headers that identify the caller.
+        let identifying = lookup.identifying_headers(part);
         let stricter: Vec<_> =
-            rule.fingerprints.iter().map(|recipe| recipe.with_headers(&of_caller)).collect();
+            rule.fingerprints.iter().map(|recipe| recipe.with_headers(&identifying)).collect();
         let recipes = stricter
             .iter()
             .zip(&rule.fingerprints)
-            .map(|(stricter, own)| stricter.as_ref().unwrap_or(own));
-        Self { cookies: found.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
+            .map(|(stricter, configured)| stricter.as_ref().unwrap_or(configured));
+
+        Self { cookies: lookup.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
     }
 
     /// Adds the request's cookies to its `session`, so that the server can tell whether they are stale.
@@ -140,8 +132,14 @@ impl Digests {
     ) -> Vec<Candidate> {
         // Derive the idempotency key for the upstream from the client's key and not from the order, so that
         // enabling `once_per` does not change the derived key.
-        let identity = &subject.order.and_then(|_| Identity::of_key(subject)).unwrap_or(identity);
-        let digests = self.by_name.iter().take(1).flatten().filter_map(|at| self.digests.get(*at));
+        let identity = if subject.order.is_some() {
+            &Identity::of_key(subject).unwrap_or(identity)
+        } else {
+            &identity
+        };
+
+        let current_indexes = self.by_name.first().into_iter().flatten();
+        let digests = current_indexes.filter_map(|index| self.digests.get(*index));
         let candidates = digests.flat_map(|Digest { recipe, value, .. }| {
             secrets
                 .iter()
@@ -168,51 +166,76 @@ impl Digests {
                 // keys cannot evict an order.
                 claim.terms.strangers = None;
             }
-            Detour::Name(at) | Detour::OrderName { index: at, .. } => {
-                let ((own, others), other) =
-                    (self.by_name.split_first_mut()?, claim.previous.get_mut(at)?);
-                std::mem::swap(own, others.get_mut(at)?);
-                other.host.clone_from(&claim.subject.host);
-                std::mem::swap(&mut claim.subject, other);
+            Detour::Name(index) | Detour::OrderName { index, .. } => {
+                self.switch_to_previous_name(index, claim)?;
             }
             // The server asks for the digests that recognise a followed HTTP redirect. The caller adds them.
             Detour::Deliveries => {}
-            Detour::FirstFraming => {
-                let body = if let Send::Detached { body, .. } = send {
-                    body
-                } else {
-                    self.body.as_ref()?
-                };
-                let spelled = Some(claim.subject.host.as_bytes())
-                    .filter(|host| plain_host(host) == self.host);
-                for digest in self.digests.iter_mut().filter(|digest| digest.framed.has_changed()) {
-                    digest.value =
-                        digest.framed.as_at_first(body)?.digest(spelled.unwrap_or(&self.host));
-                    (digest.recipe, digest.has_body) = (0, false);
-                }
-            }
+            Detour::FirstFraming => self.rehash_in_first_format(&claim.subject.host, send)?,
             Detour::Host(host) => {
-                let spelled = if host.is_empty() { &self.host } else { host.as_bytes() };
-                // Accept only another spelling of the request's own host. A different host makes a different request.
-                if plain_host(spelled) == self.host {
-                    for digest in self.digests.iter_mut().filter(|digest| digest.has_body) {
-                        digest.value = digest.framed.digest(spelled);
-                    }
-                }
+                self.rehash_for_host(&host);
                 claim.subject.host = host;
             }
         }
+
         let identity = Identity::of(&claim.subject);
         claim.candidates = self.candidates(&claim.subject, identity, secrets);
         Some(identity)
     }
 
+    /// Swaps the claim's storage name with its previous name at `index`. `None` if there is no
+    /// such name.
+    fn switch_to_previous_name(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
+        let (current_digests, previous_digests) = self.by_name.split_first_mut()?;
+        let previous_subject = claim.previous.get_mut(index)?;
+
+        std::mem::swap(current_digests, previous_digests.get_mut(index)?);
+        previous_subject.host.clone_from(&claim.subject.host);
+        std::mem::swap(&mut claim.subject, previous_subject);
+        Some(())
+    }
+
+    /// Computes the digests again in the format of Latchkey's first version. `None` if that is
+    /// impossible, as without the body.
+    fn rehash_in_first_format(&mut self, claimed_host: &str, send: &Send) -> Option<()> {
+        let body = match send {
+            Send::Detached { body, .. } => body,
+            Send::Attached { .. } => self.body.as_ref()?,
+        };
+        let claimed_host = claimed_host.as_bytes();
+        let host = if plain_host(claimed_host) == self.host { claimed_host } else { &self.host };
+
+        for digest in self.digests.iter_mut().filter(|digest| digest.framed.has_changed()) {
+            digest.value = digest.framed.as_at_first(body)?.digest(host);
+            digest.recipe = 0;
+            digest.has_body = false;
+        }
+        Some(())
+    }
+
+    /// Computes the digests again for a spelling of the host. An empty `host` is the plain spelling.
+    fn rehash_for_host(&mut self, host: &str) {
+        let spelling = if host.is_empty() { &self.host } else { host.as_bytes() };
+        // Accept only another spelling of the request's own host. A different host makes a different request.
+        if plain_host(spelling) != self.host {
+            return;
+        }
+
+        for digest in self.digests.iter_mut().filter(|digest| digest.has_body) {
+            digest.value = digest.framed.digest(spelling);
+        }
+    }
+
     /// Removes the key's previous storage name at `index` from `claim`. `None` if there is no such name.
     pub(crate) fn drop_previous(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
-        let place = index.checked_add(1).filter(|place| *place < self.by_name.len())?;
-        claim.previous.get(index)?;
+        // `by_name` has the current name before the previous ones.
+        let name_index = index.checked_add(1)?;
+        if name_index >= self.by_name.len() || index >= claim.previous.len() {
+            return None;
+        }
+
         claim.previous.remove(index);
-        self.by_name.remove(place);
+        self.by_name.remove(name_index);
         Some(())
     }
 
@@ -226,18 +249,63 @@ impl Digests {
     }
 }
 
+/// The variants of one storage name's `recipes`, in the order in which they are tried.
+fn recipe_variants<'r>(
+    recipes: &[&'r Recipe],
+    rule: &Rule,
+    request: &Parts<'_>,
+) -> Vec<Cow<'r, Recipe>> {
+    let mut variants: Vec<_> = recipes.iter().flat_map(|recipe| recipe.variants(request)).collect();
+
+    // Under `once_per`, the fingerprint leaves out the idempotency key. Rules without `once_per` try
+    // such a fingerprint last, to recognise requests that were stored under `once_per`.
+    let without_key = without_key(recipes, rule, request);
+    if !without_key.is_empty() {
+        let index = if rule.once_per.is_some() { 0 } else { variants.len() };
+        variants.splice(index..index, without_key);
+    }
+
+    variants
+}
+
+/// Adds each of the `variants` to `recipes` unless it is there, first with the rule's account
+/// headers and then without them. Returns their indexes in `recipes`.
+fn add_recipes<'r>(
+    recipes: &mut Vec<Cow<'r, Recipe>>,
+    variants: &[Cow<'r, Recipe>],
+    rule: &Rule,
+) -> Vec<usize> {
+    // New keys are stored with the first fingerprint variant. Other variants omit the request headers
+    // that select an account, to match keys whose stored fingerprint did not cover those headers.
+    let with_account = variants.iter().map(|variant| {
+        variant.with_headers(rule.account_headers).map_or_else(|| variant.clone(), Cow::Owned)
+    });
+
+    let mut indexes = Vec::new();
+    for recipe in with_account.chain(variants.iter().cloned()) {
+        let index = recipes.iter().position(|known| *known == recipe).unwrap_or(recipes.len());
+        if index == recipes.len() {
+            recipes.push(recipe);
+        }
+        if !indexes.contains(&index) {
+            indexes.push(index);
+        }
+    }
+    indexes
+}
+
 /// The variants of `recipes` that leave the idempotency key out of the fingerprint, for the key's
 /// current and previous locations.
 fn without_key(recipes: &[&Recipe], rule: &Rule, request: &Parts<'_>) -> Vec<Cow<'static, Recipe>> {
+    if rule.is_for_events() {
+        return Vec::new();
+    }
+
     let mut variants = Vec::new();
-    for key in rule.keys().filter(|_| !rule.is_for_events()) {
+    for key in rule.keys() {
         for recipe in recipes.iter().filter_map(|recipe| key.left_out_of(recipe)) {
-            variants.extend(
-                recipe
-                    .variants(request)
-                    .into_iter()
-                    .map(|variant| Cow::Owned(variant.into_owned())),
-            );
+            let borrowed = recipe.variants(request).into_iter();
+            variants.extend(borrowed.map(|variant| Cow::Owned(variant.into_owned())));
         }
     }
     variants

@@ -73,17 +73,22 @@ pub(crate) fn add_deliveries(
     recipient: Option<&Recipient>,
     secrets: &[Secret],
 ) {
-    if std::mem::take(&mut claim.omits_deliveries) {
-        claim.deliveries = delivery.signed(secrets);
-        claim.deliveries.extend(secrets.iter().filter_map(|secret| recipient?.signed_body(secret)));
+    if !std::mem::take(&mut claim.omits_deliveries) {
+        return;
+    }
+
+    claim.deliveries = delivery.signed(secrets);
+    if let Some(recipient) = recipient {
+        claim.deliveries.extend(secrets.iter().filter_map(|secret| recipient.signed_body(secret)));
     }
 }
 
-pub(super) fn send(rule: &Rule, mut headers: Vec<(String, String)>, body: Vec<u8>) -> Send {
+/// Prepares a request for the upstream, without the headers that must not reach it.
+pub(super) fn prepare_send(rule: &Rule, mut headers: Vec<(String, String)>, body: Vec<u8>) -> Send {
     match rule.execute {
         Execute::Detached { .. } => {
             headers.retain(|(name, _)| {
-                is_pseudo(name) || forwarded(name, &rule.key) && !is_lookalike(name, rule)
+                is_pseudo(name) || (forwarded(name, &rule.key) && !is_lookalike(name, rule))
             });
             Send::Detached { headers, body }
         }

@@ -4,7 +4,7 @@ use latchkey_core::config::overrides_method;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::syntax::connection_names;
 
-use super::errors::not_text;
+use super::errors::not_utf8;
 use super::value;
 
 /// A request's headers, names in lower case as Envoy gives them.
@@ -20,47 +20,49 @@ impl Headers {
 
     /// All values of the header `name`.
     pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
-        let named = move |(header, _): &&(Vec<u8>, Vec<u8>)| header.as_slice() == name.as_bytes();
-        self.0.iter().filter(named).map(|(_, value)| value.as_slice())
+        self.0
+            .iter()
+            .filter(move |(header, _)| header.as_slice() == name.as_bytes())
+            .map(|(_, value)| value.as_slice())
+    }
+
+    /// Whether the request is neither gRPC nor a protocol upgrade, so that its response can be replayed.
+    pub(super) fn is_guardable(&self) -> bool {
+        !self.is_grpc() && !self.is_upgrade()
+    }
+
+    /// Whether the request is a protocol upgrade, whose body never ends. Detected as Envoy detects it.
+    fn is_upgrade(&self) -> bool {
+        let is_http1_upgrade = self.first("upgrade").is_some()
+            && self
+                .all("connection")
+                .any(|value| connection_names(value).iter().any(|name| name == "upgrade"));
+        self.first(":protocol").is_some() || is_http1_upgrade
+    }
+
+    /// Whether the request is gRPC, detected as Envoy detects it. Envoy then turns every local reply into a gRPC status, so
+    /// nothing can be replayed.
+    pub(super) fn is_grpc(&self) -> bool {
+        self.first("content-type")
+            .and_then(|media_type| media_type.strip_prefix(b"application/grpc"))
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(b"+") || rest.starts_with(b";"))
+    }
+
+    /// Converts headers to text. Operators read methods, hosts and paths, so these must be UTF-8. Other
+    /// values can have any bytes.
+    pub(super) fn into_text(self) -> Result<Vec<(String, String)>, Problem> {
+        self.0.into_iter().map(|(name, value)| header_to_text(name, value)).collect()
     }
 }
 
-/// Whether the request is neither gRPC nor a protocol upgrade, so that its response can be replayed.
-pub(super) fn is_guardable(headers: &Headers) -> bool {
-    !is_grpc(headers) && !is_upgrade(headers)
-}
-
-/// Whether the request is a protocol upgrade, whose body never ends. Detected as Envoy detects it.
-fn is_upgrade(headers: &Headers) -> bool {
-    let upgrade = headers.first("upgrade").is_some()
-        && headers
-            .all("connection")
-            .any(|value| connection_names(value).iter().any(|name| name == "upgrade"));
-    headers.first(":protocol").is_some() || upgrade
-}
-
-/// Whether the request is gRPC, detected as Envoy detects it. Envoy then turns every local reply into a gRPC status, so
-/// nothing can be replayed.
-pub(super) fn is_grpc(headers: &Headers) -> bool {
-    headers
-        .first("content-type")
-        .and_then(|media_type| media_type.strip_prefix(b"application/grpc"))
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with(b"+") || rest.starts_with(b";"))
-}
-
-/// Converts headers to text. Operators read methods, hosts and paths, so these must be UTF-8. Other
-/// values can have any bytes.
-pub(super) fn text(headers: Headers) -> Result<Vec<(String, String)>, Problem> {
-    let line = |(name, value): (Vec<u8>, Vec<u8>)| {
-        let name = String::from_utf8(name).map_err(|error| not_text(error.as_bytes()))?;
-        let value = if name.starts_with(':') || overrides_method(name.as_bytes()) {
-            String::from_utf8(value).map_err(|_| not_text(name.as_bytes()))?
-        } else {
-            value::text(value)
-        };
-        Ok((name, value))
+fn header_to_text(name: Vec<u8>, value: Vec<u8>) -> Result<(String, String), Problem> {
+    let name = String::from_utf8(name).map_err(|error| not_utf8(error.as_bytes()))?;
+    let value = if name.starts_with(':') || overrides_method(name.as_bytes()) {
+        String::from_utf8(value).map_err(|_| not_utf8(name.as_bytes()))?
+    } else {
+        value::text(value)
     };
-    headers.0.into_iter().map(line).collect()
+    Ok((name, value))
 }
 
 /// The memory of headers, in bytes.

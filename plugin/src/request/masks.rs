@@ -1,4 +1,4 @@
-//! Puts keyed digests in the place of credentials, wherever operators would see them.
+//! Replaces credentials with keyed digests, wherever operators would see them.
 
 use latchkey_core::config::{ClientRule, Rule};
 use latchkey_core::fingerprint::Secret;
@@ -13,38 +13,44 @@ pub(super) fn shown_client(rule: &ClientRule, client: &str, secrets: &[Secret]) 
 /// What the server stores in place of `client` and `key`. `None` if neither is a credential.
 pub(super) fn of_subject(
     rule: &Rule,
-    named_by: &ClientRule,
+    client_rule: &ClientRule,
     client: &str,
     key: &str,
     secrets: &[Secret],
 ) -> Option<Box<Mask>> {
     // While a rule changes, the key can come from its current or any previous source, so check them all.
     let has_secret_key = !key.is_empty() && rule.keys().any(|key| key.is_credential);
-    let key = secrets.first().filter(|_| has_secret_key).map(|secret| secret.mask(key.as_bytes()));
-    let client = client_mask(named_by, client, secrets);
-    (client.is_some() || key.is_some()).then(|| {
-        Box::new(Mask {
-            client: client.unwrap_or_default(),
-            key: key.unwrap_or_default(),
-            ..Mask::default()
-        })
-    })
+    let key = match secrets.first() {
+        Some(secret) if has_secret_key => Some(secret.mask(key.as_bytes())),
+        Some(_) | None => None,
+    };
+    let client = client_mask(client_rule, client, secrets);
+    if client.is_none() && key.is_none() {
+        return None;
+    }
+
+    Some(Box::new(Mask {
+        client: client.unwrap_or_default(),
+        key: key.unwrap_or_default(),
+        ..Mask::default()
+    }))
 }
 
 /// Gives a labelled `subject` the client and the label that it has under each secret after the first. `labels` is
 /// empty if the label is no credential.
 pub(super) fn add_other_secrets(
     subject: &mut Subject,
-    named_by: &ClientRule,
+    client_rule: &ClientRule,
     labels: &[String],
     secrets: &[Secret],
 ) {
-    if subject.label.is_empty() || labels.is_empty() && !named_by.is_credential {
+    if subject.label.is_empty() || (labels.is_empty() && !client_rule.is_credential) {
         return;
     }
-    for (place, secret) in secrets.iter().skip(1).enumerate() {
-        let client = shown_client(named_by, &subject.client, std::slice::from_ref(secret));
-        let label = labels.get(place).unwrap_or(&subject.label).clone();
+
+    for (index, secret) in secrets.iter().skip(1).enumerate() {
+        let client = shown_client(client_rule, &subject.client, std::slice::from_ref(secret));
+        let label = labels.get(index).unwrap_or(&subject.label).clone();
         add_alias(subject, Alias { client, label });
     }
 }
@@ -54,9 +60,13 @@ pub(super) fn add_aliases(subject: &mut Subject, other: &Subject) {
     if other.label == subject.label {
         return;
     }
-    let masked = other.mask.as_ref().map(|mask| &mask.client).filter(|client| !client.is_empty());
-    let own = Alias { client: masked.unwrap_or(&other.client).clone(), label: other.label.clone() };
-    for alias in [own].into_iter().chain(other.aliases().iter().cloned()) {
+
+    let shown_client = match &other.mask {
+        Some(mask) if !mask.client.is_empty() => &mask.client,
+        Some(_) | None => &other.client,
+    };
+    add_alias(subject, Alias { client: shown_client.clone(), label: other.label.clone() });
+    for alias in other.aliases().iter().cloned() {
         add_alias(subject, alias);
     }
 }
@@ -71,8 +81,17 @@ fn add_alias(subject: &mut Subject, alias: Alias) {
 /// The client's name as a keyed digest. Its issuer prefix (realm) stays readable. `None` if the
 /// name is not a credential, or is empty.
 fn client_mask(rule: &ClientRule, client: &str, secrets: &[Secret]) -> Option<String> {
-    let secret = secrets.first().filter(|_| rule.is_credential)?;
-    let (realm, name) = client
-        .split_at_checked(rule.realm.as_ref().map_or(0, |realm| realm.len().saturating_add(1)))?;
-    (!name.is_empty()).then(|| format!("{realm}{}", secret.mask(name.as_bytes())))
+    if !rule.is_credential {
+        return None;
+    }
+    let secret = secrets.first()?;
+
+    // The prefix is the realm and a colon.
+    let prefix_length = rule.realm.as_ref().map_or(0, |realm| realm.len().saturating_add(1));
+    let (prefix, name) = client.split_at_checked(prefix_length)?;
+    if name.is_empty() {
+        return None;
+    }
+
+    Some(format!("{prefix}{}", secret.mask(name.as_bytes())))
 }

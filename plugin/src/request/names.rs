@@ -9,11 +9,29 @@ use latchkey_core::http::syntax::is_plain_host;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_core::record::order::OrderDigest;
-use latchkey_core::request::find_key::{self, Found, Order, Spelling};
+use latchkey_core::request::find_key::{self, Found, Order, OrderError, Spelling};
 use latchkey_core::wire::PREVIOUS_MAX;
 
 use super::description::HOST_BYTES_MAX;
-use super::{Plan, description, key_invalid, key_missing, masks, order_missing};
+use super::errors::{key_invalid, key_missing, order_missing};
+use super::{Plan, description, masks};
+
+/// A name under which a request's record may be stored.
+pub(super) struct StorageName<'r> {
+    pub(super) subject: Subject,
+    /// The fingerprint settings that a record under this name may have.
+    pub(super) recipes: Vec<&'r Recipe>,
+}
+
+/// Finds a request's storage names for one spelling of its key and order.
+struct NameFinder<'a, 'r> {
+    plan: &'a Plan,
+    config: &'a Config,
+    rule: &'r Rule,
+    request: &'a find_key::Request<'a, String>,
+    spelling: Spelling,
+    secrets: &'a [Secret],
+}
 
 /// The inputs for a record's name in the store, under the current rule or a previous version of it.
 struct Naming<'a, 'r> {
@@ -21,7 +39,7 @@ struct Naming<'a, 'r> {
     key: Option<Found>,
     namespace: &'a str,
     client: Option<&'a str>,
-    named_by: &'a ClientRule,
+    client_rule: &'a ClientRule,
     scope: KeyScope,
     /// The query parameters that are ignored if keys are scoped by URL.
     query_exclude: &'r [String],
@@ -37,207 +55,59 @@ struct OrderDigests {
     lower_case: Option<OrderDigest>,
 }
 
-fn digests(order: Option<&Order>, once_per: Option<&OncePer>) -> OrderDigests {
-    let (Some(order), Some(once_per)) = (order, once_per) else { return OrderDigests::default() };
-    let name = once_per.orders.as_deref();
-    OrderDigests {
-        own: Some(order.digest(name)),
-        unnamed: name.map(|_| order.digest(None)),
-        lower_case: order.lower_case_digest(name),
-    }
+/// The request's order id, and the `once_per` setting that located it.
+struct FoundOrder<'r> {
+    id: Order,
+    once_per: &'r OncePer,
 }
 
-fn first_exclusions(recipes: &[Recipe]) -> &[String] {
-    recipes.first().map_or(&[], |recipe| &recipe.query_exclude)
-}
-
-/// The request's order id, and the `once_per` setting that located it. The rule's previous versions are tried
-/// too, because clients do not move the id to a new field at the moment that the rule changes.
-fn order_of<'r>(
-    request: &find_key::Request<'_, impl AsRef<[u8]>>,
-    rule: &'r Rule,
-    spelling: Spelling,
-) -> Result<Option<(Order, &'r OncePer)>, Problem> {
-    let Some(own) = &rule.once_per else { return Ok(None) };
-    let find = |once_per| request.order_spelled(once_per, spelling).map(|order| (order, once_per));
-    let mut earlier = rule.previous.iter().filter_map(|previous| previous.once_per.as_ref());
-    let found =
-        find(own).or_else(|error| earlier.find_map(|once_per| find(once_per).ok()).ok_or(error));
-    found.map(Some).map_err(|error| order_missing(&error))
-}
+// === impl Plan ===
 
 impl Plan {
-    /// The distinct names under which the request's record may be stored, each with its fingerprint
-    /// settings. Empty if the request has no key and needs none.
-    pub(super) fn names<'r>(
+    /// The distinct names under which the request's record may be stored, the current one first.
+    /// Empty if the request has no key and needs none.
+    pub(super) fn storage_names<'r>(
         &self,
         config: &Config,
         rule: &'r Rule,
         body: &[u8],
         secrets: &[Secret],
-    ) -> Result<Vec<(Subject, Vec<&'r Recipe>)>, Problem> {
-        let mut names = self.names_spelled(Spelling::Preferred, config, rule, body, secrets)?;
-        let request = find_key::Request { headers: &self.headers, body, matches: &rule.matches };
-        for spelling in request.other_spellings(rule) {
-            for (mut other, recipes) in
-                self.names_spelled(*spelling, config, rule, body, secrets).unwrap_or_default()
-            {
-                let Some((own, _)) = names.first_mut() else { break };
-                masks::add_aliases(own, &other);
-                masks::add_aliases(&mut other, own);
-                let identities =
-                    |subject: &Subject| (Identity::of(subject), Identity::of_key(subject));
-                if names.iter().all(|(known, _)| identities(known) != identities(&other)) {
-                    names.push((other, recipes));
+    ) -> Result<Vec<StorageName<'r>>, Problem> {
+        let request = &find_key::Request { headers: &self.headers, body, matches: &rule.matches };
+        let finder = NameFinder {
+            plan: self,
+            config,
+            rule,
+            request,
+            spelling: Spelling::Preferred,
+            secrets,
+        };
+        let mut names = finder.names()?;
+
+        for &spelling in request.other_spellings(rule) {
+            let finder = NameFinder { spelling, ..finder };
+            for mut other in finder.names().unwrap_or_default() {
+                let Some(current) = names.first_mut() else { break };
+                masks::add_aliases(&mut current.subject, &other.subject);
+                masks::add_aliases(&mut other.subject, &current.subject);
+
+                if !names.iter().any(|known| has_same_identities(&known.subject, &other.subject)) {
+                    names.push(other);
                 }
             }
         }
+
         names.truncate(PREVIOUS_MAX + 1);
         Ok(names)
     }
 
-    fn names_spelled<'r>(
-        &self,
-        spelling: Spelling,
-        config: &Config,
-        rule: &'r Rule,
-        body: &[u8],
-        secrets: &[Secret],
-    ) -> Result<Vec<(Subject, Vec<&'r Recipe>)>, Problem> {
-        let request = find_key::Request { headers: &self.headers, body, matches: &rule.matches };
-        let own = request.key_spelled(&rule.key, spelling);
-        let old: Vec<_> = rule
-            .previous
-            .iter()
-            .map(|previous| request.key_spelled(&previous.key, spelling).ok().flatten())
-            .collect();
-        // Accept the key where a previous rule had it, because clients do not switch at the moment that the rule
-        // changes.
-        let key = match (&own, old.iter().flatten().next()) {
-            (Ok(Some(key)), _) | (_, Some(key)) => Some(key),
-            (Err(error), None) => return Err(key_invalid(rule, error)),
-            (Ok(None), None) if rule.key.required => return Err(key_missing(rule)),
-            (Ok(None), None) if rule.once_per.is_none() => return Ok(Vec::new()),
-            (Ok(None), None) => None,
-        };
-        let client = self.client.as_ref().map_err(Problem::clone)?;
-        let (order, once_per) = order_of(&request, rule, spelling)?.unzip();
-
-        let present = Naming {
-            key: key.cloned(),
-            namespace: &config.namespace,
-            client: client.as_deref(),
-            named_by: &rule.client,
-            scope: rule.key.scope,
-            query_exclude: first_exclusions(&rule.fingerprints),
-            orders: digests(order.as_ref(), once_per),
-            recipes: &rule.fingerprints,
-        };
-        let mut namings = Vec::with_capacity(old.len().saturating_add(1));
-        for ((previous, old), client) in rule.previous.iter().zip(&old).zip(&self.previous_clients)
-        {
-            let old_rule = previous.once_per.as_ref().filter(|_| order.is_some());
-            let old_order =
-                old_rule.and_then(|once_per| request.order_spelled(once_per, spelling).ok());
-            namings.push(Naming {
-                key: old.as_ref().or(key).cloned(),
-                namespace: &previous.namespace,
-                client: client.as_deref(),
-                named_by: &previous.client,
-                scope: previous.key.scope,
-                query_exclude: first_exclusions(&previous.fingerprints),
-                orders: old_order.map_or(present.orders, |old| digests(Some(&old), old_rule)),
-                recipes: &previous.fingerprints,
-            });
-        }
-        namings.insert(0, present);
-        let mut others = Vec::new();
-        for naming in namings.iter().filter(|naming| naming.orders.unnamed.is_some()) {
-            let orders = OrderDigests { own: naming.orders.unnamed, ..OrderDigests::default() };
-            others.push(Naming { key: naming.key.clone(), orders, ..*naming });
-        }
-        for naming in &namings {
-            let former_names = naming.key.iter().flat_map(Found::former_names);
-            others.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
-            if naming.scope == KeyScope::Url {
-                // Keys are scoped by URL, so also look the key up under older forms of the URL: earlier fingerprint
-                // settings excluded other query parameters, and Latchkey 0.4.0 excluded none.
-                let earlier = naming.recipes.iter().map(|recipe| recipe.query_exclude.as_slice());
-                for query_exclude in
-                    earlier.chain([&[][..]]).filter(|excluded| *excluded != naming.query_exclude)
-                {
-                    others.push(Naming { key: naming.key.clone(), query_exclude, ..*naming });
-                }
-            }
-        }
-
-        let labelling_order = order.as_ref().zip(once_per).filter(|_| rule.label.is_empty());
-        let label = |secret: Option<&Secret>| match (
-            labelling_order,
-            secret.filter(|_| rule.is_label_credential),
-        ) {
-            (Some((order, once_per)), Some(secret)) => order.masked_label(&once_per.parts, secret),
-            (Some((order, _)), None) => order.label(),
-            (None, Some(secret)) => {
-                request.label_spelled(&rule.label, spelling, |value| secret.mask(value))
-            }
-            (None, None) => request.label(&rule.label),
-        };
-        let own_label = label(secrets.first());
-        let other_labels: Vec<_> = secrets
-            .iter()
-            .skip(1)
-            .filter(|_| rule.is_label_credential)
-            .map(|secret| label(Some(secret)))
-            .collect();
-        let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
-        for Naming { key, namespace, client, named_by, scope, query_exclude, orders, recipes } in
-            namings.into_iter().chain(others)
-        {
-            let Some(client) = client else { continue };
-            let other_parts = key.as_ref().map_or("", |key| &key.other_parts);
-            let text = key.as_ref().map_or("", |key| key.key.as_str());
-            let mut subject = Subject {
-                namespace: namespace.to_owned(),
-                rule: rule.name.clone(),
-                key: text.to_owned(),
-                scope: key
-                    .as_ref()
-                    .and_then(|key| key.scope(self.scope(scope, query_exclude).as_deref())),
-                host: self.unusual_host(),
-                request: description::request(rule, &self.headers, other_parts),
-                request_id: description::request_id(rule, &self.headers),
-                label: own_label.clone(),
-                client: client.to_owned(),
-                order: orders.own,
-                lower_case_order: orders.lower_case.map(Box::new),
-                is_session: rule.key.is_session,
-                mask: masks::of_subject(rule, named_by, client, text, secrets),
-                outcomes: (!rule.statuses.json.is_empty())
-                    .then(|| rule.statuses.json.as_str().into()),
-                key_header: description::key_header(rule, &self.headers),
-                own_hosts: rule
-                    .statuses
-                    .needs_hosts()
-                    .then(|| description::own_hosts(rule, &self.headers)),
-                session: key
-                    .as_ref()
-                    .filter(|_| rule.key.is_session)
-                    .and_then(|session| request.session_request(rule, session, secrets)),
-            };
-            masks::add_other_secrets(&mut subject, named_by, &other_labels, secrets);
-            match names.iter_mut().find(|(name, _)| *name == subject) {
-                Some((_, known)) => known.extend(recipes),
-                None => names.push((subject, recipes.iter().collect())),
-            }
-        }
-        Ok(names)
-    }
-
+    /// The request's host if it is not spelled in the plain way. Otherwise empty.
     fn unusual_host(&self) -> String {
-        let host = Some(self.first(":authority"))
-            .filter(|host| host.len() <= HOST_BYTES_MAX && !is_plain_host(host));
-        String::from_utf8_lossy(host.unwrap_or_default()).into_owned()
+        let host = self.header(":authority");
+        if host.len() > HOST_BYTES_MAX || is_plain_host(host) {
+            return String::new();
+        }
+        String::from_utf8_lossy(host).into_owned()
     }
 
     /// The endpoint or URL within which a key is unique. `None` if keys are scoped only by client.
@@ -245,15 +115,243 @@ impl Plan {
         if scope == KeyScope::Client {
             return None;
         }
+
         let methods = self.methods().into_iter().map(str::as_bytes).collect();
-        let path = self.first(":path");
-        let target = Target::new(methods, self.first(":authority"), path);
+        let path = self.header(":path");
+        let target = Target::new(methods, self.header(":authority"), path);
         let endpoint = target.endpoint();
         if scope == KeyScope::Endpoint {
             return Some(endpoint);
         }
+
         let query = path.splitn(2, |byte| *byte == b'?').nth(1).unwrap_or_default();
         let query = query_without(query, query_exclude);
         Some(format!("{endpoint} {} {}", target.host(), String::from_utf8_lossy(&query)))
     }
+}
+
+// === impl NameFinder ===
+
+impl<'r> NameFinder<'_, 'r> {
+    fn names(&self) -> Result<Vec<StorageName<'r>>, Problem> {
+        let Self { plan, config, rule, request, spelling, .. } = *self;
+
+        let current_key = request.key_spelled(&rule.key, spelling);
+        let previous_keys: Vec<_> = rule
+            .previous
+            .iter()
+            .map(|previous| request.key_spelled(&previous.key, spelling).ok().flatten())
+            .collect();
+        // Accept the key where a previous rule had it, because clients do not switch at the moment that the rule
+        // changes.
+        let key = match (&current_key, previous_keys.iter().flatten().next()) {
+            (Ok(Some(key)), _) | (_, Some(key)) => Some(key),
+            (Err(error), None) => return Err(key_invalid(rule, error)),
+            (Ok(None), None) if rule.key.required => return Err(key_missing(rule)),
+            (Ok(None), None) if rule.once_per.is_none() => return Ok(Vec::new()),
+            (Ok(None), None) => None,
+        };
+        let client = plan.client.as_ref().map_err(Problem::clone)?;
+        let order = self.find_order()?;
+        let orders = order.as_ref().map(FoundOrder::digests).unwrap_or_default();
+
+        let mut namings = Vec::with_capacity(previous_keys.len().saturating_add(1));
+        namings.push(Naming {
+            key: key.cloned(),
+            namespace: &config.namespace,
+            client: client.as_deref(),
+            client_rule: &rule.client,
+            scope: rule.key.scope,
+            query_exclude: current_query_exclude(&rule.fingerprints),
+            orders,
+            recipes: &rule.fingerprints,
+        });
+
+        let previous_rules = rule.previous.iter().zip(&previous_keys).zip(&plan.previous_clients);
+        for ((previous, previous_key), previous_client) in previous_rules {
+            let previous_order = match &previous.once_per {
+                Some(once_per) if order.is_some() => self.read_order(once_per).ok(),
+                Some(_) | None => None,
+            };
+            namings.push(Naming {
+                key: previous_key.as_ref().or(key).cloned(),
+                namespace: &previous.namespace,
+                client: previous_client.as_deref(),
+                client_rule: &previous.client,
+                scope: previous.key.scope,
+                query_exclude: current_query_exclude(&previous.fingerprints),
+                orders: previous_order.as_ref().map_or(orders, FoundOrder::digests),
+                recipes: &previous.fingerprints,
+            });
+        }
+
+        let older = older_namings(&namings);
+        Ok(self.distinct_names(namings.into_iter().chain(older), order.as_ref()))
+    }
+
+    /// The request's order, if its rule has `once_per`. The rule's previous versions are tried too,
+    /// because clients do not move the id to a new field at the moment that the rule changes.
+    fn find_order(&self) -> Result<Option<FoundOrder<'r>>, Problem> {
+        let Some(once_per) = &self.rule.once_per else { return Ok(None) };
+        let error = match self.read_order(once_per) {
+            Ok(order) => return Ok(Some(order)),
+            Err(error) => error,
+        };
+
+        for previous in &self.rule.previous {
+            if let Some(once_per) = &previous.once_per
+                && let Ok(order) = self.read_order(once_per)
+            {
+                return Ok(Some(order));
+            }
+        }
+
+        Err(order_missing(&error))
+    }
+
+    fn read_order(&self, once_per: &'r OncePer) -> Result<FoundOrder<'r>, OrderError> {
+        let id = self.request.order_spelled(once_per, self.spelling)?;
+        Ok(FoundOrder { id, once_per })
+    }
+
+    /// The names for those `namings` that have a client. Equal names are merged into one.
+    fn distinct_names<'a>(
+        &self,
+        namings: impl Iterator<Item = Naming<'a, 'r>>,
+        order: Option<&FoundOrder<'_>>,
+    ) -> Vec<StorageName<'r>> {
+        let label = self.label(order, self.secrets.first());
+        let other_labels: Vec<_> = if self.rule.is_label_credential {
+            self.secrets.iter().skip(1).map(|secret| self.label(order, Some(secret))).collect()
+        } else {
+            Vec::new()
+        };
+
+        let mut names = Vec::<StorageName<'r>>::new();
+        for naming in namings {
+            let Some(client) = naming.client else { continue };
+            let mut subject = self.subject(&naming, client, &label);
+            masks::add_other_secrets(&mut subject, naming.client_rule, &other_labels, self.secrets);
+
+            match names.iter_mut().find(|known| known.subject == subject) {
+                Some(known) => known.recipes.extend(naming.recipes),
+                None => {
+                    names.push(StorageName { subject, recipes: naming.recipes.iter().collect() })
+                }
+            }
+        }
+        names
+    }
+
+    /// The request's label, or its order's id if the rule sets no label. A credential in it is
+    /// masked with `secret`.
+    fn label(&self, order: Option<&FoundOrder<'_>>, secret: Option<&Secret>) -> String {
+        let Self { rule, request, spelling, .. } = *self;
+        let masking_secret = if rule.is_label_credential { secret } else { None };
+
+        if let Some(order) = order
+            && rule.label.is_empty()
+        {
+            return match masking_secret {
+                Some(secret) => order.id.masked_label(&order.once_per.parts, secret),
+                None => order.id.label(),
+            };
+        }
+
+        match masking_secret {
+            Some(secret) => {
+                request.label_spelled(&rule.label, spelling, |value| secret.mask(value))
+            }
+            None => request.label(&rule.label),
+        }
+    }
+
+    fn subject(&self, naming: &Naming<'_, '_>, client: &str, label: &str) -> Subject {
+        let Self { plan, rule, request, secrets, .. } = *self;
+        let key = naming.key.as_ref();
+        let key_text = key.map_or("", |found| found.key.as_str());
+        let other_parts = key.map_or("", |found| &found.other_parts);
+
+        let scope = key.and_then(|found| {
+            found.scope(plan.scope(naming.scope, naming.query_exclude).as_deref())
+        });
+        let session = match key {
+            Some(session) if rule.key.is_session => request.session_request(rule, session, secrets),
+            Some(_) | None => None,
+        };
+        let has_outcomes = !rule.statuses.json.is_empty();
+        let needs_hosts = rule.statuses.needs_hosts();
+
+        Subject {
+            namespace: naming.namespace.to_owned(),
+            rule: rule.name.clone(),
+            key: key_text.to_owned(),
+            scope,
+            host: plan.unusual_host(),
+            request: description::request(rule, &plan.headers, other_parts),
+            request_id: description::request_id(rule, &plan.headers),
+            label: label.to_owned(),
+            client: client.to_owned(),
+            order: naming.orders.own,
+            lower_case_order: naming.orders.lower_case.map(Box::new),
+            is_session: rule.key.is_session,
+            mask: masks::of_subject(rule, naming.client_rule, client, key_text, secrets),
+            outcomes: has_outcomes.then(|| rule.statuses.json.as_str().into()),
+            key_header: description::key_header(rule, &plan.headers),
+            own_hosts: needs_hosts.then(|| description::own_hosts(rule, &plan.headers)),
+            session,
+        }
+    }
+}
+
+// === impl FoundOrder ===
+
+impl FoundOrder<'_> {
+    fn digests(&self) -> OrderDigests {
+        let name = self.once_per.orders.as_deref();
+        OrderDigests {
+            own: Some(self.id.digest(name)),
+            unnamed: name.is_some().then(|| self.id.digest(None)),
+            lower_case: self.id.lower_case_digest(name),
+        }
+    }
+}
+
+/// The variants of `namings` under which older settings or releases have stored the same request.
+fn older_namings<'a, 'r>(namings: &[Naming<'a, 'r>]) -> Vec<Naming<'a, 'r>> {
+    let mut older = Vec::new();
+
+    for naming in namings.iter().filter(|naming| naming.orders.unnamed.is_some()) {
+        let orders = OrderDigests { own: naming.orders.unnamed, ..OrderDigests::default() };
+        older.push(Naming { key: naming.key.clone(), orders, ..*naming });
+    }
+
+    for naming in namings {
+        let former_names = naming.key.iter().flat_map(Found::former_names);
+        older.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
+
+        if naming.scope == KeyScope::Url {
+            // Keys are scoped by URL, so also look the key up under older forms of the URL: earlier fingerprint
+            // settings excluded other query parameters, and Latchkey 0.4.0 excluded none.
+            let configured = naming.recipes.iter().map(|recipe| recipe.query_exclude.as_slice());
+            let none: &[String] = &[];
+            for query_exclude in configured.chain([none]) {
+                if query_exclude != naming.query_exclude {
+                    older.push(Naming { key: naming.key.clone(), query_exclude, ..*naming });
+                }
+            }
+        }
+    }
+
+    older
+}
+
+/// The query parameters that the current fingerprint settings exclude.
+fn current_query_exclude(recipes: &[Recipe]) -> &[String] {
+    recipes.first().map_or(&[], |recipe| &recipe.query_exclude)
+}
+
+/// Whether two subjects name the same record, and the same key in it.
+fn has_same_identities(one: &Subject, other: &Subject) -> bool {
+    Identity::of(one) == Identity::of(other) && Identity::of_key(one) == Identity::of_key(other)
 }

@@ -3,8 +3,6 @@
 //! The server finds repeats by an observation's `name`: a digest of the key, or of the content if there is no key.
 //! `other_name` has the content's digest next to a key, which shows a client that retries with a new key.
 
-use std::cell::OnceCell;
-
 use latchkey_core::config::{Config, KeyRule, Rule};
 use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};
 use latchkey_core::http::problem::{Kind, Problem};
@@ -16,10 +14,10 @@ use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 use latchkey_core::wire::state_v1::Observation;
 
-use super::{
-    Attributes, Decision, Guarded, Headers, Plan, description, is_guardable, key_missing, masks,
-    plan, text,
-};
+use super::admission::{self, make_plan, shown_client};
+use super::errors::key_missing;
+use super::guarded::add_deliveries;
+use super::{Attributes, Decision, Guarded, Headers, Plan, description, masks};
 
 /// Decides on a request in observe mode. `Err` has the error that enforce mode would have sent to the client.
 pub(super) fn decide(
@@ -29,23 +27,24 @@ pub(super) fn decide(
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
-    let decision = if rule.once_per.is_some() && is_guardable(&headers) {
+    let decision = if rule.once_per.is_some() && headers.is_guardable() {
         // Observe the request even if its key is missing or invalid, because it can still pay its order.
-        plan(index, rule, has_key.unwrap_or(false), headers, attributes)?
+        make_plan(index, rule, has_key.unwrap_or(false), headers, attributes)?
     } else if matches!(has_key, Ok(false))
         && !rule.key.is_session
         && !rule.keys().any(KeyRule::reads_body)
-        && is_guardable(&headers)
+        && headers.is_guardable()
     {
         // Without a key, observe the request anyway: equal content suggests a retry.
-        match plan(index, rule, false, headers, attributes) {
+        match make_plan(index, rule, false, headers, attributes) {
             Ok(decision @ Decision::Guard(_)) => decision,
             Ok(_) | Err(_) if rule.key.required => return Err(key_missing(rule)),
             Ok(_) | Err(_) => Decision::Unkeyed,
         }
     } else {
-        super::decide(index, rule, has_key?, headers, attributes)?
+        admission::decide(index, rule, has_key?, headers, attributes)?
     };
+
     let Decision::Guard(plan) = decision else { return Ok(decision) };
     Ok(Decision::Observe(plan))
 }
@@ -61,23 +60,24 @@ pub fn rejected(
 ) -> Observation {
     Observation {
         rejected: problem.kind.outcome().to_owned(),
-        ..seen(rule, headers, attributes, secrets)
+        ..describe(rule, headers, attributes, secrets)
     }
 }
 
 /// Describes a request for operators from its headers: its rule, client, method, path and request id.
-pub(crate) fn seen(
+pub(crate) fn describe(
     rule: &Rule,
     headers: Headers,
     attributes: &dyn Attributes,
     secrets: &[Secret],
 ) -> Observation {
-    let client = super::shown_client(rule, &headers, attributes, secrets);
-    Observation { client, ..about(rule, &text(headers).unwrap_or_default()) }
+    let client = shown_client(rule, &headers, attributes, secrets);
+    let headers = headers.into_text().unwrap_or_default();
+    Observation { client, ..new_observation(rule, &headers) }
 }
 
 /// Describes a request for operators: its rule, method, path and request id.
-fn about(rule: &Rule, headers: &[(String, String)]) -> Observation {
+fn new_observation(rule: &Rule, headers: &[(String, String)]) -> Observation {
     Observation {
         rule: rule.name.clone(),
         request: description::request(rule, headers, ""),
@@ -88,7 +88,7 @@ fn about(rule: &Rule, headers: &[(String, String)]) -> Observation {
 }
 
 /// A request that has passed in observe mode, and whose response has not ended yet.
-pub(crate) struct Watched {
+pub(crate) struct ObservedRequest {
     pub(crate) observation: Observation,
     /// The claim that enforce mode would have sent. `None` if the request has neither a key nor an order id.
     pub(crate) claim: Option<Claim>,
@@ -106,62 +106,67 @@ impl Plan {
         execution: ExecutionId,
         gateway: &str,
         body: &[u8],
-    ) -> Option<Watched> {
-        let (rule, secret) = (config.rules.get(self.rule)?, secrets.first()?);
-        let mut observation = about(rule, &self.headers);
-        let clients = [self.client.as_ref().ok().and_then(Option::as_ref)]
-            .into_iter()
-            .chain(self.previous_clients.iter().map(Option::as_ref));
-        let shown = rule
-            .clients()
-            .zip(clients)
-            .find_map(|(source, client)| Some(masks::shown_client(source, client?, secrets)));
-        observation.client = shown.unwrap_or_default();
+    ) -> Option<ObservedRequest> {
+        let rule = config.rules.get(self.rule)?;
+        let secret = secrets.first()?;
+
+        let mut observation = new_observation(rule, &self.headers);
+        observation.client = self.first_shown_client(rule, secrets).unwrap_or_default();
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
-        let relaxed = OnceCell::new();
-        let mut is_unkeyed = self.client.is_ok();
+
         // What the store would keep the request under: its key, order or session, also by earlier rules.
-        let subjects = self.names(config, rule, body, secrets).unwrap_or_else(|problem| {
-            problem.kind.outcome().clone_into(&mut observation.rejected);
-            is_unkeyed &= problem.kind == Kind::KeyMissing;
-            // The rule would have rejected this request, but observe mode lets it run. Under `once_per`,
-            // record the request even if it has only an idempotency key or only an order id.
-            let relaxed = rule
-                .once_per
-                .as_ref()
-                .map(|_| relaxed.get_or_init(|| accepting(rule, problem.kind)));
-            relaxed
-                .and_then(|rule| self.names(config, rule, body, secrets).ok())
-                .unwrap_or_default()
-        });
+        let relaxed_rule;
+        let mut lacks_only_key = self.client.is_ok();
+        let names = match self.storage_names(config, rule, body, secrets) {
+            Ok(names) => names,
+            Err(problem) => {
+                problem.kind.outcome().clone_into(&mut observation.rejected);
+                lacks_only_key &= problem.kind == Kind::KeyMissing;
+
+                // The rule would have rejected this request, but observe mode lets it run. Under `once_per`,
+                // record the request even if it has only an idempotency key or only an order id.
+                if rule.once_per.is_some() {
+                    relaxed_rule = relax(rule, problem.kind);
+                    self.storage_names(config, &relaxed_rule, body, secrets).unwrap_or_default()
+                } else {
+                    Vec::new()
+                }
+            }
+        };
+
         // Equal request content does not prove a retry. So under `once_per` or `one_at_a_time`, observe mode does
         // not detect retries by comparing content.
-        let client = (rule.once_per.is_none() && !rule.key.is_session)
-            .then(|| identity(config, &observation.client));
-        if subjects.is_empty() {
-            if let Some(client) = client.filter(|_| is_unkeyed) {
+        let compares_content = rule.once_per.is_none() && !rule.key.is_session;
+        let client = compares_content.then(|| client_identity(config, &observation.client));
+
+        if names.is_empty() {
+            if let Some(client) = client
+                && lacks_only_key
+            {
                 // Hash the raw bytes: without a key, requests that differ in any byte count as different.
                 let content = self.with_parts(body, |parts| Recipe::default().digest(parts));
                 observation.name = name_by_content(&client, &secret.fingerprint(&content)).to_vec();
             }
-            let (delivery, has_payment) = (self.delivery(body), self.has_payment());
-            return Some(Watched {
+            return Some(ObservedRequest {
                 observation,
                 claim: None,
                 recipient: None,
-                delivery,
-                has_payment,
+                delivery: self.delivery(body),
+                has_payment: self.has_payment(),
             });
         }
+
         let Guarded { mut claim, digests, recipient, delivery, has_payment, .. } =
-            self.guarded(rule, subjects, secrets, execution, gateway, body.to_vec())?;
+            self.into_guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
         // Add the digests that recognise a followed HTTP redirect to the claim now, because in observe mode the
         // server cannot ask for them later.
-        super::add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);
+        add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);
         digests.add_cookies(&mut claim.subject, secrets);
+
         if let Some(key) = Identity::of_key(&claim.subject) {
             let fingerprint = claim.candidates.first()?.fingerprint.digest;
-            (observation.name, observation.fingerprint) = (key.0.to_vec(), fingerprint.to_vec());
+            observation.name = key.0.to_vec();
+            observation.fingerprint = fingerprint.to_vec();
             // If the fingerprint ignores the body, it cannot show that two requests have equal content.
             if let Some(client) = client
                 && rule.fingerprints.first()?.body != BodyMode::Ignore
@@ -169,16 +174,31 @@ impl Plan {
                 observation.other_name = name_by_content(&client, &fingerprint).to_vec();
             }
         }
-        Some(Watched { observation, claim: Some(claim), recipient, delivery, has_payment })
+
+        Some(ObservedRequest { observation, claim: Some(claim), recipient, delivery, has_payment })
+    }
+
+    /// The client's name for operators, under the first version of `rule` that finds a name.
+    fn first_shown_client(&self, rule: &Rule, secrets: &[Secret]) -> Option<String> {
+        let previous_clients = self.previous_clients.iter().map(Option::as_deref);
+        let clients = [self.current_client()].into_iter().chain(previous_clients);
+
+        for (client_rule, client) in rule.clients().zip(clients) {
+            if let Some(client) = client {
+                return Some(masks::shown_client(client_rule, client, secrets));
+            }
+        }
+        None
     }
 }
 
 /// A relaxed copy of `rule` that does not reject the request with `problem`. It drops `once_per` if the order
 /// id is missing, and otherwise reads no idempotency key.
-fn accepting(rule: &Rule, problem: Kind) -> Rule {
+fn relax(rule: &Rule, problem: Kind) -> Rule {
     if problem == Kind::OrderMissing {
         return Rule { once_per: None, ..rule.clone() };
     }
+
     let key = KeyRule {
         headers: Vec::new(),
         body: None,
@@ -190,7 +210,7 @@ fn accepting(rule: &Rule, problem: Kind) -> Rule {
 }
 
 /// A digest of the namespace and the client alone, for matching that client's requests by content.
-fn identity(config: &Config, client: &str) -> Identity {
+fn client_identity(config: &Config, client: &str) -> Identity {
     Identity::of(&Subject {
         namespace: config.namespace.clone(),
         client: client.to_owned(),

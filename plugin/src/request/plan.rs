@@ -3,18 +3,19 @@
 use std::borrow::Cow;
 
 use latchkey_core::config::{Config, Rule, overrides_method};
-use latchkey_core::fingerprint::{Parts, Recipe, Secret};
+use latchkey_core::fingerprint::{Parts, Secret};
 use latchkey_core::http::classify::challenge::is_payment;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
-use latchkey_core::record::{ExecutionId, Subject};
+use latchkey_core::record::ExecutionId;
 use latchkey_core::request::headers::ours;
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 use super::errors::rule_unknown;
-use super::guarded::send;
+use super::guarded::prepare_send;
+use super::names::StorageName;
 use super::{Digests, Guarded, masks};
 
 /// A request whose idempotency key will be claimed once its body has arrived.
@@ -24,6 +25,7 @@ pub struct Plan {
     /// The client's name, or the error from identifying it, deferred until the body shows whether a client is
     /// required. `None` if only a previous version of the rule identifies the client.
     pub(super) client: Result<Option<String>, Problem>,
+    /// The client's name under each previous version of the rule.
     pub(super) previous_clients: Vec<Option<String>>,
     pub(super) headers: Vec<(String, String)>,
 }
@@ -38,13 +40,19 @@ impl Plan {
     /// The client's name. Empty if it is unknown.
     #[must_use]
     pub fn client(&self) -> &str {
-        self.client.iter().chain(&self.previous_clients).flatten().next().map_or("", String::as_str)
+        self.current_client()
+            .or_else(|| self.previous_clients.iter().find_map(Option::as_deref))
+            .unwrap_or_default()
+    }
+
+    /// The client's name under the current version of the rule.
+    pub(super) fn current_client(&self) -> Option<&str> {
+        self.client.as_ref().ok()?.as_deref()
     }
 
     /// The client's name for display to operators, masked if it is a credential. Empty if `rule` finds no name.
     pub(crate) fn shown_client(&self, rule: &Rule, secrets: &[Secret]) -> String {
-        let client = self.client.iter().flatten().next().map_or("", String::as_str);
-        masks::shown_client(&rule.client, client, secrets)
+        masks::shown_client(&rule.client, self.current_client().unwrap_or_default(), secrets)
     }
 
     /// Prepares the request and its claim, now that its `body` has arrived. `None` if it has no key and needs none.
@@ -60,26 +68,28 @@ impl Plan {
         body: Vec<u8>,
     ) -> Result<Option<Guarded>, Problem> {
         let rule = config.rules.get(self.rule).ok_or_else(rule_unknown)?;
-        let names = self.names(config, rule, &body, secrets)?;
-        Ok(self.guarded(rule, names, secrets, execution, gateway, body))
+        let names = self.storage_names(config, rule, &body, secrets)?;
+        Ok(self.into_guarded(rule, names, secrets, execution, gateway, body))
     }
 
     /// Builds the guarded request and its claim from the `names` under which its key may be stored,
     /// the current one first. `None` if `names` is empty.
-    pub(super) fn guarded(
+    pub(super) fn into_guarded(
         self,
         rule: &Rule,
-        names: Vec<(Subject, Vec<&Recipe>)>,
+        names: Vec<StorageName<'_>>,
         secrets: &[Secret],
         execution: ExecutionId,
         gateway: &str,
         body: Vec<u8>,
     ) -> Option<Guarded> {
-        let (subjects, recipes): (Vec<_>, Vec<_>) = names.into_iter().unzip();
+        let (subjects, recipes): (Vec<_>, Vec<_>) =
+            names.into_iter().map(|name| (name.subject, name.recipes)).unzip();
         let mut subjects = subjects.into_iter();
         let subject = subjects.next()?;
         let identity = Identity::of(&subject);
         let terms = rule.terms_for(&subject.client);
+
         let (digests, recipient, delivery) = self.with_parts(&body, |parts| {
             let recipient = Recipient::of(rule, &terms, parts, secrets);
             let digests = match rule.one_at_a_time() {
@@ -88,7 +98,7 @@ impl Plan {
             };
             (digests, recipient, Delivery::of(parts, self.scheme()))
         });
-        let has_payment = self.has_payment();
+
         let claim = Claim {
             execution,
             deliveries: Vec::new(),
@@ -103,12 +113,11 @@ impl Plan {
             age_us: 0,
             heeds_loss: rule.heeds_loss,
         };
+
+        let has_payment = self.has_payment();
         let cross_origin = self.headers.iter().any(|(name, _)| name == "origin");
-        let is_key = |(name, _): &&(String, String)| {
-            name == ours::KEY || rule.keys().any(|key| key.headers.contains(name))
-        };
-        let client_key = self.headers.iter().filter(is_key).cloned().collect();
-        let send = send(rule, self.headers, body);
+        let client_key = self.key_headers(rule);
+        let send = prepare_send(rule, self.headers, body);
         Some(Guarded {
             rule: self.rule,
             identity,
@@ -123,6 +132,11 @@ impl Plan {
         })
     }
 
+    /// The headers that carry the client's idempotency key.
+    fn key_headers(&self, rule: &Rule) -> Vec<(String, String)> {
+        self.headers.iter().filter(|(name, _)| is_key_header(name, rule)).cloned().collect()
+    }
+
     /// The request's method, address and `body`, to recognise a request that follows a redirect.
     #[must_use]
     pub fn delivery(&self, body: &[u8]) -> Delivery {
@@ -131,8 +145,8 @@ impl Plan {
 
     fn scheme(&self) -> &[u8] {
         // Services read the client's scheme in this header, which Envoy sets unless it trusts a proxy's.
-        let forwarded = self.first("x-forwarded-proto");
-        if forwarded.is_empty() { self.first(":scheme") } else { forwarded }
+        let forwarded = self.header("x-forwarded-proto");
+        if forwarded.is_empty() { self.header(":scheme") } else { forwarded }
     }
 
     /// Whether the request has a payment header, as in x402.
@@ -141,37 +155,46 @@ impl Plan {
         self.headers.iter().any(|(name, _)| is_payment(name))
     }
 
-    pub(super) fn first(&self, wanted: &str) -> &[u8] {
+    /// The first value of the header `wanted`. Empty if the header is missing.
+    pub(super) fn header(&self, wanted: &str) -> &[u8] {
         let found = self.headers.iter().find(|(name, _)| name == wanted);
         found.map_or(&b""[..], |(_, value)| value.as_bytes())
     }
 
     /// The values of `:method` and of the headers that override it.
     pub(super) fn methods(&self) -> Vec<&str> {
-        let is_method = |name: &str| name == ":method" || overrides_method(name.as_bytes());
-        let methods = self.headers.iter().filter(|(name, _)| is_method(name));
-        methods.map(|(_, value)| value.as_str()).collect()
+        self.headers
+            .iter()
+            .filter(|(name, _)| name == ":method" || overrides_method(name.as_bytes()))
+            .map(|(_, value)| value.as_str())
+            .collect()
     }
 
-    pub(super) fn with_parts<T>(&self, body: &[u8], then: impl FnOnce(&Parts<'_>) -> T) -> T {
+    /// Calls `read` with the parts of the request from which fingerprints are computed.
+    pub(super) fn with_parts<T>(&self, body: &[u8], read: impl FnOnce(&Parts<'_>) -> T) -> T {
         // A method override makes this a different operation. A space is a safe separator, because no method has one.
         let method = if self.headers.iter().any(|(name, _)| overrides_method(name.as_bytes())) {
             Cow::Owned(self.methods().join(" ").into_bytes())
         } else {
-            Cow::Borrowed(self.first(":method"))
+            Cow::Borrowed(self.header(":method"))
         };
-        let target = self.first(":path");
-        let mut halves = target.splitn(2, |byte| *byte == b'?');
+
+        let target = self.header(":path");
+        let mut path_and_query = target.splitn(2, |byte| *byte == b'?');
         let parts = Parts {
             method: &method,
-            authority: self.first(":authority"),
-            path: halves.next().unwrap_or_default(),
-            query: halves.next().unwrap_or_default(),
-            content_type: self.first("content-type"),
-            content_encoding: self.first("content-encoding"),
+            authority: self.header(":authority"),
+            path: path_and_query.next().unwrap_or_default(),
+            query: path_and_query.next().unwrap_or_default(),
+            content_type: self.header("content-type"),
+            content_encoding: self.header("content-encoding"),
             headers: &self.headers,
             body,
         };
-        then(&parts)
+        read(&parts)
     }
+}
+
+fn is_key_header(name: &String, rule: &Rule) -> bool {
+    name == ours::KEY || rule.keys().any(|key| key.headers.contains(name))
 }

@@ -8,13 +8,17 @@ use std::borrow::Cow;
 /// Appended to the text form of a header value that was not UTF-8. No valid header value contains NUL.
 pub(super) const MARK: char = '\0';
 
+/// Converts a header value to its text form.
 pub(super) fn text(value: Vec<u8>) -> String {
-    let marked = |bytes: &[u8]| bytes.iter().copied().map(char::from).chain([MARK]).collect();
     match String::from_utf8(value) {
-        Ok(text) if text.ends_with(MARK) => marked(text.as_bytes()),
+        Ok(text) if text.ends_with(MARK) => escape(text.as_bytes()),
         Ok(text) => text,
-        Err(error) => marked(error.as_bytes()),
+        Err(error) => escape(error.as_bytes()),
     }
+}
+
+fn escape(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).chain([MARK]).collect()
 }
 
 /// Converts a header value from its text form back to the bytes that the client sent.

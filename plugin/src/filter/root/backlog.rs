@@ -9,7 +9,7 @@ use crate::engine::{CallResult, Command, Input};
 /// The most actions, such as responses or upstream calls, in one callback. Envoy runs them when the callback
 /// returns, each nested in the one before. About 300 responses overflow V8's stack, which ends the VM and
 /// every request in it.
-pub(super) const ACTS_PER_TURN: usize = 32;
+pub(super) const ACTIONS_PER_CALLBACK: usize = 32;
 
 /// The engine's commands that have yet to run, such as answering a client, oldest first.
 #[derive(Default)]
@@ -22,42 +22,43 @@ impl Backlog {
         self.0.is_empty()
     }
 
-    pub(super) fn push(&mut self, act: Command) {
-        self.0.push_back(act);
+    pub(super) fn push(&mut self, action: Command) {
+        self.0.push_back(action);
     }
 
     /// Queues the commands that act on an HTTP stream or call an upstream. Returns the other commands, which can
     /// run at once because the engine already limits their number.
-    pub(super) fn take_from(&mut self, mut commands: Vec<Command>) -> Vec<Command> {
-        self.0.extend(commands.extract_if(.., |command| is_act(command)));
+    pub(super) fn queue_actions(&mut self, mut commands: Vec<Command>) -> Vec<Command> {
+        self.0.extend(commands.extract_if(.., |command| is_action(command)));
         commands
     }
 }
 
 impl Running {
-    /// Runs up to `left` queued commands, such as answering a client. Returns failures as inputs for the engine.
-    pub(super) fn work_off(&mut self, left: &mut usize, now_us: u64) -> Vec<Input> {
-        let mut rejected = Vec::new();
-        while *left > 0
+    /// Runs up to `actions_left` queued commands, such as answering a client. Returns failures as inputs for the engine.
+    pub(super) fn run_backlog(&mut self, actions_left: &mut usize, now_us: u64) -> Vec<Input> {
+        let mut failures = Vec::new();
+        while *actions_left > 0
             && let Some(command) = self.backlog.0.pop_front()
         {
-            *left = left.saturating_sub(1);
-            if let Some(execution) = sends(&command)
+            *actions_left = actions_left.saturating_sub(1);
+
+            if let Some(execution) = execution_sent_by(&command)
                 && !self.engine.has_claim(execution, now_us)
             {
                 // Do not send the request: its lease ran out while it was queued, so another gateway may own the key.
                 let answer = CallResult::NotDispatched;
-                rejected.push(Input::UpstreamAnswered { execution, answer });
+                failures.push(Input::UpstreamAnswered { execution, answer });
             } else {
-                rejected.extend(self.run(command));
+                failures.extend(self.run_command(command));
             }
         }
-        rejected
+        failures
     }
 }
 
 /// Whether `command` acts on a stream or calls an upstream.
-fn is_act(command: &Command) -> bool {
+fn is_action(command: &Command) -> bool {
     match command {
         Command::CallUpstream { .. }
         | Command::Answer { .. }
@@ -75,7 +76,7 @@ fn is_act(command: &Command) -> bool {
 }
 
 /// The execution whose request `command` sends.
-fn sends(command: &Command) -> Option<u64> {
+fn execution_sent_by(command: &Command) -> Option<u64> {
     if let Command::CallUpstream { execution, .. } | Command::Forward { execution, .. } = command {
         Some(*execution)
     } else {

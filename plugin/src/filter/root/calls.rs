@@ -4,9 +4,8 @@ use latchkey_core::request::age;
 use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH, stream};
 
 use super::Running;
-use super::state_streams::Ended;
 use crate::engine::{Call, CallResult, Input};
-use crate::filter::host::{Buffer, Map, response};
+use crate::filter::host::{Buffer, Map, read_buffer, split_response};
 use crate::request::value;
 
 /// The purpose of a call in flight, which decides who handles its response.
@@ -17,17 +16,25 @@ pub(super) enum Pending {
     Reports,
 }
 
+/// A finished call to the server or an upstream.
+pub(super) struct EndedCall {
+    pub(super) pending: Pending,
+    pub(super) result: CallResult,
+}
+
 impl Running {
     /// Sends the queued background reports and request counts to the server. No request waits for this call.
     pub(super) fn send_reports(&mut self) {
         let now_us = self.host.now_us();
         self.shared.results.tick(now_us, self.owes_done);
         if let Some(body) = self.reports.next_call(&self.shared, now_us) {
-            self.call_state(Pending::Reports, &body, self.shared.config.state.timeout_ms);
+            self.call_server(Pending::Reports, &body, self.shared.config.state.timeout_ms);
         }
     }
 
-    pub(super) fn call_state(
+    /// Calls the server on a free gRPC stream, or else over HTTP. If Envoy rejects the call, returns
+    /// that as an input for the engine.
+    pub(super) fn call_server(
         &mut self,
         pending: Pending,
         body: &[u8],
@@ -38,9 +45,10 @@ impl Running {
         } else {
             (stream::BATCH, BATCH_PATH)
         };
-        if self.state_streams.send(self.host.as_ref(), (kind, body), pending, timeout_ms) {
+        if self.state_streams.send(self.host.as_ref(), kind, body, pending, timeout_ms) {
             return None;
         }
+
         let cluster = self.shared.config.state.cluster.as_str();
         let mut headers = vec![
             (":method", "POST"),
@@ -48,69 +56,88 @@ impl Running {
             (":authority", authority(cluster)),
             ("content-type", "application/x-protobuf"),
         ];
-        if let Some(token) = &self.token {
-            headers.push(("authorization", token));
+        if let Some(authorization) = &self.authorization {
+            headers.push(("authorization", authorization));
         }
+
         let headers = headers.into_iter().map(|(name, value)| (name, value.as_bytes()));
         let token = self.host.call(cluster, headers.collect(), body, timeout_ms);
         self.state_streams.http_call_began(self.host.as_ref(), token, timeout_ms);
-        self.expect(token, pending)
+        self.track_call(token, pending)
     }
 
     pub(super) fn call_upstream(&self, call: &Call) -> Option<u32> {
         let lines: Vec<_> =
-            call.headers.iter().map(|(name, it)| (name, value::bytes(it))).collect();
+            call.headers.iter().map(|(name, text)| (name, value::bytes(text))).collect();
         let headers = lines.iter().map(|(name, value)| (name.as_str(), value.as_ref()));
         self.host.call(&call.cluster, headers.collect(), &call.body, call.timeout_ms)
     }
 
-    pub(super) fn expect(&mut self, token: Option<u32>, pending: Pending) -> Option<Input> {
-        match token {
-            Some(token) => {
-                self.pending.insert(token, pending);
-                None
-            }
-            None => self.ended((pending, CallResult::NotDispatched)),
-        }
+    /// Remembers the purpose of the call with this `token`. Without a token, Envoy has rejected the
+    /// call, which then ends at once.
+    pub(super) fn track_call(&mut self, token: Option<u32>, pending: Pending) -> Option<Input> {
+        let Some(token) = token else {
+            return self
+                .route_call_result(EndedCall { pending, result: CallResult::NotDispatched });
+        };
+        self.pending.insert(token, pending);
+        None
     }
 
-    pub(super) fn call_ended(&mut self, token: u32, headers: usize, body_size: usize) {
+    pub(super) fn on_http_call_response(
+        &mut self,
+        token: u32,
+        header_count: usize,
+        body_size: usize,
+    ) {
         let Some(pending) = self.pending.remove(&token) else { return };
-        let pairs = if headers == 0 { Vec::new() } else { self.host.map(Map::CallHeaders) };
-        let body =
-            if body_size == 0 { Vec::new() } else { self.host.buffer(Buffer::CallBody, body_size) };
-        let (status, mut headers) = response(pairs);
+        let host = self.host.as_ref();
+
+        let pairs = if header_count == 0 { Vec::new() } else { host.map(Map::CallHeaders) };
+        let body = read_buffer(host, Buffer::CallBody, body_size);
+        let (mut status, mut headers) = split_response(pairs);
         // Treat a truncated response as no response.
-        let status = status.filter(|_| body.len() == body_size);
+        if body.len() != body_size {
+            status = None;
+        }
+
         if let Pending::Upstream { execution } = pending {
-            age::note_arrival(&mut headers, self.host.unix_s());
+            age::note_arrival(&mut headers, host.unix_s());
             if let Some(stream) = self.engine.stream_of(execution) {
-                self.shared.timings.next(self.host.as_ref(), stream);
+                self.shared.timings.start_next_step(host, stream);
             }
         } else {
-            self.state_streams.http_call_ended(self.host.as_ref(), token, &headers);
+            self.state_streams.http_call_ended(host, token, &headers);
             // Open a gRPC stream only while requests are in flight. Heartbeats are too rare to be
             // worth a stream and its pings.
             let has_requests = self.engine.executions_in_flight() > 0;
             if status == Some(200) && self.shared.config.state.stream && has_requests {
-                self.state_streams.want();
+                self.state_streams.request_stream();
             }
         }
-        self.finish((pending, CallResult::Ended { status, headers, body }));
+
+        self.finish_call(EndedCall {
+            pending,
+            result: CallResult::Ended { status, headers, body },
+        });
     }
 
-    pub(super) fn finish(&mut self, call: Ended) {
-        let input = self.ended(call);
-        self.feed(input);
+    /// Handles a finished call, and runs the engine.
+    pub(super) fn finish_call(&mut self, call: EndedCall) {
+        let input = self.route_call_result(call);
+        self.run_engine(input);
     }
 
     /// Handles a finished call to the server or an upstream. Returns the resulting input for the engine, if any.
-    pub(super) fn ended(&mut self, (pending, answer): Ended) -> Option<Input> {
+    pub(super) fn route_call_result(&mut self, call: EndedCall) -> Option<Input> {
+        let EndedCall { pending, result } = call;
         match pending {
-            Pending::State { batch } => Some(Input::StateAnswered { batch, answer }),
-            Pending::Upstream { execution } => Some(Input::UpstreamAnswered { execution, answer }),
+            Pending::State { batch } => Some(Input::StateAnswered { batch, answer: result }),
+            Pending::Upstream { execution } => {
+                Some(Input::UpstreamAnswered { execution, answer: result })
+            }
             Pending::Reports => {
-                self.reports.ended(&self.shared, &answer, self.owes_done);
+                self.reports.call_ended(&self.shared, &result, self.owes_done);
                 None
             }
         }

@@ -5,35 +5,37 @@ use latchkey_core::http::hint::Hint;
 use latchkey_core::record::FinalKind;
 use latchkey_core::request::age;
 
-use super::{Pending, Running};
+use super::Running;
+use super::calls::Pending;
 use crate::engine::{Command, Forward, Input};
+use crate::filter::headers::{FreshMarks, disable_retries, mark_fresh, set_hint};
 use crate::filter::host::{Host, Map};
-use crate::filter::reply;
-use crate::filter::shared::{PASS_STATE, RequestState, Sent, log, mark_fresh, send_once};
+use crate::filter::shared::{REDIRECT_MARKER, RequestState, Sent};
+use crate::filter::{access_log, reply};
 use crate::request::value;
 use crate::responses::{BYPASSED, EXECUTED, HttpResponse, REPLAYED};
 
 impl Running {
     /// Runs a command. If Envoy rejects it, returns that as an input for the engine.
-    pub(super) fn run(&mut self, command: Command) -> Option<Input> {
+    pub(super) fn run_command(&mut self, command: Command) -> Option<Input> {
         match command {
             Command::CallState { batch, body, timeout_ms } => {
-                self.call_state(Pending::State { batch }, &body, timeout_ms)
+                self.call_server(Pending::State { batch }, &body, timeout_ms)
             }
             Command::CallUpstream { execution, call } => {
                 if let Some(stream) = self.engine.stream_of(execution) {
-                    self.shared.timings.called(self.host.as_ref(), stream);
+                    self.shared.timings.start_upstream(self.host.as_ref(), stream);
                 }
                 let token = self.call_upstream(&call);
-                self.expect(token, Pending::Upstream { execution })
+                self.track_call(token, Pending::Upstream { execution })
             }
             Command::Answer { stream, mut answer, attempt } => {
-                self.answer(stream, &mut answer, attempt);
+                self.respond(stream, &mut answer, attempt);
                 None
             }
             Command::AnswerAll { mut streams, mut answer } => {
                 let stream = streams.pop()?;
-                self.answer(stream, &mut answer, None);
+                self.respond(stream, &mut answer, None);
                 // Requeue the unanswered duplicates at the back, so that they do not delay another client's payment.
                 self.backlog.push(Command::AnswerAll { streams, answer });
                 None
@@ -42,7 +44,7 @@ impl Running {
                 self.forward(stream, execution, &forward)
             }
             Command::Release { stream, unstored, expose, hint } => {
-                self.release(stream, unstored, expose, hint);
+                self.release(stream, FreshMarks { unstored, expose }, hint);
                 None
             }
             Command::Pass { stream, sent_once } => {
@@ -58,7 +60,7 @@ impl Running {
                 None
             }
             Command::ReportWaited(waited) => {
-                self.shared.observations.waited(&self.shared.metrics, waited);
+                self.shared.observations.push_waited(&self.shared.metrics, waited);
                 None
             }
             Command::Count(metric) => {
@@ -72,97 +74,128 @@ impl Running {
         }
     }
 
-    /// Runs `act` in the context of `stream`. Returns false if the stream is gone, or its request is not in one of
+    /// Runs `action` in the context of `stream`. Returns false if the stream is gone, or its request is not in one of
     /// `states`.
-    fn on_stream(&self, stream: u32, states: &[RequestState], act: impl FnOnce(&dyn Host)) -> bool {
+    fn in_stream_context(
+        &self,
+        stream: u32,
+        states: &[RequestState],
+        action: impl FnOnce(&dyn Host),
+    ) -> bool {
         let Some(request_state) = self.shared.request_state(stream) else { return false };
         if !states.contains(&request_state) || !self.host.set_effective_context(stream) {
             return false;
         }
-        act(self.host.as_ref());
+
+        action(self.host.as_ref());
         self.host.set_effective_context(self.id);
         true
     }
 
-    fn answer(&self, stream: u32, answer: &mut HttpResponse, attempt: Option<u32>) {
+    /// Gives `response` to the client of `stream`, if that client still waits.
+    fn respond(&self, stream: u32, response: &mut HttpResponse, attempt: Option<u32>) {
         if self.shared.config.mark_first_responses {
-            answer.mark_first();
+            response.mark_first();
         }
-        if answer.outcome == REPLAYED {
-            age::set_age(&mut answer.headers, self.host.unix_s());
+        if response.outcome == REPLAYED {
+            age::set_age(&mut response.headers, self.host.unix_s());
         }
-        answer.draw(self.shared.lot());
-        self.on_stream(stream, &[RequestState::Waiting, RequestState::ResponsePaused], |host| {
-            self.shared.timings.log(host, stream);
-            let mut fitted = self.shared.fitted(host, stream, answer);
-            let answer = fitted.as_mut().unwrap_or(answer);
-            if answer.has_key_succeeded && answer.outcome == REPLAYED {
-                self.shared.results.note_meaning(stream, Meaning::Final(FinalKind::Succeeded));
-            }
-            self.shared.results.end(stream, || answer.result());
-            let mut translated = self.shared.translated(stream, answer);
-            let answer = translated.as_mut().unwrap_or(answer);
-            let is_paused = self.shared.forget(stream) == Some(RequestState::ResponsePaused);
-            self.shared.keep_type(stream, answer);
-            log::answered(host, answer.outcome, attempt);
-            if is_paused {
-                reply::replace(host, answer);
-            } else {
-                reply::send_and_note(host, answer, |sent| self.shared.keep_replayed(stream, sent));
-            }
+        response.draw(self.shared.next_jitter());
+
+        let states = [RequestState::Waiting, RequestState::ResponsePaused];
+        self.in_stream_context(stream, &states, |host| {
+            self.send_response(host, stream, response, attempt);
         });
+    }
+
+    /// Adapts `response` to the client of the active `stream`, counts it, and sends it.
+    fn send_response(
+        &self,
+        host: &dyn Host,
+        stream: u32,
+        response: &mut HttpResponse,
+        attempt: Option<u32>,
+    ) {
+        let shared = &self.shared;
+        shared.timings.log(host, stream);
+
+        let mut adapted = shared.adapt_replay(host, stream, response);
+        let response = adapted.as_mut().unwrap_or(response);
+        if response.has_key_succeeded && response.outcome == REPLAYED {
+            shared.results.note_meaning(stream, Meaning::Final(FinalKind::Succeeded));
+        }
+        shared.results.end(stream, || response.result());
+
+        let mut translated = shared.translate_error(stream, response);
+        let response = translated.as_mut().unwrap_or(response);
+        let is_paused = shared.remove_stream(stream) == Some(RequestState::ResponsePaused);
+        shared.save_content_type(stream, response);
+        access_log::set_outcome(host, response.outcome, attempt);
+
+        if is_paused {
+            reply::replace(host, response);
+        } else {
+            reply::send_with(host, response, |sent| shared.save_replay_headers(stream, sent));
+        }
     }
 
     /// Lets the router send a request, with Latchkey's headers.
     fn forward(&self, stream: u32, execution: u64, forward: &Forward) -> Option<Input> {
         let response_body_max_bytes = forward.response_body_max_bytes as usize;
         let sent = Sent { execution, response_body_max_bytes };
-        let done = self.on_stream(stream, &[RequestState::Waiting], |host| {
+
+        let is_forwarded = self.in_stream_context(stream, &[RequestState::Waiting], |host| {
             for name in &forward.remove {
                 host.remove_header(Map::RequestHeaders, name);
             }
             for (name, value) in &forward.set {
                 host.set_header(Map::RequestHeaders, name, &value::bytes(value));
             }
-            log::attempt(host, forward.attempt);
-            self.shared.timings.next(host, stream);
-            host.declare_for_request(PASS_STATE);
-            host.set_property(PASS_STATE, &self.shared.pass(sent, &forward.key_echo));
+
+            access_log::set_attempt(host, forward.attempt);
+            self.shared.timings.start_next_step(host, stream);
+            host.declare_for_request(REDIRECT_MARKER);
+            let marker = self.shared.encode_redirect_marker(sent, &forward.key_echo);
+            host.set_property(REDIRECT_MARKER, &marker);
+
             self.shared.set_request_state(stream, RequestState::Sent(sent));
             host.resume_request();
         });
-        (!done).then_some(Input::NotForwarded { execution })
+
+        (!is_forwarded).then_some(Input::NotForwarded { execution })
     }
 
-    fn release(&self, stream: u32, unstored: bool, expose: bool, hint: Option<Hint>) {
+    /// Lets the upstream's response, which `stream` has paused, go on to the client.
+    fn release(&self, stream: u32, marks: FreshMarks, hint: Option<Hint>) {
         // Resume a streamed response without changing its headers, because the client already has them.
-        self.on_stream(stream, &[RequestState::Ending], |host| {
-            self.shared.forget(stream);
+        self.in_stream_context(stream, &[RequestState::Ending], |host| {
+            self.shared.remove_stream(stream);
             self.shared.results.end(stream, || EXECUTED);
             host.resume_response();
         });
-        self.on_stream(stream, &[RequestState::ResponsePaused], |host| {
+
+        self.in_stream_context(stream, &[RequestState::ResponsePaused], |host| {
             self.shared.timings.log(host, stream);
-            self.shared.forget(stream);
+            self.shared.remove_stream(stream);
             self.shared.results.end(stream, || EXECUTED);
-            log::executed(host);
-            mark_fresh(host, &self.shared.config, unstored, expose);
-            for (name, value) in hint.into_iter().flat_map(Hint::headers) {
-                host.set_header(Map::ResponseHeaders, &name, &value);
-            }
+
+            access_log::set_outcome(host, EXECUTED, None);
+            mark_fresh(host, &self.shared.config, marks);
+            set_hint(host, hint);
             host.resume_response();
         });
     }
 
+    /// Lets the request of `stream` go upstream without a claim.
     fn pass(&self, stream: u32, sent_once: bool) {
-        self.on_stream(stream, &[RequestState::Waiting], |host| {
+        self.in_stream_context(stream, &[RequestState::Waiting], |host| {
             if sent_once {
-                send_once(host);
+                disable_retries(host);
             }
             self.shared.set_request_state(stream, RequestState::Unguarded);
             self.shared.timings.log(host, stream);
             self.shared.results.end(stream, || BYPASSED);
-            log::answered(host, BYPASSED, None);
+            access_log::set_outcome(host, BYPASSED, None);
             host.resume_request();
         });
     }

@@ -31,50 +31,60 @@ struct Entry {
 }
 
 /// The count of upstream calls with an extended timeout that this root context last published to the other workers.
-pub(super) struct LongCalls(Entry);
+pub(super) struct LongCalls {
+    published: Entry,
+}
 
 impl LongCalls {
     /// `root` is a random number that identifies this root context in Envoy's shared data.
     pub(super) fn new(root: u64) -> Self {
-        Self(Entry { root, ..Entry::default() })
+        Self { published: Entry { root, ..Entry::default() } }
     }
 
     /// Whether the number of upstream `calls` with an extended timeout has changed so much that it must be
     /// published to the other workers before the next tick.
     pub(super) fn is_far_from(&self, calls: usize) -> bool {
-        self.0.calls.abs_diff(calls as u64) >= STEP as u64
+        self.published.calls.abs_diff(calls as u64) >= STEP as u64
     }
 
     /// Publishes this root context's count of `calls` with an extended timeout, and returns the sum
     /// of all other counts.
     pub(super) fn exchange(&mut self, host: &dyn Host, calls: usize) -> usize {
-        let own = Entry { root: self.0.root, calls: calls as u64, unix_s: host.unix_s() };
+        let own = Entry { root: self.published.root, calls: calls as u64, unix_s: host.unix_s() };
         let (bytes, version) = host.shared_data(NAME);
-        let stored: Vec<_> = bytes.chunks_exact(ENTRY_BYTES).filter_map(Entry::read).collect();
+        let stored: Vec<_> = bytes.chunks_exact(ENTRY_BYTES).filter_map(Entry::decode).collect();
+
         let mut entries = stored.clone();
-        entries.retain(|it| it.root != own.root && it.unix_s.abs_diff(own.unix_s) < EXPIRY_S);
-        let elsewhere = entries.iter().fold(0, |sum, it| it.calls.saturating_add(sum));
-        let is_current = if calls > 0 { stored.contains(&own) } else { self.0.calls == 0 };
-        if calls > 0 {
-            entries.push(own);
+        entries
+            .retain(|entry| entry.root != own.root && entry.unix_s.abs_diff(own.unix_s) < EXPIRY_S);
+        let elsewhere = entries.iter().fold(0, |sum, entry| entry.calls.saturating_add(sum));
+
+        let is_current = if calls > 0 { stored.contains(&own) } else { self.published.calls == 0 };
+        if is_current {
+            self.published = own;
+        } else {
+            if calls > 0 {
+                entries.push(own);
+            }
+            let bytes: Vec<_> = entries.iter().flat_map(Entry::encode).collect();
+            // If another root context has changed the shared data meanwhile, the write fails and the next tick retries.
+            if host.set_shared_data(NAME, &bytes, version) {
+                self.published = own;
+            }
         }
-        let bytes = || entries.iter().flat_map(Entry::bytes).collect::<Vec<_>>();
-        // If another root context has changed the shared data meanwhile, the write fails and the next tick retries.
-        if is_current || host.set_shared_data(NAME, &bytes(), version) {
-            self.0 = own;
-        }
+
         usize::try_from(elsewhere).unwrap_or(usize::MAX)
     }
 }
 
 impl Entry {
-    fn read(bytes: &[u8]) -> Option<Self> {
+    fn decode(bytes: &[u8]) -> Option<Self> {
         let ([root, calls, unix_s], []) = bytes.as_chunks() else { return None };
         let [root, calls, unix_s] = [*root, *calls, *unix_s].map(u64::from_le_bytes);
         Some(Self { root, calls, unix_s })
     }
 
-    fn bytes(&self) -> Vec<u8> {
+    fn encode(&self) -> Vec<u8> {
         [self.root, self.calls, self.unix_s].map(u64::to_le_bytes).concat()
     }
 }

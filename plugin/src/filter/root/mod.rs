@@ -17,8 +17,8 @@ mod stream_obstacles;
 
 use std::rc::Rc;
 
-use self::backlog::{ACTS_PER_TURN, Backlog};
-use self::calls::{Pending, authority};
+use self::backlog::{ACTIONS_PER_CALLBACK, Backlog};
+use self::calls::Pending;
 use self::long_calls::LongCalls;
 use self::reports::Reports;
 use self::state_streams::StateStreams;
@@ -26,7 +26,7 @@ use super::host::{Buffer, Host, IdMap};
 use super::metrics::publish_rejection;
 use super::shared::Shared;
 use super::stream::Stream;
-use crate::engine::{Engine, Input};
+use crate::engine::{Command, Engine, Input};
 
 /// The usual tick interval: a tenth of the shortest useful `state.timeout_ms`.
 const TICK_MS: u32 = 50;
@@ -53,7 +53,9 @@ struct Running {
     host: Rc<dyn Host>,
     shared: Rc<Shared>,
     engine: Engine,
-    token: Option<String>,
+    /// The `Authorization` header for calls to the server.
+    authorization: Option<String>,
+    /// The HTTP calls in flight, by their token.
     pending: IdMap<Pending>,
     state_streams: StateStreams,
     long_calls: LongCalls,
@@ -79,42 +81,44 @@ impl Root {
         let json = self.host.buffer(Buffer::Configuration, CONFIGURATION_BYTES_MAX);
         let started = Running::start(self.id, Rc::clone(&self.host), &json);
         publish_rejection(self.host.as_ref(), started.is_err().then_some(json.as_slice()));
+
         match started {
             Ok(running) => {
                 self.running = Some(running);
                 true
             }
-            Err(why) => {
-                self.host.warn(&format!("latchkey: invalid configuration: {why}"));
+            Err(reason) => {
+                self.host.warn(&format!("latchkey: invalid configuration: {reason}"));
                 false
             }
         }
     }
 
     /// Handles the end of the filter's HTTP call to the server or to an upstream.
-    pub fn on_http_call_response(&mut self, token: u32, headers: usize, body_size: usize) {
+    pub fn on_http_call_response(&mut self, token: u32, header_count: usize, body_size: usize) {
         if let Some(running) = &mut self.running {
-            running.call_ended(token, headers, body_size);
+            running.on_http_call_response(token, header_count, body_size);
         }
     }
 
     /// A message has arrived on a stream to the server.
     pub fn on_grpc_stream_message(&mut self, token: u32, size: usize) {
         let Some(running) = &mut self.running else { return };
+
         let message = self.host.buffer(Buffer::Message, size);
         // Treat a truncated message as unreadable.
         let message = if message.len() == size { message.as_slice() } else { &[] };
-        if let Some(call) = running.state_streams.message(token, message, self.host.now_us()) {
-            running.finish(call);
+        if let Some(call) = running.state_streams.on_message(token, message, self.host.now_us()) {
+            running.finish_call(call);
         }
     }
 
     /// A stream to the server has ended, with this gRPC status.
     pub fn on_grpc_stream_close(&mut self, token: u32, status: u32) {
         if let Some(running) = &mut self.running
-            && let Some(call) = running.state_streams.closed(self.host.as_ref(), token, status)
+            && let Some(call) = running.state_streams.on_close(self.host.as_ref(), token, status)
         {
-            running.finish(call);
+            running.finish_call(call);
         }
     }
 
@@ -123,24 +127,14 @@ impl Root {
         // Discard all wake-up messages: this one callback handles every input that HTTP streams have queued.
         while self.host.dequeue(queue) {}
         if let Some(running) = &mut self.running {
-            running.feed([]);
+            running.run_engine([]);
         }
     }
 
     /// Handles Envoy's periodic timer: checks deadlines and gRPC streams, and sends background reports.
     pub fn on_tick(&mut self) {
         if let Some(running) = &mut self.running {
-            let (cluster, token) = (&running.shared.config.state.cluster, running.token.as_deref());
-            let late = running.state_streams.tick(self.host.as_ref(), cluster, token);
-            let late: Vec<_> = late.into_iter().filter_map(|it| running.ended(it)).collect();
-            if let Some(has_succeeded) = running.engine.take_server_reached() {
-                running.shared.metrics.state_call_ended(has_succeeded);
-            }
-            running.share_long_calls();
-            running.send_reports();
-            running.reject_without_body();
-            running.move_slow_uploads();
-            running.feed(late.into_iter().chain([Input::Tick]));
+            running.on_tick();
         }
     }
 
@@ -166,44 +160,91 @@ impl Root {
 // === impl Running ===
 
 impl Running {
+    fn on_tick(&mut self) {
+        let cluster = &self.shared.config.state.cluster;
+        let timed_out =
+            self.state_streams.tick(self.host.as_ref(), cluster, self.authorization.as_deref());
+        let inputs: Vec<_> =
+            timed_out.into_iter().filter_map(|call| self.route_call_result(call)).collect();
+
+        if let Some(has_succeeded) = self.engine.take_server_reached() {
+            self.shared.metrics.state_call_ended(has_succeeded);
+        }
+        self.share_long_calls();
+        self.send_reports();
+        self.reject_withheld_bodies();
+        self.handle_slow_uploads();
+
+        self.run_engine(inputs.into_iter().chain([Input::Tick]));
+    }
+
     /// Runs the engine and its commands. Inputs that streams have queued come before `inputs`, so
     /// that the engine's memory accounting includes all submitted requests.
-    fn feed(&mut self, inputs: impl IntoIterator<Item = Input>) {
+    fn run_engine(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let now_us = self.host.now_us();
         self.engine.report_unguarded(self.shared.metrics.take_unguarded());
         self.engine.set_state_stream(self.state_streams.is_in_use(now_us));
-        let mail = self.shared.mailbox.take().into_iter();
-        let mut commands = self.engine.handle_all(mail.chain(inputs), now_us);
-        let mut acts_left = ACTS_PER_TURN;
-        loop {
-            let others = self.backlog.take_from(commands);
-            let mut rejected: Vec<_> = others.into_iter().filter_map(|it| self.run(it)).collect();
-            rejected.extend(self.work_off(&mut acts_left, now_us));
-            if rejected.is_empty() {
-                break;
-            }
-            commands = self.engine.handle_all(rejected, now_us);
-        }
-        if !self.backlog.is_empty() {
-            self.shared.mailbox.wake(self.host.as_ref());
-        }
-        let usual_ms = if self.engine.is_spacing() { SPACING_TICK_MS } else { TICK_MS };
-        let tick_ms = if self.engine.is_gathering(now_us) { GATHERING_TICK_MS } else { usual_ms };
-        if tick_ms != std::mem::replace(&mut self.tick_ms, tick_ms) {
-            self.host.set_tick_period_ms(tick_ms);
-        }
-        if self.long_calls.is_far_from(self.engine.long_calls()) {
-            self.share_long_calls();
-        }
-        self.shared.set_usage(self.engine.usage());
-        let in_flight = self.engine.executions_in_flight();
-        self.shared.metrics.executions(in_flight, self.engine.executions_listening());
-        self.shared.metrics.set_reporting(self.reports.has_unsent(&self.shared));
+
+        let queued = self.shared.mailbox.take().into_iter();
+        let commands = self.engine.handle_all(queued.chain(inputs), now_us);
+        self.run_commands(commands, now_us);
+
+        self.update_tick_period(now_us);
+        self.publish_load();
+
         if self.owes_done && self.is_idle() {
             self.owes_done = false;
             self.host.set_effective_context(self.id);
             self.host.done();
         }
+    }
+
+    /// Runs `commands`, and those with which the engine reacts to their failures. Actions beyond
+    /// the limit for one callback stay in the backlog, for which another callback is scheduled.
+    fn run_commands(&mut self, mut commands: Vec<Command>, now_us: u64) {
+        let mut actions_left = ACTIONS_PER_CALLBACK;
+        loop {
+            let immediate = self.backlog.queue_actions(commands);
+            let mut failures: Vec<_> =
+                immediate.into_iter().filter_map(|command| self.run_command(command)).collect();
+            failures.extend(self.run_backlog(&mut actions_left, now_us));
+            if failures.is_empty() {
+                break;
+            }
+            commands = self.engine.handle_all(failures, now_us);
+        }
+
+        if !self.backlog.is_empty() {
+            self.shared.mailbox.wake(self.host.as_ref());
+        }
+    }
+
+    fn update_tick_period(&mut self, now_us: u64) {
+        let tick_ms = if self.engine.is_gathering(now_us) {
+            GATHERING_TICK_MS
+        } else if self.engine.is_spacing() {
+            SPACING_TICK_MS
+        } else {
+            TICK_MS
+        };
+
+        if tick_ms != self.tick_ms {
+            self.tick_ms = tick_ms;
+            self.host.set_tick_period_ms(tick_ms);
+        }
+    }
+
+    /// Publishes the engine's load to the other workers, this worker's streams and Envoy's gauges.
+    fn publish_load(&mut self) {
+        if self.long_calls.is_far_from(self.engine.long_calls()) {
+            self.share_long_calls();
+        }
+        self.shared.set_usage(self.engine.usage());
+
+        let metrics = &self.shared.metrics;
+        metrics
+            .set_executions(self.engine.executions_in_flight(), self.engine.executions_listening());
+        metrics.set_reporting(self.reports.has_unsent(&self.shared));
     }
 
     fn share_long_calls(&mut self) {

@@ -9,21 +9,23 @@ use crate::engine::CallResult;
 use crate::filter::shared::Shared;
 
 /// The shortest interval between two calls, unless reports pile up.
-const GATHER_US: u64 = SECOND_US;
+const CALL_INTERVAL_US: u64 = SECOND_US;
 
-/// One worker's calls with reports. One is under way at a time.
+/// One worker's calls with reports. At most one is in flight.
 #[derive(Default)]
 pub(super) struct Reports {
     worker: [u8; 16],
+    /// How many calls have got an id.
     calls: u64,
     /// The call that no server has taken yet. Its reports have the ages that they had at `last_call_us`.
     unconfirmed: Option<Observations>,
     /// Whether that call has reports, and is not only a sign of life.
-    call_has_news: bool,
-    is_under_way: bool,
+    call_has_reports: bool,
+    is_in_flight: bool,
     last_call_us: u64,
-    /// Until then, silence would mean that this worker's requests may be failing.
-    shows_life_until_us: u64,
+    /// The worker sends signs of life until this time, because silence would mean that its
+    /// requests may be failing.
+    signs_of_life_until_us: u64,
     /// Whether the last reply came from a server up to 0.6.0, which would count observations twice.
     is_server_old: bool,
 }
@@ -40,50 +42,50 @@ impl Reports {
     /// Whether any report has not reached a server yet.
     pub(super) fn has_unsent(&self, shared: &Shared) -> bool {
         let is_queued = !shared.results.is_empty() || !shared.observations.is_empty();
-        is_queued || self.call_has_news && self.unconfirmed.is_some()
+        is_queued || (self.call_has_reports && self.unconfirmed.is_some())
     }
 
     /// The body of the next call, if one is due.
     pub(super) fn next_call(&mut self, shared: &Shared, now_us: u64) -> Option<Vec<u8>> {
         let Shared { observations, results, .. } = shared;
         let quiet_us = now_us.saturating_sub(self.last_call_us);
-        let piles_up =
+        let has_backlog =
             self.is_empty() && (observations.fills_a_call() || results.queued_reports() > 1);
-        if self.is_under_way || quiet_us < GATHER_US && !piles_up {
+        if self.is_in_flight || (quiet_us < CALL_INTERVAL_US && !has_backlog) {
             return None;
         }
-        let has_news =
+
+        let has_reports =
             results.queued_reports() > 0 || !observations.is_empty() || observations.has_lost();
-        let shows_life =
-            now_us < self.shows_life_until_us && quiet_us >= SIGN_OF_LIFE_EVERY_S * SECOND_US;
+        let is_sign_of_life_due =
+            now_us < self.signs_of_life_until_us && quiet_us >= SIGN_OF_LIFE_EVERY_S * SECOND_US;
         if let Some(call) = &mut self.unconfirmed {
-            let ages = call
-                .observations
-                .iter_mut()
-                .chain(&mut call.refusals)
-                .map(|report| &mut report.ago_us);
-            for ago_us in ages.chain(call.results.iter_mut().map(|report| &mut report.ago_us)) {
-                *ago_us = ago_us.saturating_add(quiet_us);
-            }
-        } else if has_news || shows_life {
-            self.unconfirmed = Some(self.gather(shared, now_us));
-            self.call_has_news = has_news;
+            add_to_ages(call, quiet_us);
+        } else if has_reports || is_sign_of_life_due {
+            self.unconfirmed = Some(self.new_call(shared, now_us));
+            self.call_has_reports = has_reports;
         }
+
         let call = self.unconfirmed.as_ref()?;
-        (self.is_under_way, self.last_call_us) = (true, now_us);
+        self.is_in_flight = true;
+        self.last_call_us = now_us;
         Some(call.encode_to_vec())
     }
 
-    fn gather(&mut self, shared: &Shared, now_us: u64) -> Observations {
+    /// Takes the queued reports that fit in one call, and gives the call its id.
+    fn new_call(&mut self, shared: &Shared, now_us: u64) -> Observations {
         self.calls = self.calls.wrapping_add(1);
         let id = [&self.worker[..], &self.calls.to_be_bytes()].concat();
+
         let mut results = shared.results.take_report(now_us);
         if let Some(report) = &mut results {
             report.id.clone_from(&id);
             if !report.counts.is_empty() {
-                self.shows_life_until_us = now_us.saturating_add(SIGNS_OF_LIFE_FOR_S * SECOND_US);
+                self.signs_of_life_until_us =
+                    now_us.saturating_add(SIGNS_OF_LIFE_FOR_S * SECOND_US);
             }
         }
+
         Observations {
             namespace: shared.config.namespace.clone(),
             results: results.into_iter().collect(),
@@ -96,16 +98,19 @@ impl Reports {
     }
 
     /// Handles the end of a call.
-    pub(super) fn ended(&mut self, shared: &Shared, answer: &CallResult, is_draining: bool) {
-        self.is_under_way = false;
+    pub(super) fn call_ended(&mut self, shared: &Shared, result: &CallResult, is_draining: bool) {
+        self.is_in_flight = false;
         let Some(mut call) = self.unconfirmed.take() else { return };
-        if let CallResult::Ended { status: Some(200), body, .. } = answer {
-            self.is_server_old =
-                !ObservationsReply::decode(&body[..]).unwrap_or_default().counts_once;
+
+        if let CallResult::Ended { status: Some(200), body, .. } = result {
+            let reply = ObservationsReply::decode(&body[..]).unwrap_or_default();
+            self.is_server_old = !reply.counts_once;
             return;
         }
+
         // A call that no server can read must not block the next ones.
-        if is_draining || matches!(answer, CallResult::Ended { status: Some(400 | 413), .. }) {
+        let is_unreadable = matches!(result, CallResult::Ended { status: Some(400 | 413), .. });
+        if is_draining || is_unreadable {
             shared.observations.give_up(&shared.metrics, &call);
         } else if self.is_server_old {
             self.unconfirmed = Some(take_repeatable(&mut call));
@@ -113,5 +118,15 @@ impl Reports {
         } else {
             self.unconfirmed = Some(call);
         }
+    }
+}
+
+/// Makes the reports of a `call` that is sent again older by `elapsed_us`.
+fn add_to_ages(call: &mut Observations, elapsed_us: u64) {
+    for report in call.observations.iter_mut().chain(&mut call.refusals) {
+        report.ago_us = report.ago_us.saturating_add(elapsed_us);
+    }
+    for report in &mut call.results {
+        report.ago_us = report.ago_us.saturating_add(elapsed_us);
     }
 }

@@ -29,27 +29,18 @@ const SECRET_BYTES_MIN: usize = 16;
 impl Running {
     pub(super) fn start(id: u32, host: Rc<dyn Host>, json: &[u8]) -> Result<Self, String> {
         let config = Config::from_json(json).map_err(|error| error.to_string())?;
-        let secret = |at: &SecretRef| secret(host.as_ref(), at);
-        let secrets: Vec<_> = config.secrets.iter().map(secret).collect::<Result<_, _>>()?;
-        let token = config.state.token_env.as_deref();
-        let token = token.map(|name| environment(host.as_ref(), name));
-        let token = token.filter(|it| it.is_ok() || !config.state.token_optional).transpose()?;
-        if token.as_ref().is_some_and(|token| token.contains(['\r', '\n'])) {
-            let name = config.state.token_env.as_deref().unwrap_or_default();
-            return Err(format!(
-                "the token in {name} has a line end. Remove it, or save its file with Unix line ends"
-            ));
-        }
-        let (mut worker, mut first_execution) = ([0; 16], [0; 16]);
-        if !host.random(&mut worker) || !host.random(&mut first_execution) {
-            return Err("the host has no randomness".to_owned());
-        }
+        let secrets = config
+            .secrets
+            .iter()
+            .map(|reference| read_secret(host.as_ref(), reference))
+            .collect::<Result<Vec<_>, _>>()?;
+        let token = read_token(host.as_ref(), &config)?;
+
+        let worker = random_id(host.as_ref())?;
+        let first_execution = random_id(host.as_ref())?;
         let queue = host.register_queue(&format!("latchkey-{}", hex::encode(&worker)));
-        let node = host
-            .property(&["xds", "node", "id"])
-            .and_then(|node| String::from_utf8(node).ok())
-            .filter(|node| !node.is_empty() && node.len() <= TEXT_BYTES_MAX)
-            .unwrap_or_else(|| "envoy".to_owned());
+        let node = node_id(host.as_ref());
+
         let gateway = wire::Gateway {
             node: node.clone(),
             worker: worker.to_vec(),
@@ -63,13 +54,14 @@ impl Running {
         let engine = Engine::new(config.clone(), secrets.clone(), gateway);
         let shared =
             Shared::new(config, secrets, node, worker, first_execution, queue, Rc::clone(&host));
+
         host.set_tick_period_ms(TICK_MS);
         Ok(Self {
             id,
             host,
             shared: Rc::new(shared),
             engine,
-            token: token.map(|token| format!("Bearer {token}")),
+            authorization: token.map(|token| format!("Bearer {token}")),
             pending: IdMap::default(),
             state_streams,
             long_calls: LongCalls::new(u128::from_le_bytes(worker) as u64),
@@ -81,28 +73,65 @@ impl Running {
     }
 }
 
-fn secret(host: &dyn Host, at: &SecretRef) -> Result<Secret, String> {
-    let secret = environment(host, &at.env)?;
+fn read_secret(host: &dyn Host, reference: &SecretRef) -> Result<Secret, String> {
+    let name = &reference.env;
+    let secret = read_variable(host, name)?;
     if secret.len() < SECRET_BYTES_MIN {
+        let length = secret.len();
         return Err(format!(
-            "the secret in {} has {} bytes. Use at least {SECRET_BYTES_MIN}",
-            at.env,
-            secret.len()
+            "the secret in {name} has {length} bytes. Use at least {SECRET_BYTES_MIN}"
         ));
     }
-    // Stored keys may depend on that character, so it stays.
+
+    // Only warn, and keep the character: stored keys may depend on it.
     if secret.ends_with('\r') {
-        let effect = "Retries of keys that were stored without it get 503";
-        host.warn(&format!("latchkey: the secret in {} has a Windows line end. {effect}", at.env));
+        host.warn(&format!(
+            "latchkey: the secret in {name} has a Windows line end. Retries of keys that were \
+             stored without it get 503"
+        ));
     }
-    Ok(Secret::new(at.id.clone(), secret.as_bytes()))
+
+    Ok(Secret::new(reference.id.clone(), secret.as_bytes()))
 }
 
-fn environment(host: &dyn Host, name: &str) -> Result<String, String> {
+/// The token for calls to the server. `None` if none is configured, or an optional one is not set.
+fn read_token(host: &dyn Host, config: &Config) -> Result<Option<String>, String> {
+    let Some(name) = config.state.token_env.as_deref() else { return Ok(None) };
+    let token = match read_variable(host, name) {
+        Ok(token) => token,
+        Err(_) if config.state.token_optional => return Ok(None),
+        Err(error) => return Err(error),
+    };
+
+    if token.contains(['\r', '\n']) {
+        return Err(format!(
+            "the token in {name} has a line end. Remove it, or save its file with Unix line ends"
+        ));
+    }
+    Ok(Some(token))
+}
+
+fn random_id(host: &dyn Host) -> Result<[u8; 16], String> {
+    let mut id = [0; 16];
+    if !host.random(&mut id) {
+        return Err("the host has no randomness".to_owned());
+    }
+    Ok(id)
+}
+
+/// The name under which the server knows this gateway.
+fn node_id(host: &dyn Host) -> String {
+    host.property(&["xds", "node", "id"])
+        .and_then(|node| String::from_utf8(node).ok())
+        .filter(|node| !node.is_empty() && node.len() <= TEXT_BYTES_MAX)
+        .unwrap_or_else(|| "envoy".to_owned())
+}
+
+fn read_variable(host: &dyn Host, name: &str) -> Result<String, String> {
     host.environment(name).ok_or_else(|| {
         format!(
-            "the environment variable {name} is not set. Set it where Envoy starts, and list it in \
-             vm_config.environment_variables"
+            "the environment variable {name} is not set. Set it where Envoy starts, and list it \
+             in vm_config.environment_variables"
         )
     })
 }

@@ -15,8 +15,8 @@ use latchkey_core::http::classify::SERVICE_TIME_HEADER;
 use latchkey_core::wire::NOT_APPLIED_HEADER;
 use latchkey_core::wire::stream::{GO_AWAY, NOT_APPLIED, PING};
 
+use super::calls::{EndedCall, Pending, authority};
 use super::stream_obstacles::{Obstacle, Shortage};
-use super::{Pending, authority};
 use crate::engine::CallResult;
 use crate::filter::host::Host;
 
@@ -30,26 +30,26 @@ const STREAMS_MAX: usize = 2;
 /// The lifetime of a gRPC stream to a server, limited so that load is rebalanced between servers. Envoy itself
 /// resets a stream when it drops the cached gRPC client, after 50 s
 /// (`grpc_async_client_manager_config.max_cached_entry_idle_duration`).
-const LIFE_US: u64 = 30_000_000;
+const LIFETIME_US: u64 = 30_000_000;
 
 /// A gRPC stream is pinged after this idle time. Envoy's health checks find an unresponsive server more slowly.
 const IDLE_US: u64 = 1_000_000;
 
 /// The timeout for opening, closing or pinging a gRPC stream. No client request waits for these steps.
-const PATIENCE_US: u64 = 5_000_000;
+const STEP_TIMEOUT_US: u64 = 5_000_000;
 
 /// How long calls to the server use HTTP after a gRPC stream has failed.
 const PAUSE_US: u64 = 1_000_000;
 
 /// How often repeated failures of gRPC streams double the fallback to HTTP ([`PAUSE_US`]): up to
-/// about four minutes. A stream that lasts for [`LIFE_US`] resets the backoff.
+/// about four minutes. A stream that lasts for [`LIFETIME_US`] resets the backoff.
 const DOUBLINGS_MAX: u32 = 8;
+
+/// The retirement time of a gRPC stream that gets no more calls, although its lifetime is not over.
+const RETIRED_EARLY: u64 = 0;
 
 /// The gRPC status for HTTP's 404 (`http-grpc-status-mapping.md` in the sources of gRPC).
 const UNIMPLEMENTED: u32 = 12;
-
-/// The purpose and the result of a finished call to the server or an upstream.
-pub(super) type Ended = (Pending, CallResult);
 
 pub(super) struct StateStreams {
     open: Vec<StateStream>,
@@ -65,7 +65,7 @@ struct StateStream {
     token: u32,
     phase: Phase,
     /// When the gRPC stream's current step times out, or when an idle stream gets its next ping.
-    until_us: u64,
+    deadline_us: u64,
     /// From this time on, the gRPC stream is not used for new calls to the server.
     retires_at_us: u64,
     /// Whether the server has answered a ping on this gRPC stream. Some proxies break streams: they stop forwarding
@@ -98,24 +98,24 @@ impl StateStreams {
     pub(super) fn send(
         &mut self,
         host: &dyn Host,
-        (kind, body): (u8, &[u8]),
+        kind: u8,
+        body: &[u8],
         pending: Pending,
         timeout_ms: u32,
     ) -> bool {
         if self.open.is_empty() {
             return false;
         }
+
         let now_us = host.now_us();
-        let is_free =
-            |it: &&mut StateStream| matches!(it.phase, Phase::Free) && it.gets_calls(now_us);
-        let Some(stream) = self.open.iter_mut().find(is_free) else { return false };
+        let free =
+            self.open.iter_mut().find(|stream| stream.is_free() && stream.accepts_calls(now_us));
+        let Some(stream) = free else { return false };
+
         let is_sent = host.send_message(stream.token, &[&[kind], body].concat());
         if is_sent {
-            stream.enter(
-                Phase::Calling(pending),
-                now_us,
-                u64::from(timeout_ms).saturating_mul(1_000),
-            );
+            let timeout_us = u64::from(timeout_ms).saturating_mul(1_000);
+            stream.enter(Phase::Calling(pending), now_us, timeout_us);
         }
         is_sent
     }
@@ -144,42 +144,59 @@ impl StateStreams {
     }
 
     /// Asks the next tick to open a gRPC stream. A call over HTTP has succeeded, so the server is reachable.
-    pub(super) const fn want(&mut self) {
+    pub(super) const fn request_stream(&mut self) {
         self.is_wanted = true;
     }
 
     /// Handles a message on a gRPC stream, and returns the call that it answers. An unreadable `message` is empty.
-    pub(super) fn message(&mut self, token: u32, message: &[u8], now_us: u64) -> Option<Ended> {
-        let stream = self.open.iter_mut().find(|it| it.token == token)?;
-        let (status, body) = message.split_first_chunk().unzip();
-        let status = status.copied().map(u16::from_be_bytes);
+    pub(super) fn on_message(
+        &mut self,
+        token: u32,
+        message: &[u8],
+        now_us: u64,
+    ) -> Option<EndedCall> {
+        let stream = self.open.iter_mut().find(|stream| stream.token == token)?;
+        let (status, body) = match message.split_first_chunk() {
+            Some((status, body)) => (Some(u16::from_be_bytes(*status)), body),
+            None => (None, &[][..]),
+        };
+
         let phase = stream.phase;
         if status == Some(GO_AWAY) || matches!(phase, Phase::Closing) {
-            stream.retires_at_us = 0;
+            stream.retires_at_us = RETIRED_EARLY;
             return None;
         }
+
         if matches!(phase, Phase::Opening) {
             // The gRPC stream has just opened, so make its first ping due at the next tick.
             stream.enter(Phase::Free, now_us, 0);
         } else {
             stream.enter(Phase::Free, now_us, IDLE_US);
-            if !std::mem::replace(&mut stream.is_proven, true) {
+            if !stream.is_proven {
+                stream.is_proven = true;
                 // This gRPC stream is now usable, so drop any pending request to open another.
                 self.is_wanted = false;
             }
         }
+
         if status != Some(200) {
             self.pause(now_us, PAUSE_US);
         }
-        phase.ended(as_http_reply(status, body.unwrap_or_default().to_vec()))
+        phase.ended(as_http_reply(status, body.to_vec()))
     }
 
     /// The server or Envoy has ended a stream, with this gRPC status.
-    pub(super) fn closed(&mut self, host: &dyn Host, token: u32, status: u32) -> Option<Ended> {
+    pub(super) fn on_close(
+        &mut self,
+        host: &dyn Host,
+        token: u32,
+        status: u32,
+    ) -> Option<EndedCall> {
         // Cancel our side too: Envoy keeps its entry for a gRPC stream until both sides have ended it.
         host.cancel_stream(token);
-        let at = self.open.iter().position(|it| it.token == token)?;
-        let stream = self.open.swap_remove(at);
+        let index = self.open.iter().position(|stream| stream.token == token)?;
+        let stream = self.open.swap_remove(index);
+
         if !stream.is_retired(host.now_us()) {
             let obstacle = if stream.is_proven {
                 Obstacle::Cut
@@ -190,6 +207,7 @@ impl StateStreams {
             };
             self.back_off(host, obstacle);
         }
+
         stream.phase.ended(without_reply(None))
     }
 
@@ -198,66 +216,90 @@ impl StateStreams {
         &mut self,
         host: &dyn Host,
         cluster: &str,
-        token: Option<&str>,
-    ) -> Vec<Ended> {
+        authorization: Option<&str>,
+    ) -> Vec<EndedCall> {
         let now_us = host.now_us();
-        let holds_connections = self.open.iter().any(|it| !it.is_retired(now_us));
-        if holds_connections && self.shortage.has_news(host) {
+        let holds_connections = self.open.iter().any(|stream| !stream.is_retired(now_us));
+        if holds_connections && self.shortage.detect(host) {
             self.back_off(host, Obstacle::Shortage);
         }
-        let is_late =
-            |it: &mut StateStream| !matches!(it.phase, Phase::Free) && now_us >= it.until_us;
-        let late: Vec<_> = self.open.extract_if(.., is_late).collect();
-        for stream in &late {
-            host.cancel_stream(stream.token);
-            self.pause(now_us, PAUSE_US);
-        }
-        if let Some(stream) = late.iter().find(|it| !it.is_retired(now_us)) {
-            self.back_off(host, if stream.is_proven { Obstacle::Mute } else { Obstacle::Buffered });
-        }
+
+        let timed_out = self.cancel_timed_out(host, now_us);
         // Reset outdated gRPC streams that never answered a ping, because a graceful close may get no answer either.
-        for stream in self.open.extract_if(.., |it| !it.is_proven && it.is_retired(now_us)) {
+        for stream in
+            self.open.extract_if(.., |stream| !stream.is_proven && stream.is_retired(now_us))
+        {
             host.cancel_stream(stream.token);
         }
         if self.is_draining {
             self.drain(host);
         }
-        for stream in self.open.iter_mut().filter(|it| matches!(it.phase, Phase::Free)) {
+        self.close_or_ping_free_streams(host, now_us);
+
+        let is_wanted = std::mem::take(&mut self.is_wanted);
+        if is_wanted && self.may_open(now_us) {
+            self.open_stream(host, cluster, authorization);
+        }
+
+        timed_out.iter().filter_map(|stream| stream.phase.ended(without_reply(Some(504)))).collect()
+    }
+
+    /// Cancels the gRPC streams whose current step has timed out, and returns them.
+    fn cancel_timed_out(&mut self, host: &dyn Host, now_us: u64) -> Vec<StateStream> {
+        let timed_out: Vec<_> = self
+            .open
+            .extract_if(.., |stream| !stream.is_free() && now_us >= stream.deadline_us)
+            .collect();
+        for stream in &timed_out {
+            host.cancel_stream(stream.token);
+            self.pause(now_us, PAUSE_US);
+        }
+
+        if let Some(stream) = timed_out.iter().find(|stream| !stream.is_retired(now_us)) {
+            let obstacle = if stream.is_proven { Obstacle::Mute } else { Obstacle::Buffered };
+            self.back_off(host, obstacle);
+        }
+        timed_out
+    }
+
+    /// Closes the free gRPC streams that have retired, and pings those that have been idle.
+    fn close_or_ping_free_streams(&mut self, host: &dyn Host, now_us: u64) {
+        for stream in self.open.iter_mut().filter(|stream| stream.is_free()) {
             if stream.is_retired(now_us) {
-                let has_lasted = stream.retires_at_us != 0;
+                let has_lasted = stream.retires_at_us != RETIRED_EARLY;
                 if has_lasted {
                     self.doublings = 0;
                 }
                 host.close_stream(stream.token);
-                stream.enter(Phase::Closing, now_us, PATIENCE_US);
-            } else if now_us >= stream.until_us {
+                stream.enter(Phase::Closing, now_us, STEP_TIMEOUT_US);
+            } else if now_us >= stream.deadline_us {
                 host.send_message(stream.token, &[PING]);
-                stream.enter(Phase::Pinging, now_us, PATIENCE_US);
+                stream.enter(Phase::Pinging, now_us, STEP_TIMEOUT_US);
             }
         }
-        let may_open = !self.is_draining
+    }
+
+    fn may_open(&self, now_us: u64) -> bool {
+        !self.is_draining
             && now_us >= self.paused_until_us
             && self.open.len() < STREAMS_MAX
-            && self.open.iter().all(|it| it.is_proven);
-        if std::mem::take(&mut self.is_wanted) && may_open {
-            self.open_stream(host, cluster, token);
-        }
-        late.iter().filter_map(|it| it.phase.ended(without_reply(Some(504)))).collect()
+            && self.open.iter().all(|stream| stream.is_proven)
     }
 
     fn open_stream(&mut self, host: &dyn Host, cluster: &str, authorization: Option<&str>) {
         let now_us = host.now_us();
-        if self.open.iter().all(|it| it.is_retired(now_us)) {
-            self.shortage.skip_news(host);
+        if self.open.iter().all(|stream| stream.is_retired(now_us)) {
+            self.shortage.reset(host);
         }
+
         let Some(token) = host.open_stream(cluster, authority(cluster), authorization) else {
             return self.back_off(host, Obstacle::Rejected);
         };
         self.open.push(StateStream {
             token,
             phase: Phase::Opening,
-            until_us: now_us.saturating_add(PATIENCE_US),
-            retires_at_us: now_us.saturating_add(LIFE_US),
+            deadline_us: now_us.saturating_add(STEP_TIMEOUT_US),
+            retires_at_us: now_us.saturating_add(LIFETIME_US),
             is_proven: false,
         });
     }
@@ -265,14 +307,15 @@ impl StateStreams {
     /// Cancels all gRPC streams to the server that have no call in flight, and opens no more.
     pub(super) fn drain(&mut self, host: &dyn Host) {
         self.is_draining = true;
-        for stream in self.open.extract_if(.., |it| !matches!(it.phase, Phase::Calling(_))) {
+        for stream in self.open.extract_if(.., |stream| !matches!(stream.phase, Phase::Calling(_)))
+        {
             host.cancel_stream(stream.token);
         }
     }
 
     /// Whether any gRPC stream to the server has opened, and still accepts new calls.
     pub(super) fn is_in_use(&self, now_us: u64) -> bool {
-        self.open.iter().any(|it| it.gets_calls(now_us))
+        self.open.iter().any(|stream| stream.accepts_calls(now_us))
     }
 
     /// Whether no gRPC stream to the server is open.
@@ -283,38 +326,46 @@ impl StateStreams {
     /// Falls back from gRPC streams to HTTP with exponential backoff, because the cause of the failure may persist.
     fn back_off(&mut self, host: &dyn Host, obstacle: Obstacle) {
         obstacle.log_once(host);
-        self.pause(host.now_us(), PAUSE_US.saturating_mul(2_u64.saturating_pow(self.doublings)));
+
+        let pause_us = PAUSE_US.saturating_mul(2_u64.saturating_pow(self.doublings));
+        self.pause(host.now_us(), pause_us);
         self.doublings = self.doublings.saturating_add(1).min(DOUBLINGS_MAX);
     }
 
-    /// Stops using all gRPC streams, and opens none for `us`. Calls use HTTP meanwhile, so Envoy
+    /// Stops using all gRPC streams, and opens none for `pause_us`. Calls use HTTP meanwhile, so Envoy
     /// picks a server for each call.
-    fn pause(&mut self, now_us: u64, us: u64) {
-        self.paused_until_us = self.paused_until_us.max(now_us.saturating_add(us));
+    fn pause(&mut self, now_us: u64, pause_us: u64) {
+        self.paused_until_us = self.paused_until_us.max(now_us.saturating_add(pause_us));
         for stream in &mut self.open {
-            stream.retires_at_us = 0;
+            stream.retires_at_us = RETIRED_EARLY;
         }
     }
 }
 
 impl StateStream {
+    const fn is_free(&self) -> bool {
+        matches!(self.phase, Phase::Free)
+    }
+
     const fn is_retired(&self, now_us: u64) -> bool {
         now_us >= self.retires_at_us
     }
 
-    const fn gets_calls(&self, now_us: u64) -> bool {
+    const fn accepts_calls(&self, now_us: u64) -> bool {
         self.is_proven && !self.is_retired(now_us)
     }
 
     const fn enter(&mut self, phase: Phase, now_us: u64, limit_us: u64) {
-        (self.phase, self.until_us) = (phase, now_us.saturating_add(limit_us));
+        self.phase = phase;
+        self.deadline_us = now_us.saturating_add(limit_us);
     }
 }
 
 impl Phase {
-    fn ended(self, result: CallResult) -> Option<Ended> {
+    /// The call that ends with `result`, if the gRPC stream has one in flight.
+    fn ended(self, result: CallResult) -> Option<EndedCall> {
         let Self::Calling(pending) = self else { return None };
-        Some((pending, result))
+        Some(EndedCall { pending, result })
     }
 }
 
@@ -327,6 +378,7 @@ fn as_http_reply(status: Option<u16>, body: Vec<u8>) -> CallResult {
     if matches!(status, Some(NOT_APPLIED | 401)) {
         headers.push((NOT_APPLIED_HEADER.to_owned(), Vec::new()));
     }
+
     let status = if status == Some(NOT_APPLIED) { Some(503) } else { status };
     CallResult::Ended { status, headers, body }
 }

@@ -22,6 +22,7 @@ impl Obstacle {
         if !logged.is_empty() || !host.set_shared_data(&name, b"1", version) {
             return;
         }
+
         let reason = match self {
             Self::NoRoute => "the server is too old for streams, or a proxy has no route for them",
             Self::Rejected => "Envoy, a proxy or a crowded server has rejected a stream",
@@ -60,8 +61,8 @@ impl Shortage {
 
     /// Starts timing an HTTP call to the server. A slow call may be waiting for a connection held by a gRPC stream.
     pub(super) fn watch(&mut self, host: &dyn Host, token: u32, timeout_ms: u32) {
-        let half_us = u64::from(timeout_ms).saturating_mul(500);
-        self.slow_at_us.insert(token, host.now_us().saturating_add(half_us));
+        let half_timeout_us = u64::from(timeout_ms).saturating_mul(500);
+        self.slow_at_us.insert(token, host.now_us().saturating_add(half_timeout_us));
     }
 
     pub(super) fn unwatch(&mut self, token: u32) {
@@ -77,20 +78,24 @@ impl Shortage {
 
     /// Whether Envoy has rejected any worker's HTTP call since the last check, or a call of this
     /// worker has become slow.
-    pub(super) fn has_news(&mut self, host: &dyn Host) -> bool {
+    pub(super) fn detect(&mut self, host: &dyn Host) -> bool {
         let now_us = host.now_us();
         let is_slow = self.slow_at_us.values().any(|slow_at_us| now_us >= *slow_at_us);
         if is_slow {
             self.slow_at_us.clear();
         }
+
         let (_, version) = host.shared_data(&self.name);
-        let was_rejected = std::mem::replace(&mut self.seen_version, version) != version;
+        let was_rejected = version != self.seen_version;
+        self.seen_version = version;
+
         is_slow || was_rejected
     }
 
     /// Forgets earlier HTTP calls that were slow or rejected by Envoy, so that the next gRPC stream is not blamed.
-    pub(super) fn skip_news(&mut self, host: &dyn Host) {
+    pub(super) fn reset(&mut self, host: &dyn Host) {
         self.slow_at_us.clear();
-        self.seen_version = host.shared_data(&self.name).1;
+        let (_, version) = host.shared_data(&self.name);
+        self.seen_version = version;
     }
 }

@@ -3,8 +3,11 @@
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 
 use super::Stream;
-use crate::filter::host::Host;
+use crate::filter::host::{Host, integer_property};
 use crate::request::Attributes;
+
+/// The response code details of a stream that Envoy has replaced, to follow a redirect.
+pub(super) const INTERNAL_REDIRECT: &[u8] = b"internal_redirect";
 
 pub(super) struct HostAttributes<'a>(pub(super) &'a dyn Host);
 
@@ -15,23 +18,21 @@ impl Attributes for HostAttributes<'_> {
 }
 
 impl Stream {
-    pub(super) fn who_answered(&self) -> Vec<(String, Vec<u8>)> {
-        let details = self.host.property(&["response", "code_details"]).unwrap_or_default();
-        // Envoy encodes an integer property as eight bytes, little-endian.
-        let attempts = self
-            .host
-            .property(&["upstream", "request_attempt_count"])
-            .and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
-        let attempts = attempts.map_or_else(Vec::new, |count| count.to_string().into_bytes());
+    /// Envoy's response code details and attempt count, as the headers by which `core` tells an
+    /// upstream's response from Envoy's local reply.
+    pub(super) fn origin_headers(&self) -> Vec<(String, Vec<u8>)> {
+        let details = self.response_code_details();
+        let attempts = integer_property(self.host.as_ref(), &["upstream", "request_attempt_count"])
+            .map_or_else(Vec::new, |count| count.to_string().into_bytes());
         vec![(DETAILS_HEADER.to_owned(), details), (ATTEMPTS_HEADER.to_owned(), attempts)]
     }
 
     pub(super) fn response_status(&self) -> Option<u16> {
-        let bytes = self.host.property(&["response", "code"])?;
-        u16::try_from(u64::from_le_bytes(bytes.try_into().ok()?)).ok().filter(|status| *status > 0)
+        let code = integer_property(self.host.as_ref(), &["response", "code"])?;
+        u16::try_from(code).ok().filter(|status| *status > 0)
     }
 
-    pub(super) fn details(&self) -> Vec<u8> {
+    pub(super) fn response_code_details(&self) -> Vec<u8> {
         self.host.property(&["response", "code_details"]).unwrap_or_default()
     }
 }

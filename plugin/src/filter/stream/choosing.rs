@@ -11,15 +11,14 @@ use std::borrow::Cow;
 use latchkey_core::config::Rule;
 use latchkey_core::request::find_key::{Arrived, BEGINNING_BYTES, SMALL_BYTES};
 
-use super::{HostAttributes, Progress, Stream, StreamState};
-use crate::engine::Input;
+use super::attributes::HostAttributes;
+use super::{BodyProgress, Stream, StreamState};
 use crate::filter::bodies;
-use crate::filter::host::{Buffer, Host, Map, Turn};
-use crate::filter::observations::Copied;
+use crate::filter::host::{Host, Map, Turn};
+use crate::filter::observations::BodyCopy;
 use crate::filter::shared::Shared;
 use crate::filter::uploads::{Upload, UploadState};
-use crate::request::{self, BodySoFar, Decision, Headers, Undecided};
-use crate::responses;
+use crate::request::{self, Admission, BodySoFar, Decision, Headers, Undecided};
 
 /// The client to which a body is charged until its rule is known. No real client has a control character in its name.
 pub(super) const UNKNOWN_CLIENT: &str = "\0";
@@ -38,7 +37,8 @@ pub(super) struct Choosing {
     rule: usize,
     body: Body,
     /// The size from which the body's beginning is read again.
-    next_reading: usize,
+    next_read_size: usize,
+    /// When the upload first had to wait in [`Shared::uploads`].
     began_us: Option<u64>,
     /// If the upload has stalled: how much of it has gone to the service.
     forwarded: Option<usize>,
@@ -47,8 +47,10 @@ pub(super) struct Choosing {
 enum Body {
     /// Envoy's buffer has this many bytes.
     Buffered(usize),
+    /// Envoy holds these bytes, and shows the filter only each new piece.
     Held(Vec<u8>),
-    Passed(Copied),
+    /// These bytes have gone upstream, because all rules that may apply only observe.
+    Passed(BodyCopy),
 }
 
 impl Choosing {
@@ -64,53 +66,112 @@ impl Choosing {
         self.request.may_be_upload
     }
 
+    /// Whether `Content-Length` is above the limits of all rules that may apply.
     fn is_too_long(&self) -> bool {
         self.request.length.is_some_and(|length| length > self.request.bytes_max as u64)
+    }
+
+    /// How much of the body counts as arrived for an attempt to choose the rule. `None` if the
+    /// attempt should wait for more.
+    fn arrived(&self, shared: &Shared, is_whole: bool, is_unwatched: bool) -> Option<Arrived> {
+        let size = self.size();
+        let is_out_of_room = self.is_upload()
+            && size > UNCOUNTED_BYTES
+            && !shared.uploads.has_room(size, &shared.config.limits);
+
+        // No rule could guard an upload of this length. So it passes without room, instead of getting 503.
+        let passes_unread = is_unwatched || (is_out_of_room && self.is_too_long());
+        if size > self.request.bytes_max || passes_unread {
+            return Some(Arrived::TooMuch);
+        }
+        if is_whole {
+            return Some(Arrived::Whole);
+        }
+
+        let is_read_due = self.is_upload() && size >= self.next_read_size;
+        (is_out_of_room || is_read_due).then_some(Arrived::Beginning)
+    }
+
+    /// Moves the headers and the held bytes into an [`Upload`], which the root context can check
+    /// until the stream's next callback.
+    fn park_upload(&mut self, now_us: u64) -> Upload {
+        let size = self.size();
+        let bytes = match &mut self.body {
+            Body::Held(bytes) => std::mem::take(bytes),
+            Body::Buffered(_) | Body::Passed(_) => Vec::new(),
+        };
+        let may_pass = !bytes.is_empty();
+        let state = if self.forwarded.is_some() { UploadState::Watched } else { UploadState::Held };
+
+        Upload {
+            bytes,
+            size,
+            rule: self.rule,
+            began_us: *self.began_us.get_or_insert(now_us),
+            last_piece_us: now_us,
+            headers: std::mem::take(&mut self.request.headers),
+            length: self.request.length,
+            may_pass,
+            is_too_long: self.is_too_long(),
+            state,
+        }
+    }
+
+    /// Takes back what [`Self::park_upload`] has moved out.
+    fn unpark_upload(&mut self, upload: Upload) {
+        if upload.state != UploadState::Held {
+            self.forwarded.get_or_insert(upload.size);
+        }
+        self.request.headers = upload.headers;
+        if let Body::Held(bytes) = &mut self.body {
+            *bytes = upload.bytes;
+        }
     }
 }
 
 impl Stream {
     /// Starts collecting the body of a request whose headers are not enough to choose its rule.
-    pub(super) fn expect_body(
+    pub(super) fn start_choosing(
         &mut self,
         shared: &Shared,
         request: Box<Undecided>,
         rule: usize,
     ) -> Turn {
         let must_wait = request.must_wait;
-        if must_wait && shared.bodies.expect(self.host.as_ref(), self.id, rule) {
+        if must_wait && shared.body_watchdog.watch(self.host.as_ref(), self.id, rule).is_err() {
             return self.reject(&request::body_unavailable(), shared.config.rules.get(rule));
         }
+
         let body = if must_wait {
-            shared.results.begin(self.id, self.origin(shared));
+            shared.results.begin(self.id, self.attribution(shared));
             if request.may_be_upload { Body::Held(Vec::new()) } else { Body::Buffered(0) }
         } else {
-            Body::Passed(shared.observations.copy())
+            Body::Passed(shared.observations.new_body_copy())
         };
         self.state = StreamState::Choosing(Choosing {
             request,
             rule,
             body,
-            next_reading: 1,
-
+            next_read_size: 1,
             began_us: None,
             forwarded: None,
         });
+
         if must_wait { Turn::Pause } else { Turn::Continue }
     }
 
     /// Chooses the request's rule once enough of its body has arrived. Envoy shows `size` bytes: the whole body so
     /// far if it buffers, and otherwise the next piece. Trailers have no `size`.
-    pub(super) fn choose(&mut self, size: Option<usize>, is_whole: bool) -> Turn {
+    pub(super) fn choose_rule(&mut self, size: Option<usize>, is_whole: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
-        let (StreamState::Choosing(mut choosing), Some(shared)) = (state, self.shared.clone())
-        else {
-            return Turn::Pause;
-        };
+        let StreamState::Choosing(mut choosing) = state else { return Turn::Pause };
+        let Some(shared) = self.shared.clone() else { return Turn::Pause };
         let Some(rule) = shared.config.rules.get(choosing.rule) else { return Turn::Pause };
         if choosing.request.must_wait {
-            shared.bodies.came();
+            shared.body_watchdog.note_body_arrived();
         }
+
+        // Since the last callback, the root context may have resumed or rejected a slow upload.
         let mut is_unwatched = false;
         if let Some(upload) = shared.uploads.take(self.id) {
             match upload.state {
@@ -118,61 +179,35 @@ impl Stream {
                     self.state = StreamState::Answered(None);
                     return Turn::Pause;
                 }
-                UploadState::Unwatched if !(upload.is_too_long && upload.may_pass) => {
-                    return self.reject_overloaded(&shared, rule);
+                UploadState::Unwatched if upload.is_too_long && upload.may_pass => {
+                    is_unwatched = true
                 }
-                UploadState::Unwatched => is_unwatched = true,
+                UploadState::Unwatched => return self.reject_overloaded(&shared, rule),
                 UploadState::Held | UploadState::Watched => {}
             }
-            if upload.state != UploadState::Held {
-                choosing.forwarded.get_or_insert(upload.size);
-            }
-            choosing.request.headers = upload.headers;
-            if let Body::Held(bytes) = &mut choosing.body {
-                *bytes = upload.bytes;
-            }
+            choosing.unpark_upload(upload);
         }
+
         if !is_unwatched
-            && size.is_some_and(|size| self.take_piece(&mut choosing.body, size).is_none())
+            && let Some(size) = size
+            && !self.try_add_piece(&mut choosing.body, size)
         {
             if choosing.request.must_wait {
                 return self.reject_overloaded(&shared, rule);
             }
-            shared.observations.lose(&shared.metrics, &rule.name);
+            shared.observations.count_lost(&shared.metrics, &rule.name);
             return Turn::Continue;
         }
 
-        let (size, bytes_max) = (choosing.size(), choosing.request.bytes_max);
-        let is_crowded = choosing.is_upload()
-            && size > UNCOUNTED_BYTES
-            && !shared.uploads.has_room(size, &shared.config.limits);
-        // No rule could guard an upload of this length. So it passes without room, instead of getting 503.
-        let gives_way = is_unwatched || is_crowded && choosing.is_too_long();
-        let is_due = choosing.is_upload() && size >= choosing.next_reading;
-        let arrived = match is_whole {
-            _ if size > bytes_max || gives_way => Arrived::TooMuch,
-            true => Arrived::Whole,
-            false if is_crowded || is_due => Arrived::Beginning,
-            false => return self.wait_for_more(&shared, rule, choosing),
+        let Some(arrived) = choosing.arrived(&shared, is_whole, is_unwatched) else {
+            return self.wait_for_more(&shared, rule, choosing);
         };
-        let read = size.min(bytes_max.saturating_add(1));
-        let bytes = match &choosing.body {
-            Body::Buffered(_) => self.body_start(read).map(Cow::Owned),
-            Body::Held(bytes) => bytes.get(..read).map(Cow::Borrowed),
-            Body::Passed(copy) => copy.bytes.get(..read).map(Cow::Borrowed),
+        let Some(admission) = self.admit_with_body(&shared, &mut choosing, arrived) else {
+            return self.reject_overloaded(&shared, rule);
         };
-        let Some(bytes) = bytes else { return self.reject_overloaded(&shared, rule) };
-        let (headers, attributes) =
-            (std::mem::take(&mut choosing.request.headers), HostAttributes(self.host.as_ref()));
-        let admission = request::admit_with(
-            &shared.config,
-            headers,
-            &attributes,
-            BodySoFar { arrived, bytes: &bytes },
-        );
         if let Decision::ReadBody(request) = admission.decision {
             choosing.request.headers = request.headers;
-            choosing.next_reading = next_reading(size);
+            choosing.next_read_size = next_read_size(choosing.size());
             return self.wait_for_more(&shared, rule, choosing);
         }
 
@@ -181,64 +216,107 @@ impl Stream {
             return self.reject_overloaded(&shared, rule);
         }
 
+        self.finish_choosing(&shared, choosing, admission, is_whole)
+    }
+
+    /// Decides on the request with its body so far, and takes the headers out of `choosing` for
+    /// that. `None` if the body cannot be read.
+    fn admit_with_body(
+        &self,
+        shared: &Shared,
+        choosing: &mut Choosing,
+        arrived: Arrived,
+    ) -> Option<Admission> {
+        let size = choosing.size().min(choosing.request.bytes_max.saturating_add(1));
+        let bytes = match &choosing.body {
+            Body::Buffered(_) => Cow::Owned(self.read_request_body(size)?),
+            Body::Held(bytes) => Cow::Borrowed(bytes.get(..size)?),
+            Body::Passed(copy) => Cow::Borrowed(copy.bytes.get(..size)?),
+        };
+
+        let headers = std::mem::take(&mut choosing.request.headers);
+        let attributes = HostAttributes(self.host.as_ref());
+        let body = BodySoFar { arrived, bytes: &bytes };
+        Some(request::admit_with(&shared.config, headers, &attributes, body))
+    }
+
+    /// Continues with the final `admission`, and hands over the body that has arrived.
+    fn finish_choosing(
+        &mut self,
+        shared: &Shared,
+        choosing: Choosing,
+        admission: Admission,
+        is_whole: bool,
+    ) -> Turn {
         // Drop the provisional rule from the statistics: with its body, the request may match another rule, or none.
         shared.results.cancel(self.id);
-        let mut progress = Progress { buffered: size, passed: None, is_whole };
-        match choosing.body {
-            Body::Buffered(_) => {}
-            Body::Held(bytes) => self.held_body = Some(bytes),
-            Body::Passed(copy) => (progress.buffered, progress.passed) = (0, Some(copy)),
-        }
-        let turn = self.follow(&shared, admission, progress);
+
+        let progress = match choosing.body {
+            Body::Buffered(buffered) => BodyProgress { buffered, passed: None, is_whole },
+            Body::Held(bytes) => {
+                let buffered = bytes.len();
+                self.held_body = Some(bytes);
+                BodyProgress { buffered, passed: None, is_whole }
+            }
+            Body::Passed(copy) => BodyProgress { buffered: 0, passed: Some(copy), is_whole },
+        };
+        let turn = self.apply_admission(shared, admission, progress);
+
         // After a pause, Envoy shows all that it holds.
         self.held_body = None;
         turn
     }
 
-    fn take_piece(&self, body: &mut Body, size: usize) -> Option<()> {
+    /// Adds the `size` bytes that Envoy shows to `body`. Returns false if they cannot be copied.
+    fn try_add_piece(&self, body: &mut Body, size: usize) -> bool {
         match body {
-            Body::Buffered(buffered) => *buffered = size,
+            Body::Buffered(buffered) => {
+                *buffered = size;
+                true
+            }
             Body::Held(held) => {
-                let piece = self.body_start(size)?;
+                let Some(piece) = self.read_request_body(size) else { return false };
+
                 // If an earlier filter has buffered meanwhile, Envoy shows the held bytes again.
-                let with_piece = held.len().saturating_add(size) as u64;
-                if held.is_empty() || piece.starts_with(held) && self.received_bytes() < with_piece
-                {
+                let size_if_new = held.len().saturating_add(size) as u64;
+                let includes_held = held.is_empty()
+                    || (piece.starts_with(held) && self.received_bytes() < size_if_new);
+                if includes_held {
                     *held = piece;
                 } else {
                     held.extend_from_slice(&piece);
                 }
+                true
             }
-            Body::Passed(copy) => copy.add(&self.body_start(size)?).then_some(())?,
+            Body::Passed(copy) => {
+                self.read_request_body(size).is_some_and(|piece| copy.try_append(&piece))
+            }
         }
-        Some(())
     }
 
     /// How much Envoy has received of the body. `request.size` would be the whole `Content-Length`.
     fn received_bytes(&self) -> u64 {
-        let headers: usize = self
+        let header_bytes: usize = self
             .host
             .map(Map::RequestHeaders)
             .iter()
             .map(|(name, value)| name.len().saturating_add(value.len()))
             .sum();
-        bodies::received(self.host.as_ref()).saturating_sub(headers as u64)
+        bodies::received(self.host.as_ref()).saturating_sub(header_bytes as u64)
     }
 
+    /// Keeps the request undecided until its next callback, if the memory limits allow that.
     fn wait_for_more(&mut self, shared: &Shared, rule: &Rule, mut choosing: Choosing) -> Turn {
-        let (size, limits) = (choosing.size(), &shared.config.limits);
+        let size = choosing.size();
+        let limits = &shared.config.limits;
+
         let turn = match choosing.body {
             Body::Passed(_) => Turn::Continue,
             Body::Held(ref bytes) if let Some(forwarded) = choosing.forwarded => {
+                let Undecided { headers, length, .. } = &*choosing.request;
                 if size < forwarded.saturating_add(FORWARDED_PIECE_BYTES) {
                     Turn::Hold
-                } else if would_pass(
-                    self.host.as_ref(),
-                    shared,
-                    &choosing.request.headers,
-                    choosing.request.length,
-                    bytes,
-                ) {
+                } else if would_pass(self.host.as_ref(), shared, headers, *length, bytes) {
                     choosing.forwarded = Some(size);
                     Turn::Continue
                 } else {
@@ -252,65 +330,26 @@ impl Stream {
                 Turn::Pause
             }
         };
+
         if choosing.request.must_wait && choosing.is_upload() && size > UNCOUNTED_BYTES {
             if !shared.uploads.has_room(size, limits) {
                 return self.reject_overloaded(shared, rule);
             }
-            shared.uploads.put(self.id, self.waiting_upload(&mut choosing));
+            shared.uploads.put(self.id, choosing.park_upload(self.host.now_us()));
         } else if turn != Turn::Continue && size > SMALL_BYTES {
             if !shared.arriving.add(UNKNOWN_CLIENT, size, limits) {
                 return self.reject_overloaded(shared, rule);
             }
-            self.arrived = Some(size);
+            self.charged_bytes = Some(size);
         }
+
         self.state = StreamState::Choosing(choosing);
         turn
-    }
-
-    fn waiting_upload(&self, choosing: &mut Choosing) -> Upload {
-        let (size, now_us) = (choosing.size(), self.host.now_us());
-        let bytes = if let Body::Held(bytes) = &mut choosing.body {
-            std::mem::take(bytes)
-        } else {
-            Vec::new()
-        };
-        let may_pass = !bytes.is_empty();
-        Upload {
-            bytes,
-            size,
-            rule: choosing.rule,
-            began_us: *choosing.began_us.get_or_insert(now_us),
-            last_piece_us: now_us,
-            headers: std::mem::take(&mut choosing.request.headers),
-            length: choosing.request.length,
-            may_pass,
-            is_too_long: choosing.is_too_long(),
-            state: if choosing.forwarded.is_some() {
-                UploadState::Watched
-            } else {
-                UploadState::Held
-            },
-        }
-    }
-
-    /// The first `size` bytes of the buffered request body. `None` if Envoy returns fewer bytes.
-    pub(super) fn body_start(&self, size: usize) -> Option<Vec<u8>> {
-        if let Some(held) = &self.held_body {
-            return held.get(..size).map(<[u8]>::to_vec);
-        }
-        let bytes =
-            if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };
-        (bytes.len() == size).then_some(bytes)
-    }
-
-    pub(super) fn reject_overloaded(&mut self, shared: &Shared, rule: &Rule) -> Turn {
-        shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
-        self.reject(&responses::overloaded(rule.retry.backoff), Some(rule))
     }
 }
 
 /// A short body is read after each piece, and a longer one whenever it has doubled. So the work grows like the body.
-fn next_reading(size: usize) -> usize {
+fn next_read_size(size: usize) -> usize {
     match size {
         ..2048 => size.saturating_add(1),
         2048..=BEGINNING_BYTES => size.saturating_mul(2).min(BEGINNING_BYTES + 1),
@@ -330,6 +369,7 @@ pub(in crate::filter) fn would_pass(
     let is_whole = length == Some(bytes.len() as u64);
     let arrived = if is_whole { Arrived::Whole } else { Arrived::TooMuch };
     let body = BodySoFar { arrived, bytes };
+
     let admission =
         request::admit_with(&shared.config, headers.clone(), &HostAttributes(host), body);
     !matches!(admission.decision, Decision::Guard(_) | Decision::Reject(_))

@@ -1,5 +1,8 @@
 //! The end of a stream: counts its request, and tells the engine if the stream has ended early.
 
+use latchkey_core::http::classify::is_ended_by_client;
+
+use super::attributes::INTERNAL_REDIRECT;
 use super::{Response, Stream, StreamState};
 use crate::engine::{CallResult, Input};
 use crate::filter::shared::{RequestState, Sent};
@@ -9,45 +12,52 @@ impl Stream {
     /// answered.
     pub fn on_log(&mut self) {
         let Some(shared) = self.shared.clone() else { return };
-        self.uncount_body();
+
+        self.release_body_charge();
         if let StreamState::Choosing(_) = self.state {
             shared.uploads.take(self.id);
         }
+
         self.report_event(&shared);
         if let Some(missed) = self.missed.take() {
             shared.results.count_missed(missed, self.response_status());
         }
-        shared.results.end(self.id, || self.result_without_answer());
+        shared.results.end(self.id, || self.unanswered_result());
+
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));
         if let StreamState::Observed(observed) = state {
             // After an internal redirect, the new stream reports the request, so do not report it twice.
-            if self.details() != b"internal_redirect" {
-                self.report(&shared, *observed);
+            if self.response_code_details() != INTERNAL_REDIRECT {
+                self.report_observed(&shared, *observed);
             }
             return;
         }
-        let input = match (state, shared.forget(self.id)) {
-            (StreamState::Responding { sent: Sent { execution, .. }, answer }, _) => {
-                // If the response only overflowed Envoy's buffers, its status is still known.
-                let known = self.details() == b"response_payload_too_large";
-                let Response { status, headers, .. } = answer;
-                let status = status.filter(|_| known);
-                let answer = CallResult::Ended { status, headers, body: Vec::new() };
-                Input::Responded { execution, answer, whole: false, is_paused: false }
+
+        let request_state = shared.remove_stream(self.id);
+        if let Some(input) = self.input_for_end(state, request_state) {
+            shared.mailbox.put(self.host.as_ref(), input);
+        }
+    }
+
+    /// What the engine must learn about a stream that has ended in `state`, if anything.
+    fn input_for_end(
+        &self,
+        state: StreamState,
+        request_state: Option<RequestState>,
+    ) -> Option<Input> {
+        match (state, request_state) {
+            (StreamState::Responding { sent, response }, _) => {
+                Some(self.ended_while_buffering(sent, response))
             }
-            (StreamState::Streaming { sent, answer, .. }, _) => self.cut_short(sent, answer),
-            (StreamState::Submitted, Some(RequestState::Sent(Sent { execution, .. }))) => {
-                if self.details() == b"internal_redirect" {
-                    Input::Redirected { execution }
-                } else {
-                    let answer =
-                        CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
-                    Input::Responded { execution, answer, whole: true, is_paused: false }
-                }
+            (StreamState::Streaming { sent, response, .. }, _) => {
+                Some(self.ended_while_streaming(sent, response))
+            }
+            (StreamState::Submitted, Some(RequestState::Sent(sent))) => {
+                Some(self.ended_before_response(sent))
             }
             (StreamState::Submitted, Some(RequestState::Waiting))
             | (StreamState::ResponsePaused, Some(RequestState::ResponsePaused)) => {
-                Input::StreamGone { stream: self.id }
+                Some(Input::StreamGone { stream: self.id })
             }
             (
                 StreamState::New
@@ -61,8 +71,46 @@ impl Stream {
                 | StreamState::ResponsePaused
                 | StreamState::Answered(_),
                 _,
-            ) => return,
-        };
-        shared.mailbox.put(self.host.as_ref(), input);
+            ) => None,
+        }
+    }
+
+    /// Handles a stream that has ended after its request was forwarded, without any response.
+    fn ended_before_response(&self, sent: Sent) -> Input {
+        let execution = sent.execution;
+        if self.response_code_details() == INTERNAL_REDIRECT {
+            return Input::Redirected { execution };
+        }
+
+        let answer = CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
+        Input::Responded { execution, answer, whole: true, is_paused: false }
+    }
+
+    /// Handles a stream that has ended while Envoy buffered its response.
+    fn ended_while_buffering(&self, sent: Sent, mut response: Response) -> Input {
+        // If the response only overflowed Envoy's buffers, its status is still known.
+        if self.response_code_details() != b"response_payload_too_large" {
+            response.status = None;
+        }
+        response.into_incomplete(sent.execution)
+    }
+
+    /// Handles a stream that has ended before the filter saw the end of its response. The outcome
+    /// is unknown, unless the service is known to have finished the response.
+    fn ended_while_streaming(&self, sent: Sent, mut response: Response) -> Input {
+        let details = self.response_code_details();
+        // If the client hung up, the response's status still decides the outcome, provided that the service sent
+        // `Content-Length`: that shows that it had already produced the whole response.
+        let has_only_client_left =
+            response.content_length().is_some() && is_ended_by_client(&details);
+        // The response may have ended unseen: when a paused body continues, trailers that Envoy
+        // already has skip this filter (`commonContinue`).
+        let has_ended_unseen =
+            response.size > sent.response_body_max_bytes && details == b"via_upstream";
+
+        if !has_only_client_left && !has_ended_unseen {
+            response.status = None;
+        }
+        response.into_incomplete(sent.execution)
     }
 }

@@ -6,10 +6,12 @@ use latchkey_core::http::problem::Kind;
 use latchkey_core::request::find_key;
 use latchkey_core::wire::state_v1::Observation;
 
-use super::{HostAttributes, Stream};
+use super::Stream;
+use super::attributes::HostAttributes;
+use crate::filter::access_log;
 use crate::filter::host::Map;
-use crate::filter::shared::{Shared, log};
-use crate::request::{Headers, seen};
+use crate::filter::shared::Shared;
+use crate::request::{self, Headers};
 
 /// The most bytes of a webhook event's id that are reported to operators.
 const ID_BYTES_MAX: usize = 255;
@@ -22,29 +24,37 @@ pub(super) struct Event {
 
 impl Stream {
     /// Prepares the report about a webhook event while its request headers are available.
-    pub(super) fn expect_event(&mut self, shared: &Shared, index: usize, rule: &Rule) {
+    pub(super) fn prepare_event_report(&mut self, shared: &Shared, index: usize, rule: &Rule) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
-        let id = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches }
-            .shown_id(&rule.key);
-        let report = seen(rule, headers, &HostAttributes(self.host.as_ref()), &shared.secrets);
-        self.event = Some(Box::new(Event { rule: index, report }));
-        self.name_event(id.as_deref());
-    }
+        let lookup = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
+        let id = lookup.shown_id(&rule.key);
 
-    /// Looks for the id of a rejected webhook event in the `size` bytes that have arrived of its body.
-    pub(super) fn search_event(&mut self, rule: &Rule, size: usize) {
-        if self.event.is_some() && rule.key.reads_body() && size > 0 {
-            let headers = self.host.map(Map::RequestHeaders);
-            let size = size.min(rule.request_body_max_bytes as usize);
-            let body = self.body_start(size).unwrap_or_default();
-            let id = find_key::Request { headers: &headers, body: &body, matches: &rule.matches }
-                .shown_id(&rule.key);
-            self.name_event(id.as_deref());
+        let attributes = HostAttributes(self.host.as_ref());
+        let report = request::describe(rule, headers, &attributes, &shared.secrets);
+        self.event = Some(Box::new(Event { rule: index, report }));
+        if let Some(id) = id {
+            self.set_event_id(&id);
         }
     }
 
-    pub(super) fn name_event(&mut self, id: Option<&str>) {
-        if let (Some(event), Some(id)) = (&mut self.event, id) {
+    /// Looks for the id of a rejected webhook event in the `size` bytes that have arrived of its body.
+    pub(super) fn find_event_id_in_body(&mut self, rule: &Rule, size: usize) {
+        if self.event.is_none() || !rule.key.reads_body() || size == 0 {
+            return;
+        }
+
+        let headers = self.host.map(Map::RequestHeaders);
+        let size = size.min(rule.request_body_max_bytes as usize);
+        let body = self.read_request_body(size).unwrap_or_default();
+        let lookup = find_key::Request { headers: &headers, body: &body, matches: &rule.matches };
+        if let Some(id) = lookup.shown_id(&rule.key) {
+            self.set_event_id(&id);
+        }
+    }
+
+    /// Adds the `id` to the prepared report. Does nothing if the request is no webhook event.
+    pub(super) fn set_event_id(&mut self, id: &str) {
+        if let Some(event) = &mut self.event {
             id.get(..ID_BYTES_MAX).unwrap_or(id).clone_into(&mut event.report.event_id);
         }
     }
@@ -52,21 +62,31 @@ impl Stream {
     /// When the stream ends, reports its webhook event if that was rejected permanently, or got the
     /// replay for a different body.
     pub(super) fn report_event(&mut self, shared: &Shared) {
-        let Some(Event { rule, mut report }) = self.event.take().map(|it| *it) else { return };
-        if self.host.property(&[log::BODY_DIFFERS]).is_some_and(|it| !it.is_empty()) {
-            return shared.observations.differs(&shared.metrics, self.host.now_us(), report);
+        let Some(event) = self.event.take() else { return };
+        let Event { rule, mut report } = *event;
+
+        let body_differs = self.host.property(&[access_log::BODY_DIFFERS]);
+        if body_differs.is_some_and(|value| !value.is_empty()) {
+            shared.observations.push_differing_event(&shared.metrics, self.host.now_us(), report);
+            return;
         }
-        let details = self.details();
-        let outcome = match details.as_slice() {
-            // The body has overflowed Envoy's buffer before it reached the rule's limit.
-            b"request_payload_too_large" => Some(Kind::PayloadTooLarge.outcome().as_bytes()),
-            details => details.strip_prefix(b"latchkey_"),
-        };
-        let kind = Kind::ALL.into_iter().find(|it| Some(it.outcome().as_bytes()) == outcome);
-        let rule = shared.config.rules.get(rule);
-        if let Some(kind) = kind.filter(|kind| rule.is_some_and(|it| it.refuses_for_good(*kind))) {
+
+        if let Some(kind) = rejection_kind(&self.response_code_details())
+            && let Some(rule) = shared.config.rules.get(rule)
+            && rule.refuses_for_good(kind)
+        {
             kind.outcome().clone_into(&mut report.rejected);
-            shared.observations.refuse(&shared.metrics, self.host.now_us(), report);
+            shared.observations.push_refused_event(&shared.metrics, self.host.now_us(), report);
         }
     }
+}
+
+/// The error with which the gateway has rejected a request, by its response code `details`.
+fn rejection_kind(details: &[u8]) -> Option<Kind> {
+    let outcome = match details {
+        // The body has overflowed Envoy's buffer before it reached the rule's limit.
+        b"request_payload_too_large" => Kind::PayloadTooLarge.outcome().as_bytes(),
+        _ => details.strip_prefix(b"latchkey_")?,
+    };
+    Kind::ALL.into_iter().find(|kind| kind.outcome().as_bytes() == outcome)
 }

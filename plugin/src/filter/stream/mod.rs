@@ -1,4 +1,5 @@
-//! Envoy's callbacks for one request: buffers its body, and in `attached` mode handles its response.
+//! The state of one HTTP stream. Envoy calls it in `request.rs`, then in `response.rs`, and last in
+//! `end.rs`.
 //!
 //! A stream is in exactly one [`StreamState`]. It answers at most once and never resumes itself: Envoy
 //! would send a request twice or crash if a callback did both. A guarded stream pauses in every
@@ -24,10 +25,10 @@ use latchkey_core::request::headers::may_be_reserved;
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::request::misses::Missed;
 
-use self::attributes::HostAttributes;
+use self::response::Response;
 use super::host::{Host, Map};
-use super::observations::Copied;
-use super::shared::{PASS_STATE, Sent, Shared};
+use super::observations::BodyCopy;
+use super::shared::{REDIRECT_MARKER, RequestState, Sent, Shared};
 use crate::request::Plan;
 use crate::responses::Reader;
 
@@ -42,7 +43,7 @@ enum StreamState {
     /// The filter needs the request's body to choose a rule.
     Choosing(choosing::Choosing),
     /// Observe mode: the request passes unchanged, and the filter copies the body.
-    Observing { plan: Box<Plan>, body: Copied },
+    Observing { plan: Box<Plan>, body: BodyCopy },
     /// Observe mode: the request has passed unchanged, and its response has not ended yet.
     Observed(Box<observe::Observed>),
     /// The filter buffers the request body.
@@ -50,9 +51,9 @@ enum StreamState {
     /// The root context has the complete request, and decides whether it is sent upstream.
     Submitted,
     /// The filter buffers the response.
-    Responding { sent: Sent, answer: Response },
+    Responding { sent: Sent, response: Response },
     /// The response goes to the client as it comes. The filter keeps a copy while that is small enough.
-    Streaming { sent: Sent, answer: Response, body: Option<Copied> },
+    Streaming { sent: Sent, response: Response, body: Option<BodyCopy> },
     /// The filter pauses the response until the root context resumes or replaces it.
     ResponsePaused,
     /// The client has a response. Holds its status if this stream, and not the root context, sent the response.
@@ -60,32 +61,26 @@ enum StreamState {
 }
 
 /// How much of a request's body has arrived by the time its rule is known.
-struct Progress {
+struct BodyProgress {
     /// The size of the body in Envoy's buffer.
     buffered: usize,
     /// A copy of the part of the body that has already gone upstream.
-    passed: Option<Copied>,
+    passed: Option<BodyCopy>,
     is_whole: bool,
-}
-
-/// The status, headers and body size of the response to a forwarded request.
-#[derive(Clone)]
-struct Response {
-    status: Option<u16>,
-    headers: Vec<(String, Vec<u8>)>,
-    size: usize,
 }
 
 /// The filter's Proxy-Wasm context for one HTTP request.
 pub struct Stream {
     id: u32,
     host: Rc<dyn Host>,
+    /// `None` if the root context has no valid configuration.
     shared: Option<Rc<Shared>>,
     state: StreamState,
     /// The bytes of the incomplete request body that are charged to the memory limit in [`Shared::arriving`].
-    arrived: Option<usize>,
+    charged_bytes: Option<usize>,
     /// Set during the callback that chooses an upload's rule: its body so far, of which Envoy shows only the last piece.
     held_body: Option<Vec<u8>>,
+    /// Whether the request has an `Origin` header, so that its response needs CORS headers.
     has_origin: bool,
     /// Whether the request's rule uses attached mode, in which Envoy's router sends the request.
     is_attached: bool,
@@ -107,7 +102,7 @@ impl Stream {
             host,
             shared,
             state: StreamState::New,
-            arrived: None,
+            charged_bytes: None,
             held_body: None,
             has_origin: false,
             is_attached: false,
@@ -118,21 +113,31 @@ impl Stream {
         }
     }
 
+    /// What the root context has done with the submitted request so far.
+    fn request_state(&self) -> Option<RequestState> {
+        self.shared.as_ref()?.request_state(self.id)
+    }
+
     /// Removes the `headers` of `map` that only the gateway may set.
-    fn remove_all(
+    fn remove_reserved_headers(
         &self,
         map: Map,
         headers: &[(Vec<u8>, Vec<u8>)],
-        is_wrong: impl Fn(&str) -> bool,
+        is_reserved: impl Fn(&str) -> bool,
     ) {
-        let removable = headers.iter().filter(|(name, _)| may_be_reserved(name));
-        let names = removable.filter_map(|(name, _)| std::str::from_utf8(name).ok());
-        for name in names.filter(|name| is_wrong(name)) {
-            self.host.remove_header(map, name);
+        for (name, _) in headers {
+            if may_be_reserved(name)
+                && let Ok(name) = std::str::from_utf8(name)
+                && is_reserved(name)
+            {
+                self.host.remove_header(map, name);
+            }
         }
     }
 
-    fn read_pass(&self) -> Option<(Sent, KeyEcho)> {
-        self.shared.as_ref()?.read_pass(&self.host.property(&[PASS_STATE])?)
+    /// Reads the filter state that the root context has set when it forwarded the request.
+    fn read_redirect_marker(&self) -> Option<(Sent, KeyEcho)> {
+        let shared = self.shared.as_ref()?;
+        shared.decode_redirect_marker(&self.host.property(&[REDIRECT_MARKER])?)
     }
 }

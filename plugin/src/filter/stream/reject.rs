@@ -4,37 +4,49 @@ use latchkey_core::config::{ResponseRule, Rule};
 use latchkey_core::http::problem::Problem;
 
 use super::{Stream, StreamState};
+use crate::engine::Input;
 use crate::filter::host::Turn;
-use crate::filter::reply;
-use crate::filter::shared::log;
+use crate::filter::shared::Shared;
+use crate::filter::{access_log, reply};
 use crate::metric::Metric;
-use crate::responses::HttpResponse;
+use crate::responses::{self, HttpResponse};
 
 impl Stream {
     pub(super) fn reject(&mut self, problem: &Problem, rule: Option<&Rule>) -> Turn {
         if let Some(shared) = &self.shared {
             shared.metrics.count(Metric::Rejected);
         }
-        let usual = ResponseRule::default();
-        let like = rule.map_or(&usual, |rule| &rule.responses);
-        let mut answer = HttpResponse::problem(problem, like).exposed();
-        self.count_result(answer.result());
-        answer.draw(self.shared.as_ref().map_or(0, |shared| shared.lot()));
-        if let Some(translated) = self.reader.and_then(|reader| answer.for_reader(reader)) {
-            answer = translated;
+
+        let default_format = ResponseRule::default();
+        let format = rule.map_or(&default_format, |rule| &rule.responses);
+        let mut response = HttpResponse::problem(problem, format).exposed();
+        self.count_rejection(response.result());
+        let jitter = self.shared.as_ref().map_or(0, |shared| shared.next_jitter());
+        response.draw(jitter);
+
+        if let Some(reader) = self.reader
+            && let Some(translated) = response.for_reader(reader)
+        {
+            response = translated;
             if let Some(shared) = &self.shared {
-                shared.keep_type(self.id, &answer);
+                shared.save_content_type(self.id, &response);
             }
         }
-        log::answered(self.host.as_ref(), answer.outcome, None);
-        self.state = StreamState::Answered(Some(answer.status));
-        reply::send(self.host.as_ref(), &mut answer);
+
+        access_log::set_outcome(self.host.as_ref(), response.outcome, None);
+        self.state = StreamState::Answered(Some(response.status));
+        reply::send(self.host.as_ref(), &mut response);
         Turn::Pause
     }
 
     /// Rejects a request of which `size` bytes of body are here.
-    pub(super) fn reject_body(&mut self, problem: &Problem, rule: &Rule, size: usize) -> Turn {
-        self.search_event(rule, size);
+    pub(super) fn reject_with_body(&mut self, problem: &Problem, rule: &Rule, size: usize) -> Turn {
+        self.find_event_id_in_body(rule, size);
         self.reject(problem, Some(rule))
+    }
+
+    pub(super) fn reject_overloaded(&mut self, shared: &Shared, rule: &Rule) -> Turn {
+        shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
+        self.reject(&responses::overloaded(rule.retry.backoff), Some(rule))
     }
 }

@@ -1,21 +1,20 @@
 //! Envoy's callbacks for a request: admits it, buffers its body, and submits it to the root context.
 
-use std::rc::Rc;
-
 use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
 use latchkey_core::http::retry_after::Backoff;
 use latchkey_core::request::find_key::Arrived;
 use latchkey_core::request::headers::{NO_PER_TRY_TIMEOUT, is_spoofed};
-use latchkey_core::request::misses::{self, Reached};
+use latchkey_core::request::misses;
 
-use super::attributes::route_cluster;
-use super::{HostAttributes, Progress, Stream, StreamState, choosing};
+use super::attributes::{HostAttributes, route_cluster};
+use super::counting::Missing;
+use super::{BodyProgress, Stream, StreamState, choosing};
 use crate::engine::Input;
-use crate::filter::bodies::Bodies;
-use crate::filter::host::{Map, Turn};
-use crate::filter::reply;
-use crate::filter::results::Origin;
-use crate::filter::shared::{RequestState, Sent, Shared, log, send_once};
+use crate::filter::headers::disable_retries;
+use crate::filter::host::{Buffer, Map, Turn, read_buffer};
+use crate::filter::results::Attribution;
+use crate::filter::shared::{RequestState, Sent, Shared};
+use crate::filter::{access_log, reply};
 use crate::metric::Metric;
 use crate::request::{self, Admission, BodySoFar, Decision, Headers, Plan};
 use crate::responses::{self, Reader};
@@ -26,86 +25,138 @@ impl Stream {
         let Some(shared) = self.shared.clone() else {
             return self.reject(&responses::overloaded(Backoff::default()), None);
         };
-        if let Some(sent) = self.redirected(&shared) {
-            shared.set_request_state(self.id, RequestState::Sent(sent));
-            let input = Input::Adopted { execution: sent.execution, stream: self.id };
-            shared.mailbox.put(self.host.as_ref(), input);
-            self.state = StreamState::Submitted;
-            // Disable retries again: the router removed its `x-envoy-` headers when it sent the first hop.
-            send_once(self.host.as_ref());
-            self.host.set_header(
-                Map::RequestHeaders,
-                NO_PER_TRY_TIMEOUT.0,
-                NO_PER_TRY_TIMEOUT.1.as_bytes(),
-            );
-            return Turn::Continue;
+        if let Some(sent) = self.redirected_request(&shared) {
+            return self.adopt_redirected(&shared, sent);
         }
+
         let headers = Headers(self.host.map(Map::RequestHeaders));
         self.has_origin = headers.first("origin").is_some();
         self.reader = Reader::of_request(|name| headers.first(name));
-        if shared.guards {
-            self.remove_all(Map::RequestHeaders, &headers.0, |name| {
+        if shared.has_enforcing_rule {
+            self.remove_reserved_headers(Map::RequestHeaders, &headers.0, |name| {
                 is_spoofed(name, &shared.config.rules)
             });
         }
+
         let attributes = HostAttributes(self.host.as_ref());
         let arrived = if end_of_stream { Arrived::Whole } else { Arrived::Headers };
-        let admission = request::admit_with(
-            &shared.config,
-            headers,
-            &attributes,
-            BodySoFar { arrived, bytes: &[] },
-        );
-        self.follow(
-            &shared,
-            admission,
-            Progress { buffered: 0, passed: None, is_whole: end_of_stream },
-        )
+        let body = BodySoFar { arrived, bytes: &[] };
+        let admission = request::admit_with(&shared.config, headers, &attributes, body);
+
+        let progress = BodyProgress { buffered: 0, passed: None, is_whole: end_of_stream };
+        self.apply_admission(&shared, admission, progress)
     }
 
-    pub(super) fn follow(
+    /// More of the request's body is here: `size` bytes in all.
+    pub fn on_http_request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
+        self.release_body_charge();
+
+        match self.state {
+            StreamState::Passed | StreamState::Bypassed | StreamState::Observed(_) => {
+                Turn::Continue
+            }
+            StreamState::Observing { .. } => self.observe_request_body(size, end_of_stream),
+            StreamState::Choosing(_) => self.choose_rule(Some(size), end_of_stream),
+            StreamState::Buffering { .. } => self.buffer_request_body(size, end_of_stream),
+            StreamState::Submitted if self.is_request_resumed() => Turn::Continue,
+            StreamState::New
+            | StreamState::Submitted
+            | StreamState::Responding { .. }
+            | StreamState::Streaming { .. }
+            | StreamState::ResponsePaused
+            | StreamState::Answered(_) => Turn::Pause,
+        }
+    }
+
+    /// The request's trailers are here. They end the body without another body callback.
+    pub fn on_http_request_trailers(&mut self) -> Turn {
+        self.release_body_charge();
+
+        match self.state {
+            StreamState::Passed | StreamState::Bypassed | StreamState::Observed(_) => {
+                Turn::Continue
+            }
+            StreamState::Observing { .. } => self.observe_request_body(0, true),
+            StreamState::Choosing(_) => self.choose_rule(None, true),
+            StreamState::Buffering { .. } => {
+                if let Some(shared) = &self.shared {
+                    shared.body_watchdog.note_body_arrived();
+                }
+                self.submit()
+            }
+            StreamState::Submitted if self.is_request_resumed() => Turn::Continue,
+            StreamState::New
+            | StreamState::Submitted
+            | StreamState::Responding { .. }
+            | StreamState::Streaming { .. }
+            | StreamState::ResponsePaused
+            | StreamState::Answered(_) => Turn::Pause,
+        }
+    }
+
+    /// The forwarded request that Envoy has redirected to this stream, if it has.
+    fn redirected_request(&self, shared: &Shared) -> Option<Sent> {
+        // Skip the filter state lookup, which slows every request, unless a rule lets Envoy's
+        // router send requests (attached mode). Only those are redirected internally.
+        if !shared.has_attached_rule {
+            return None;
+        }
+        self.read_redirect_marker().map(|(sent, _)| sent)
+    }
+
+    /// Continues the execution of a request that Envoy has redirected to this stream.
+    fn adopt_redirected(&mut self, shared: &Shared, sent: Sent) -> Turn {
+        let host = self.host.as_ref();
+        shared.set_request_state(self.id, RequestState::Sent(sent));
+        shared.mailbox.put(host, Input::Adopted { execution: sent.execution, stream: self.id });
+        self.state = StreamState::Submitted;
+
+        // Disable retries again: the router removed its `x-envoy-` headers when it sent the first hop.
+        disable_retries(host);
+        let (name, value) = NO_PER_TRY_TIMEOUT;
+        host.set_header(Map::RequestHeaders, name, value.as_bytes());
+        Turn::Continue
+    }
+
+    /// Passes, rejects, observes or guards the request, as `admission` says.
+    pub(super) fn apply_admission(
         &mut self,
         shared: &Shared,
-        Admission { rule, decision, unguarded }: Admission,
-        progress: Progress,
+        admission: Admission,
+        progress: BodyProgress,
     ) -> Turn {
-        self.rule = rule;
-        if let Some((reached, headers)) = &unguarded
-            && rule.is_none()
+        let Admission { rule: index, decision, unguarded } = admission;
+        self.rule = index;
+        if index.is_none()
+            && let Some((reached, headers)) = &unguarded
         {
             self.missed = misses::why(&shared.config, &headers.0, *reached);
         }
-        let (index, rule) = (rule, rule.and_then(|index| shared.config.rules.get(index)));
-        if let Some((index, rule)) = index.zip(rule)
-            && !matches!(decision, Decision::ReadBody(_))
+
+        let rule = index.and_then(|index| shared.config.rules.get(index));
+        let is_rule_provisional = matches!(decision, Decision::ReadBody(_));
+        if let Some(index) = index
+            && let Some(rule) = rule
+            && !is_rule_provisional
         {
-            self.host.set_property(log::RULE, rule.name.as_bytes());
+            self.host.set_property(access_log::RULE, rule.name.as_bytes());
             if rule.is_for_events() && rule.mode == RuleMode::Enforce {
-                self.expect_event(shared, index, rule);
+                self.prepare_event_report(shared, index, rule);
             }
         }
+
+        let headers = unguarded.map(|(_, headers)| headers);
         match (decision, rule) {
             (Decision::ReadBody(request), _) => {
-                self.expect_body(shared, request, index.unwrap_or_default())
+                self.start_choosing(shared, request, index.unwrap_or_default())
             }
             (Decision::Pass, _) => self.pass(),
-            (Decision::Unmatched, _) => {
-                shared.metrics.count(Metric::Unmatched);
-                if unguarded
-                    .is_some_and(|(_, headers)| misses::has_key_header(&shared.config, &headers.0))
-                {
-                    shared.results.count(Origin::default(), "unmatched");
-                }
-                log::answered(self.host.as_ref(), "unmatched", None);
-                self.pass()
-            }
-            (Decision::Unkeyed, _) => {
-                self.pass_unguarded(shared, Reached::NoKey, unguarded.map(|(_, headers)| headers))
-            }
-            (Decision::Bypass, _) => self.pass_unguarded(shared, Reached::NoClient, None),
-            (Decision::Reject(_), None) if !shared.guards => self.pass(),
+            (Decision::Unmatched, _) => self.pass_unmatched(shared, headers.as_ref()),
+            (Decision::Unkeyed, _) => self.pass_unguarded(shared, Missing::Key, headers),
+            (Decision::Bypass, _) => self.pass_unguarded(shared, Missing::Client, None),
+            (Decision::Reject(_), None) if !shared.has_enforcing_rule => self.pass(),
             (Decision::Reject(problem), rule) => self.reject(&problem, rule),
-            (Decision::Observe(plan), _) => self.observe(plan, progress),
+            (Decision::Observe(plan), _) => self.start_observing(plan, progress),
             (Decision::ObserveRefused(problem), rule) => {
                 if let Some(rule) = rule {
                     self.report_refused(shared, rule, &problem);
@@ -115,51 +166,7 @@ impl Stream {
             (Decision::Guard(_), None) => {
                 self.reject(&responses::overloaded(Backoff::default()), None)
             }
-            (Decision::Guard(plan), Some(rule)) => {
-                self.guard(plan, rule, progress.buffered, progress.is_whole)
-            }
-        }
-    }
-
-    fn guard(
-        &mut self,
-        plan: Box<Plan>,
-        rule: &Rule,
-        buffered: usize,
-        end_of_stream: bool,
-    ) -> Turn {
-        let direct = match &rule.execute {
-            Execute::Detached { to: ExecuteTo::Direct, .. } => true,
-            Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => false,
-        };
-        let cluster = if direct { route_cluster(self.host.as_ref()) } else { None };
-        if direct && cluster.is_none() {
-            // Let the request pass: its route is a redirect or a direct response, so it reaches no upstream.
-            return self.pass();
-        }
-        let bodies = self.shared.as_ref().map(|shared| &shared.bodies);
-        let expect = |bodies: &Bodies| bodies.expect(self.host.as_ref(), self.id, plan.rule());
-        if !end_of_stream && bodies.is_some_and(expect) {
-            return self.reject(&request::body_unavailable(), Some(rule));
-        }
-        if let Some(shared) = &self.shared {
-            let client = plan.shown_client(rule, &shared.secrets);
-            shared.results.begin(self.id, Origin { rule: self.rule, client });
-        }
-        if let (Some(reader), Some(shared)) = (self.reader, &self.shared) {
-            shared.keep_reader(self.id, reader);
-        }
-        self.is_attached = rule.execute == Execute::Attached;
-        if self.has_origin && self.is_attached {
-            reply::keep_reader(self.host.as_ref());
-        }
-        self.state = StreamState::Buffering { plan, cluster, size: 0 };
-        if buffered > 0 {
-            self.on_http_request_body(buffered, end_of_stream)
-        } else if end_of_stream {
-            self.submit()
-        } else {
-            Turn::Pause
+            (Decision::Guard(plan), Some(rule)) => self.guard(shared, plan, rule, &progress),
         }
     }
 
@@ -168,134 +175,158 @@ impl Stream {
         Turn::Continue
     }
 
-    /// The execution whose request Envoy has redirected to this stream, if it has.
-    fn redirected(&self, shared: &Shared) -> Option<Sent> {
-        // Skip the filter state lookup, which slows every request, unless a rule lets Envoy's
-        // router send requests (attached mode). Only those are redirected internally.
-        if !shared.attaches {
-            return None;
+    /// Passes and counts a request that has an unsafe method, but no rule.
+    fn pass_unmatched(&mut self, shared: &Shared, headers: Option<&Headers>) -> Turn {
+        shared.metrics.count(Metric::Unmatched);
+        if let Some(headers) = headers
+            && misses::has_key_header(&shared.config, &headers.0)
+        {
+            shared.results.count(Attribution::default(), "unmatched");
         }
-        self.read_pass().map(|(sent, _)| sent)
+        access_log::set_outcome(self.host.as_ref(), "unmatched", None);
+
+        self.pass()
     }
 
-    /// More of the request's body is here: `size` bytes in all.
-    pub fn on_http_request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
-        self.uncount_body();
-        match (&mut self.state, &self.shared) {
-            (StreamState::Passed | StreamState::Bypassed | StreamState::Observed { .. }, _) => {
-                Turn::Continue
+    /// Starts buffering a guarded request, and submits it if it is already complete.
+    fn guard(
+        &mut self,
+        shared: &Shared,
+        plan: Box<Plan>,
+        rule: &Rule,
+        progress: &BodyProgress,
+    ) -> Turn {
+        let cluster = match &rule.execute {
+            Execute::Detached { to: ExecuteTo::Direct, .. } => {
+                let Some(cluster) = route_cluster(self.host.as_ref()) else {
+                    // Let the request pass: its route is a redirect or a direct response, so it reaches no upstream.
+                    return self.pass();
+                };
+                Some(cluster)
             }
-            (StreamState::Observing { .. }, _) => self.read_along(size, end_of_stream),
-            (StreamState::Choosing(_), _) => self.choose(Some(size), end_of_stream),
-            (StreamState::Buffering { plan, size: seen, .. }, Some(shared)) => {
-                *seen = size;
-                let shared = Rc::clone(shared);
-                shared.bodies.came();
-                let rule = shared.config.rules.get(plan.rule());
-                match rule {
-                    Some(rule) if size > rule.request_body_max_bytes as usize => {
-                        self.reject_body(&request::too_large(rule), rule, size)
-                    }
-                    _ if end_of_stream => self.submit(),
-                    _ if shared.arriving.add(plan.client(), size, &shared.config.limits) => {
-                        self.arrived = Some(size);
-                        Turn::Pause
-                    }
-                    _ => {
-                        shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
-                        let backoff = rule.map(|it| it.retry.backoff).unwrap_or_default();
-                        self.reject(&responses::overloaded(backoff), rule)
-                    }
-                }
-            }
-            (StreamState::Submitted, Some(shared)) if shared.is_sent_on(self.id) => Turn::Continue,
-            (
-                StreamState::New
-                | StreamState::Buffering { .. }
-                | StreamState::Submitted
-                | StreamState::Responding { .. }
-                | StreamState::Streaming { .. }
-                | StreamState::ResponsePaused
-                | StreamState::Answered(_),
-                Some(_) | None,
-            ) => Turn::Pause,
+            Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => None,
+        };
+        if !progress.is_whole
+            && shared.body_watchdog.watch(self.host.as_ref(), self.id, plan.rule()).is_err()
+        {
+            return self.reject(&request::body_unavailable(), Some(rule));
         }
-    }
 
-    pub(super) fn uncount_body(&mut self) {
-        if let (Some(shared), Some(bytes)) = (&self.shared, self.arrived.take()) {
-            let client = if let StreamState::Buffering { plan, .. } = &self.state {
-                plan.client()
-            } else {
-                choosing::UNKNOWN_CLIENT
-            };
-            shared.arriving.remove(client, bytes);
+        let client = plan.shown_client(rule, &shared.secrets);
+        shared.results.begin(self.id, Attribution { rule: self.rule, client });
+        if let Some(reader) = self.reader {
+            shared.save_reader(self.id, reader);
+        }
+        self.is_attached = rule.execute == Execute::Attached;
+        if self.has_origin && self.is_attached {
+            reply::save_cors_origin(self.host.as_ref());
+        }
+
+        self.state = StreamState::Buffering { plan, cluster, size: 0 };
+        if progress.buffered > 0 {
+            self.on_http_request_body(progress.buffered, progress.is_whole)
+        } else if progress.is_whole {
+            self.submit()
+        } else {
+            Turn::Pause
         }
     }
 
-    /// The request's trailers are here. They end the body without another body callback.
-    pub fn on_http_request_trailers(&mut self) -> Turn {
-        self.uncount_body();
-        match (&self.state, &self.shared) {
-            (StreamState::Passed | StreamState::Bypassed | StreamState::Observed { .. }, _) => {
-                Turn::Continue
-            }
-            (StreamState::Observing { .. }, _) => self.read_along(0, true),
-            (StreamState::Choosing(_), _) => self.choose(None, true),
-            (StreamState::Buffering { .. }, shared) => {
-                if let Some(shared) = shared {
-                    shared.bodies.came();
-                }
-                self.submit()
-            }
-            (StreamState::Submitted, Some(shared)) if shared.is_sent_on(self.id) => Turn::Continue,
-            (
-                StreamState::New
-                | StreamState::Submitted
-                | StreamState::Responding { .. }
-                | StreamState::Streaming { .. }
-                | StreamState::ResponsePaused
-                | StreamState::Answered(_),
-                Some(_) | None,
-            ) => Turn::Pause,
+    /// Checks the limits for a guarded request, of whose body Envoy has buffered `size` bytes.
+    /// Submits the request once it is complete.
+    fn buffer_request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
+        let Some(shared) = self.shared.clone() else { return Turn::Pause };
+        let StreamState::Buffering { plan, size: buffered, .. } = &mut self.state else {
+            return Turn::Pause;
+        };
+        *buffered = size;
+        shared.body_watchdog.note_body_arrived();
+
+        let rule = shared.config.rules.get(plan.rule());
+        if let Some(rule) = rule
+            && size > rule.request_body_max_bytes as usize
+        {
+            return self.reject_with_body(&request::too_large(rule), rule, size);
         }
+        if end_of_stream {
+            return self.submit();
+        }
+
+        if !shared.arriving.add(plan.client(), size, &shared.config.limits) {
+            shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
+            let backoff = rule.map(|rule| rule.retry.backoff).unwrap_or_default();
+            return self.reject(&responses::overloaded(backoff), rule);
+        }
+        self.charged_bytes = Some(size);
+        Turn::Pause
+    }
+
+    /// Stops counting the incomplete request body towards the memory limit.
+    pub(super) fn release_body_charge(&mut self) {
+        let Some(bytes) = self.charged_bytes.take() else { return };
+        let Some(shared) = &self.shared else { return };
+
+        let client = if let StreamState::Buffering { plan, .. } = &self.state {
+            plan.client()
+        } else {
+            choosing::UNKNOWN_CLIENT
+        };
+        shared.arriving.remove(client, bytes);
     }
 
     /// Hands the complete request to the root context, which claims its key.
     fn submit(&mut self) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Submitted);
-        let (StreamState::Buffering { plan, cluster, size }, Some(shared)) =
-            (state, self.shared.clone())
-        else {
-            return Turn::Pause;
-        };
+        let StreamState::Buffering { plan, cluster, size } = state else { return Turn::Pause };
+        let Some(shared) = self.shared.clone() else { return Turn::Pause };
         let Some(rule) = shared.config.rules.get(plan.rule()) else {
             return self.reject(&responses::overloaded(Backoff::default()), None);
         };
-        let has_room = shared.make_room(plan.client(), size);
+
+        if !shared.reserve_memory(plan.client(), size) {
+            return self.reject_overloaded(&shared, rule);
+        }
         // Reject the request unless its whole body can be copied: a truncated body would be a different request.
-        let Some(body) = has_room.then(|| self.body_start(size)).flatten() else {
+        let Some(body) = self.read_request_body(size) else {
             return self.reject_overloaded(&shared, rule);
         };
-        let execution = shared.new_execution();
-        let guarded =
+
+        let execution = shared.next_execution_id();
+        let completed =
             plan.complete(&shared.config, &shared.secrets, execution, &shared.gateway, body);
-        match guarded {
-            Ok(Some(request)) => {
-                self.name_event((!rule.key.is_credential).then_some(&request.claim.subject.key));
-                shared.set_request_state(self.id, RequestState::Waiting);
-                if let Some(recipient) = &request.recipient {
-                    shared.keep_recipient(self.id, recipient.clone(), request.rule);
-                }
-                self.host.set_property(log::IDENTITY, request.identity.to_hex().as_bytes());
-                shared.timings.start(self.host.as_ref(), self.id);
-                let request = Box::new(request);
-                let input = Input::Submit { stream: self.id, request, cluster };
-                shared.mailbox.put(self.host.as_ref(), input);
-                Turn::Pause
-            }
-            Ok(None) => self.pass_unguarded(&shared, Reached::NoKey, None),
-            Err(problem) => self.reject_body(&problem, rule, size),
+        let request = match completed {
+            Ok(Some(request)) => Box::new(request),
+            Ok(None) => return self.pass_unguarded(&shared, Missing::Key, None),
+            Err(problem) => return self.reject_with_body(&problem, rule, size),
+        };
+
+        if !rule.key.is_credential {
+            self.set_event_id(&request.claim.subject.key);
         }
+        shared.set_request_state(self.id, RequestState::Waiting);
+        if let Some(recipient) = &request.recipient {
+            shared.save_recipient(self.id, recipient.clone(), request.rule);
+        }
+
+        let host = self.host.as_ref();
+        host.set_property(access_log::IDENTITY, request.identity.to_hex().as_bytes());
+        shared.timings.start_claim(host, self.id);
+        shared.mailbox.put(host, Input::Submit { stream: self.id, request, cluster });
+        Turn::Pause
+    }
+
+    /// The first `size` bytes of the buffered request body. `None` if Envoy returns fewer bytes.
+    pub(super) fn read_request_body(&self, size: usize) -> Option<Vec<u8>> {
+        if let Some(held) = &self.held_body {
+            return held.get(..size).map(<[u8]>::to_vec);
+        }
+
+        let bytes = read_buffer(self.host.as_ref(), Buffer::RequestBody, size);
+        (bytes.len() == size).then_some(bytes)
+    }
+
+    /// Whether the root context has let the submitted request go upstream.
+    fn is_request_resumed(&self) -> bool {
+        matches!(self.request_state(), Some(RequestState::Sent(_) | RequestState::Unguarded))
     }
 }
