@@ -12,8 +12,8 @@ use latchkey_core::wire::stream;
 use proxy_wasm::hostcalls;
 use proxy_wasm::types::LogLevel;
 
+use super::header_map;
 use crate::filter::host::{Buffer, Host, Map, MetricType};
-use crate::request::size_of;
 use crate::responses::HttpResponse;
 
 /// The real Envoy as the filter's host, called through the Proxy-Wasm ABI.
@@ -122,7 +122,7 @@ unsafe extern "C" {
 }
 
 /// Takes ownership of memory that the host allocated through the SDK and filled.
-fn taken(data: *mut u8, size: usize) -> Vec<u8> {
+fn take_ownership(data: *mut u8, size: usize) -> Vec<u8> {
     if data.is_null() {
         return Vec::new();
     }
@@ -131,35 +131,12 @@ fn taken(data: *mut u8, size: usize) -> Vec<u8> {
     unsafe { Vec::from_raw_parts(data, size, size) }
 }
 
-fn fetched(fetch: impl FnOnce(*mut *mut u8, *mut usize) -> u32) -> Option<Vec<u8>> {
-    let (mut data, mut size) = (std::ptr::null_mut(), 0);
-    let status = fetch(&raw mut data, &raw mut size);
-    (status == OK).then(|| taken(data, size))
-}
-
-/// The ABI's form of a map: the count, each pair's lengths, then name and value, each followed
-/// by a zero byte. Little-endian.
-fn pairs(bytes: &[u8]) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
-    let number = |at: usize| -> Option<usize> {
-        let four = bytes.get(at..at.checked_add(4)?)?;
-        usize::try_from(u32::from_le_bytes(four.try_into().ok()?)).ok()
-    };
-    let count = number(0)?;
-    let mut data = count.checked_mul(8)?.checked_add(4)?;
-    let mut text = |size: usize| -> Option<Vec<u8>> {
-        let end = data.checked_add(size)?;
-        let text = bytes.get(data..end)?.to_vec();
-        data = end.checked_add(1)?;
-        Some(text)
-    };
-    let mut pairs = Vec::with_capacity(count.min(bytes.len()));
-    for pair in 0..count {
-        let sizes = pair.checked_mul(8)?.checked_add(4)?;
-        let name = text(number(sizes)?)?;
-        let value = text(number(sizes.checked_add(4)?)?)?;
-        pairs.push((name, value));
-    }
-    Some(pairs)
+/// Runs a host function that returns bytes through a pointer and a size. `None` if it fails.
+fn read_from_host(host_call: impl FnOnce(*mut *mut u8, *mut usize) -> u32) -> Option<Vec<u8>> {
+    let mut data = std::ptr::null_mut();
+    let mut size = 0;
+    let status = host_call(&raw mut data, &raw mut size);
+    (status == OK).then(|| take_ownership(data, size))
 }
 
 /// `Duration::as_micros` needs 128 bits, which are slow in WebAssembly. Envoy's clocks have only 64 bits of ns.
@@ -167,24 +144,27 @@ fn micros(time: Duration) -> u64 {
     time.as_secs().wrapping_mul(1_000_000).wrapping_add(time.subsec_micros().into())
 }
 
-/// Encodes a header map in the format of the Proxy-Wasm ABI.
-fn serialized(pairs: &[(String, Vec<u8>)]) -> Vec<u8> {
-    let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX).to_le_bytes();
-    // Each header adds two 4-byte lengths and two zero bytes.
-    let framing = pairs.len().saturating_mul(10).saturating_add(4);
-    let mut bytes = Vec::with_capacity(size_of(pairs).saturating_add(framing));
-    bytes.extend(number(pairs.len()));
-    for (name, value) in pairs {
-        bytes.extend(number(name.len()));
-        bytes.extend(number(value.len()));
+/// The argument by which a gRPC stream names its cluster. `None` if the names are too long.
+///
+/// Envoy first tries to parse this argument as a protobuf `GrpcService`, and some cluster names
+/// parse by accident. So encode a real `GrpcService`: `envoy_grpc` (field 1) with `cluster_name`
+/// (1) and `authority` (2).
+fn encode_grpc_service(cluster: &str, authority: &str) -> Option<String> {
+    const FIELD_1: char = '\x0a';
+    const FIELD_2: char = '\x12';
+
+    let mut envoy_grpc = encode_field(FIELD_1, cluster)?;
+    if authority != cluster {
+        envoy_grpc += &encode_field(FIELD_2, authority)?;
     }
-    for (name, value) in pairs {
-        bytes.extend(name.as_bytes());
-        bytes.push(0);
-        bytes.extend(value);
-        bytes.push(0);
-    }
-    bytes
+    encode_field(FIELD_1, &envoy_grpc)
+}
+
+/// Encodes a length-delimited protobuf field as text. `None` if `content` has 128 bytes or more:
+/// only shorter lengths take one byte, and are valid UTF-8.
+fn encode_field(tag: char, content: &str) -> Option<String> {
+    let length = u8::try_from(content.len()).ok().filter(u8::is_ascii).map(char::from)?;
+    Some(format!("{tag}{length}{content}"))
 }
 
 // === impl Envoy ===
@@ -231,14 +211,16 @@ impl Host for Envoy {
 
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8> {
         // SAFETY: the host only writes to live variables, during the call.
-        fetched(|data, size| unsafe { proxy_get_buffer_bytes(buffer as u32, 0, max, data, size) })
-            .unwrap_or_default()
+        read_from_host(|data, size| unsafe {
+            proxy_get_buffer_bytes(buffer as u32, 0, max, data, size)
+        })
+        .unwrap_or_default()
     }
 
     fn map(&self, map: Map) -> Vec<(Vec<u8>, Vec<u8>)> {
         // SAFETY: the host only writes to live variables, during the call.
-        fetched(|data, size| unsafe { proxy_get_header_map_pairs(map as u32, data, size) })
-            .and_then(|bytes| pairs(&bytes))
+        read_from_host(|data, size| unsafe { proxy_get_header_map_pairs(map as u32, data, size) })
+            .and_then(|bytes| header_map::decode(&bytes))
             .unwrap_or_default()
     }
 
@@ -276,7 +258,9 @@ impl Host for Envoy {
     fn property(&self, path: &[&str]) -> Option<Vec<u8>> {
         let path = path.join("\0");
         // SAFETY: the host reads live slices and writes to live variables, only during the call.
-        fetched(|data, size| unsafe { proxy_get_property(path.as_ptr(), path.len(), data, size) })
+        read_from_host(|data, size| unsafe {
+            proxy_get_property(path.as_ptr(), path.len(), data, size)
+        })
     }
 
     fn set_property(&self, name: &str, value: &[u8]) {
@@ -286,14 +270,16 @@ impl Host for Envoy {
 
     fn declare_for_request(&self, name: &str) {
         const FUNCTION: &str = "declare_property";
+
         // Encode the protobuf `DeclarePropertyArguments`: field 1 is the name, and field 5 the life
         // span. The other fields keep their defaults (bytes, writable).
         let Ok(length) = u8::try_from(name.len()) else { return };
         let mut arguments = vec![0x0a, length];
         arguments.extend(name.as_bytes());
         arguments.extend([0x28, SPAN_DOWNSTREAM_REQUEST]);
+
         // SAFETY: the host reads live slices and writes to live variables, only during the call.
-        let _ = fetched(|data, size| unsafe {
+        let _ = read_from_host(|data, size| unsafe {
             proxy_call_foreign_function(
                 FUNCTION.as_ptr(),
                 FUNCTION.len(),
@@ -320,7 +306,8 @@ impl Host for Envoy {
 
     fn dequeue(&self, queue: u32) -> bool {
         // SAFETY: the host only writes to live variables, during the call.
-        fetched(|data, size| unsafe { proxy_dequeue_shared_queue(queue, data, size) }).is_some()
+        read_from_host(|data, size| unsafe { proxy_dequeue_shared_queue(queue, data, size) })
+            .is_some()
     }
 
     fn set_effective_context(&self, context: u32) -> bool {
@@ -328,23 +315,24 @@ impl Host for Envoy {
         unsafe { proxy_set_effective_context(context) == OK }
     }
 
-    fn answer(&self, answer: &HttpResponse) -> bool {
-        let headers = serialized(&answer.headers);
-        let details = ["latchkey_", answer.outcome].concat();
+    fn answer(&self, response: &HttpResponse) -> bool {
+        let headers = header_map::encode(&response.headers);
+        let details = ["latchkey_", response.outcome].concat();
+
         // SAFETY: the host only reads live slices, during the call.
-        let done = unsafe {
+        let status = unsafe {
             proxy_send_local_response(
-                u32::from(answer.status),
+                u32::from(response.status),
                 details.as_ptr(),
                 details.len(),
-                answer.body.as_ptr(),
-                answer.body.len(),
+                response.body.as_ptr(),
+                response.body.len(),
                 headers.as_ptr(),
                 headers.len(),
                 NOT_GRPC,
             )
         };
-        done == OK
+        status == OK
     }
 
     fn resume_request(&self) {
@@ -378,26 +366,10 @@ impl Host for Envoy {
         authority: &str,
         authorization: Option<&str>,
     ) -> Option<u32> {
-        // Envoy first tries to parse this argument as a protobuf `GrpcService`, and some cluster names parse by
-        // accident. So encode a real `GrpcService`: `envoy_grpc` (field 1) with `cluster_name` (1) and `authority` (2).
-        // Lengths below 128 take one byte, and are valid UTF-8.
-        let field = |tag: char, content: &str| {
-            let length = u8::try_from(content.len()).ok().filter(u8::is_ascii).map(char::from)?;
-            Some(format!("{tag}{length}{content}"))
-        };
-        let mut envoy_grpc = field('\n', cluster)?;
-        if authority != cluster {
-            envoy_grpc += &field('\x12', authority)?;
-        }
-        let service = field('\n', &envoy_grpc)?;
-        let metadata = authorization.map(|it| ("authorization", it.as_bytes()));
-        hostcalls::open_grpc_stream(
-            &service,
-            stream::SERVICE,
-            stream::METHOD,
-            Vec::from_iter(metadata),
-        )
-        .ok()
+        let service = encode_grpc_service(cluster, authority)?;
+        let metadata =
+            Vec::from_iter(authorization.map(|value| ("authorization", value.as_bytes())));
+        hostcalls::open_grpc_stream(&service, stream::SERVICE, stream::METHOD, metadata).ok()
     }
 
     fn send_message(&self, token: u32, message: &[u8]) -> bool {
@@ -453,7 +425,7 @@ impl Host for Envoy {
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {
         let mut version = 0;
         // SAFETY: the host reads live slices and writes to live variables, only during the call.
-        let value = fetched(|data, size| unsafe {
+        let value = read_from_host(|data, size| unsafe {
             proxy_get_shared_data(name.as_ptr(), name.len(), data, size, &raw mut version)
         });
         (value.unwrap_or_default(), version)

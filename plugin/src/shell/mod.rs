@@ -3,6 +3,7 @@
 //! Only the root context sends calls. Envoy gives a response to the context that sent the call, and
 //! drops it if that context is gone, as a stream is when its client hangs up.
 
+mod header_map;
 mod hold;
 mod host;
 
