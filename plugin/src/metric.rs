@@ -161,7 +161,7 @@ impl Unguarded {
     }
 
     /// The sum of both sets of counts.
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             unkeyed: self.unkeyed.saturating_add(other.unkeyed),
             state_failures: self.state_failures.saturating_add(other.state_failures),

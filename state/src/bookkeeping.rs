@@ -23,7 +23,7 @@ use crate::expiries::{Expiry, ExpiryNotes};
 use crate::incidents::duplicates::{Duplicate, Duplicates};
 use crate::labels::groups::LabelGroups;
 use crate::labels::{LabelNote, Labels, SeenHistories};
-use crate::search::{KeyNames, SearchIndex};
+use crate::search::{SearchIndex, SearchTerms};
 use crate::strangers::Strangers;
 use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
@@ -48,13 +48,13 @@ pub struct Bookkeeping {
 
 /// The updates to secondary data, such as the search index, that follow if a decision about a key is committed.
 #[derive(Default)]
-pub(crate) struct KeyNews {
+pub(crate) struct SideUpdates {
     /// The update for the list of keys that share this key's label.
     pub(crate) label: Option<LabelNote>,
     /// The search terms of a key that has just been completed.
-    pub(crate) completed: Option<KeyNames>,
+    pub(crate) completed: Option<SearchTerms>,
     /// The search terms of a replayed key that may be missing from the index.
-    pub(crate) replayed: Option<KeyNames>,
+    pub(crate) replayed: Option<SearchTerms>,
     /// The attempts that may have run twice. Usually there are none.
     pub(crate) duplicates: Vec<Duplicate>,
 }
@@ -87,12 +87,12 @@ impl Bookkeeping {
         name: Name,
         version: Version,
         record: &Record,
-        news: &mut KeyNews,
+        updates: &mut SideUpdates,
     ) {
         self.strangers.note_record(name, version, record);
         // Unauthenticated senders must not be able to fill the search index.
-        if news.completed.is_some() && !self.strangers.may_index(name, record) {
-            news.completed = None;
+        if updates.completed.is_some() && !self.strangers.may_index(name, record) {
+            updates.completed = None;
         }
     }
 
@@ -128,17 +128,21 @@ impl Bookkeeping {
     }
 
     /// Updates the search index after the store has written or confirmed the key's record, at `store_time`.
-    pub(crate) fn after_replies_are_final(&self, news: KeyNews, store_time: Option<StoreTime>) {
-        if let Some(names) = news.completed {
+    pub(crate) fn after_replies_are_final(
+        &self,
+        updates: SideUpdates,
+        store_time: Option<StoreTime>,
+    ) {
+        if let Some(names) = updates.completed {
             self.search.add(names);
-        } else if let (Some(names), Some(now)) = (news.replayed, store_time) {
+        } else if let (Some(names), Some(now)) = (updates.replayed, store_time) {
             self.search.add_replayed(names, now);
         }
     }
 
     /// Schedules the label's check for a double payment, because an unconfirmed write may still have stored a success.
-    pub(crate) fn after_write_is_unconfirmed(&self, news: &KeyNews) {
-        if let Some(success) = news.label.as_ref().and_then(LabelNote::success_to_compare) {
+    pub(crate) fn after_write_is_unconfirmed(&self, updates: &SideUpdates) {
+        if let Some(success) = updates.label.as_ref().and_then(LabelNote::success_to_compare) {
             self.labels.compare_later(success);
         }
     }

@@ -15,7 +15,7 @@ use latchkey_core::request::redirect::Delivery;
 
 use super::lease::Lease;
 use super::memory::Ledger;
-use crate::request::{Digests, Guarded, Send, add_deliveries, size_of};
+use crate::request::{Digests, Guarded, Send, add_deliveries, header_bytes};
 use crate::responses::{HttpResponse, ResponseFacts};
 
 /// One request, from its claim to the report of its outcome.
@@ -245,7 +245,7 @@ impl Report {
     fn bytes(&self) -> usize {
         match self {
             Self::Complete(Outcome::Response(response)) => {
-                size_of(&response.headers).saturating_add(response.body.len())
+                header_bytes(&response.headers).saturating_add(response.body.len())
             }
             Self::Complete(Outcome::Tombstone { .. }) | Self::Fail { .. } => 0,
         }
@@ -327,7 +327,7 @@ impl Execution {
                     bytes = bytes.saturating_add(late_report.bytes());
                 }
                 if let Some(FreshResponse::FromFilter { response, .. }) = response {
-                    bytes = bytes.saturating_add(size_of(&response.headers));
+                    bytes = bytes.saturating_add(header_bytes(&response.headers));
                     bytes = bytes.saturating_add(response.body.len());
                 }
                 bytes as u64

@@ -54,7 +54,7 @@ impl Engine {
         out: &mut Vec<Command>,
     ) {
         // Resend the failed call's request counts with the next call: counting twice is better than losing them.
-        self.unreported = self.unreported.and(batch.reported);
+        self.unreported = self.unreported.plus(batch.reported);
         out.push(Command::Count(Metric::StateCallsFailed));
         // Keep this wording: the alerts of released versions tell operators to search the log for it.
         self.warn(now_us, &format!("a call to the state failed: {}", error.message), out);

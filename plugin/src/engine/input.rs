@@ -8,7 +8,7 @@ use latchkey_core::http::classify::{
 use latchkey_core::http::rpc::Ending;
 use latchkey_core::request::redirect::Delivery;
 
-use crate::request::{Guarded, size_of};
+use crate::request::{Guarded, header_bytes};
 use crate::responses::first_header;
 
 /// An event that the filter passes to the engine.
@@ -106,7 +106,9 @@ impl CallResult {
     pub(super) fn bytes(&self) -> u64 {
         match self {
             Self::NotDispatched => 0,
-            Self::Ended { headers, body, .. } => size_of(headers).saturating_add(body.len()) as u64,
+            Self::Ended { headers, body, .. } => {
+                header_bytes(headers).saturating_add(body.len()) as u64
+            }
         }
     }
 

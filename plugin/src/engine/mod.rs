@@ -158,7 +158,7 @@ impl Engine {
 
     /// Adds counts of requests that had no key, or could not claim it, to the next call to the server.
     pub fn report_unguarded(&mut self, unguarded: Unguarded) {
-        self.unreported = self.unreported.and(unguarded);
+        self.unreported = self.unreported.plus(unguarded);
     }
 
     /// How many requests are in flight: claiming their key, running, or storing their outcome.

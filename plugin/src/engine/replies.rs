@@ -237,7 +237,7 @@ impl Engine {
                     | Detour::Deliveries
                     | Detour::Order(_)
                     | Detour::OrderName { .. } => {
-                        request.digests.follow(detour, claim, &request.send, &self.secrets)
+                        request.digests.apply_detour(detour, claim, &request.send, &self.secrets)
                     }
                 };
 

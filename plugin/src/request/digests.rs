@@ -150,7 +150,7 @@ impl Digests {
 
     /// Changes `claim` as the server's reply asks, for example to use the key's previous storage name. Returns
     /// the key's digest for the next claim, or `None` if the change is impossible.
-    pub(crate) fn follow(
+    pub(crate) fn apply_detour(
         &mut self,
         detour: Detour,
         claim: &mut Claim,

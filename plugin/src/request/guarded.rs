@@ -8,7 +8,7 @@ use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached};
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
-use super::{Digests, size_of};
+use super::{Digests, header_bytes};
 
 /// A guarded request whose body has arrived.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Guarded {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let sent = match &self.send {
-            Send::Detached { headers, body } => size_of(headers).saturating_add(body.len()),
+            Send::Detached { headers, body } => header_bytes(headers).saturating_add(body.len()),
             Send::Attached { .. } => 0,
         };
         // `digests` holds a copy of a small request. Take the larger size, so that the request is not counted twice.

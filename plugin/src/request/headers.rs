@@ -66,7 +66,7 @@ fn header_to_text(name: Vec<u8>, value: Vec<u8>) -> Result<(String, String), Pro
 }
 
 /// The memory of headers, in bytes.
-pub(crate) fn size_of<V: AsRef<[u8]>>(headers: &[(String, V)]) -> usize {
+pub(crate) fn header_bytes<V: AsRef<[u8]>>(headers: &[(String, V)]) -> usize {
     let sizes = headers.iter().map(|(name, value)| name.len().saturating_add(value.as_ref().len()));
     sizes.fold(0, usize::saturating_add)
 }

@@ -27,7 +27,7 @@ pub use errors::{body_unavailable, too_large};
 pub(crate) use guarded::add_deliveries;
 pub use guarded::{Guarded, Send, derives_key, strips_retries};
 pub use headers::Headers;
-pub(crate) use headers::size_of;
+pub(crate) use headers::header_bytes;
 pub use observe::rejected;
 pub(crate) use observe::{ObservedRequest, describe};
 pub use plan::Plan;

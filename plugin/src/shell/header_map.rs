@@ -3,7 +3,7 @@
 //! It has the number of headers, then the sizes of each name and value, and then each name and
 //! value followed by a zero byte. Numbers have four bytes, little-endian.
 
-use crate::request::size_of;
+use crate::request::header_bytes;
 
 const NUMBER_BYTES: usize = 4;
 
@@ -33,7 +33,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
 
 pub(super) fn encode(headers: &[(String, Vec<u8>)]) -> Vec<u8> {
     let framing = headers.len().saturating_mul(FRAMING_BYTES).saturating_add(NUMBER_BYTES);
-    let mut bytes = Vec::with_capacity(size_of(headers).saturating_add(framing));
+    let mut bytes = Vec::with_capacity(header_bytes(headers).saturating_add(framing));
 
     bytes.extend(encode_number(headers.len()));
     for (name, value) in headers {

@@ -74,11 +74,11 @@ impl Clocks {
     }
 
     /// Records a reading `now` of the clock of `name`'s shard, and detects outages and clock jumps.
-    pub(crate) fn heard(&self, name: &Name, now: StoreTime) -> Moment {
+    pub(crate) fn record_reading(&self, name: &Name, now: StoreTime) -> Moment {
         let local_now = self.local.now();
         let mut shards = self.shards.lock();
         let shard = &mut shards[name.shard()];
-        let jump_us = shard.heard(now, local_now);
+        let jump_us = shard.record_reading(now, local_now);
 
         // Under the lock, so that no caller sees a jumped time before the clock is marked as distrusted.
         let reading = Reference { store: now, local: local_now };
@@ -140,7 +140,7 @@ impl Clocks {
 
 impl Shard {
     /// Records a reading `now` of the store's clock, and returns by how many µs that clock has jumped, if it has.
-    fn heard(&mut self, now: StoreTime, local_now: StoreTime) -> Option<i64> {
+    fn record_reading(&mut self, now: StoreTime, local_now: StoreTime) -> Option<i64> {
         let expected = self.estimate(local_now).now;
         let offset_us = now.0 as i64 - expected.0 as i64;
         let jumped = self.last_read_at.is_some() && offset_us.unsigned_abs() > SILENCE_US;
@@ -186,7 +186,8 @@ mod tests {
             if let StoreClock::Manual(ours) = &clocks.local {
                 ours.store(START.0 + ms * 1_000, Ordering::SeqCst);
             }
-            last = clocks.heard(&NAME, START.plus(ms * 1_000)).resumed_at.since(START) / 1_000;
+            last = clocks.record_reading(&NAME, START.plus(ms * 1_000)).resumed_at.since(START)
+                / 1_000;
         }
         last
     }
@@ -205,11 +206,11 @@ mod tests {
     fn a_clock_that_jumps_is_followed_at_once_and_counts_as_an_outage() {
         let ours = StoreClock::manual(START);
         let clocks = Clocks::new(ours.clone());
-        clocks.heard(&NAME, START);
+        clocks.record_reading(&NAME, START);
         for jumped in [START.plus(3_600_000_000), START.plus(1)] {
             ours.advance(1);
             assert_eq!(
-                clocks.heard(&NAME, jumped),
+                clocks.record_reading(&NAME, jumped),
                 Moment { now: jumped, resumed_at: jumped, is_clock_in_doubt: false }
             );
             ours.advance(7);
@@ -223,7 +224,7 @@ mod tests {
         let clocks = Clocks::new(StoreClock::manual(START));
         for hours in [0, 1, 2, 0] {
             for shard in 0..Name::SHARDS {
-                clocks.heard(&Name::first_in(shard), START.plus(hours * 3_600_000_000));
+                clocks.record_reading(&Name::first_in(shard), START.plus(hours * 3_600_000_000));
             }
         }
         assert_eq!(clocks.jumps(), 3);
@@ -232,8 +233,8 @@ mod tests {
     #[test]
     fn the_clock_of_each_store_shard_is_estimated_separately() {
         let clocks = Clocks::new(StoreClock::manual(START));
-        clocks.heard(&NAME, START);
-        clocks.heard(&Name([0xff; 32]), START.plus(5));
+        clocks.record_reading(&NAME, START);
+        clocks.record_reading(&Name([0xff; 32]), START.plus(5));
         assert_eq!(clocks.estimate(&NAME).now, START);
         assert_eq!(
             clocks.latest(),

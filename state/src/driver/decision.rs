@@ -12,11 +12,11 @@ use latchkey_core::transition::session::Entry;
 use latchkey_core::transition::{self, Env};
 
 use crate::Name;
-use crate::bookkeeping::KeyNews;
+use crate::bookkeeping::SideUpdates;
 use crate::incidents::Incident;
 use crate::incidents::duplicates::Duplicate;
 use crate::labels::LabelNote;
-use crate::search::KeyNames;
+use crate::search::SearchTerms;
 
 /// An operation on a key, with its context in the batch, such as its index.
 pub(super) struct BatchOperation {
@@ -71,7 +71,7 @@ pub(super) struct Decision {
     /// For each rejected or replayed operation: where its key stands, such as running, succeeded or declined.
     pub(super) standings: Vec<Option<KeyStanding>>,
     pub(super) incidents: Vec<Incident>,
-    pub(super) news: KeyNews,
+    pub(super) updates: SideUpdates,
 }
 
 impl DecisionInput<'_> {
@@ -107,7 +107,7 @@ impl DecisionInput<'_> {
         progress_before: Option<Progress>,
         stored_key: Option<&str>,
     ) {
-        let Decision { record: Some(record), has_changed, replies, news, .. } = decision else {
+        let Decision { record: Some(record), has_changed, replies, updates, .. } = decision else {
             return;
         };
         // Skip a `one_at_a_time` session: it has no label, and is gone before anybody searches for it.
@@ -119,31 +119,31 @@ impl DecisionInput<'_> {
         // even if the record is unchanged: the original may have failed to update that list.
         let has_progressed = *has_changed && progress_before != Some(Progress::of(record));
         if has_progressed || grants_claim(replies) || replies.contains(&Reply::Reported) {
-            news.label = LabelNote::of(self.name, record);
+            updates.label = LabelNote::of(self.name, record);
         }
 
         // Index an order when another key tries to pay it: operators search by any of its keys, and the previous
         // key may have ended without a result.
         let follows_other_try = begins_attempt(replies) && record.tries().count() > 1;
         if *has_changed && (!record.unresolved() || follows_other_try) {
-            news.completed = Some(self.search_terms(record, stored_key));
+            updates.completed = Some(self.search_terms(record, stored_key));
         }
 
         // Add a replayed key to the search index if it has no `trail` field: versions without the index did
         // not write that field either. Always index an order: if a crash lost its index entry, its service
         // could never find it to allow another payment.
         if replies.iter().any(is_replay) {
-            news.replayed = if record.trail.is_none() || record.is_order() {
+            updates.replayed = if record.trail.is_none() || record.is_order() {
                 Some(self.search_terms(record, stored_key))
             } else {
                 // Index a stored error by rule and status: an older server or a crash may have left that out.
-                KeyNames::of_stored_error(self.name, record)
+                SearchTerms::of_stored_error(self.name, record)
             };
         }
     }
 
-    fn search_terms(&self, record: &Record, stored_key: Option<&str>) -> KeyNames {
-        KeyNames::of(self.name, record, self.clients_key(stored_key))
+    fn search_terms(&self, record: &Record, stored_key: Option<&str>) -> SearchTerms {
+        SearchTerms::of(self.name, record, self.clients_key(stored_key))
     }
 
     /// The key as the client has sent it. Empty if neither the stored record nor an operation has it.
@@ -179,7 +179,7 @@ impl Decision {
             replies: Vec::with_capacity(operation_count),
             standings: Vec::with_capacity(operation_count),
             incidents: Vec::new(),
-            news: KeyNews::default(),
+            updates: SideUpdates::default(),
         }
     }
 
@@ -199,7 +199,7 @@ impl Decision {
         };
 
         self.incidents.extend(Incident::all_in_step(operation, &step));
-        let duplicates = &mut self.news.duplicates;
+        let duplicates = &mut self.updates.duplicates;
         if let Some(finding) = Finding::in_step(event, release, &step, env.now)
             && let Some(record) = &step.record
         {

@@ -52,7 +52,7 @@ use crate::tables::side_data::{SideData, busy};
 use crate::{Collection, Name, Store, StoreClock, StoreError, SwapResult, Write};
 
 pub use apply::Applied;
-pub(crate) use observed::Noted;
+pub(crate) use observed::AddedRuns;
 pub use open_keys::{OpenRecords, ReadLimits};
 pub use sweep::Swept;
 
@@ -121,7 +121,7 @@ impl Driver {
         for (name, answer) in names.iter().zip(answers) {
             match answer {
                 Ok(SwapResult { now, .. }) => {
-                    self.clocks.heard(name, now);
+                    self.clocks.record_reading(name, now);
                     earliest = Some(earliest.map_or(now, |earliest| earliest.min(now)));
                 }
                 Err(error) => last_error = Some(error),

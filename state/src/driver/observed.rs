@@ -15,14 +15,14 @@ use latchkey_core::transition::observed::{self, Answer, Forecast, News};
 use super::Driver;
 use super::locations::NextStep;
 use super::placeholders::{KeyUpdate, Replacement};
-use crate::bookkeeping::KeyNews;
+use crate::bookkeeping::SideUpdates;
 use crate::labels::LabelNote;
-use crate::search::KeyNames;
+use crate::search::SearchTerms;
 use crate::{Name, StoreError};
 
 /// The result of storing the observe mode requests of one key or order.
 #[derive(Default)]
-pub(crate) struct Noted {
+pub(crate) struct AddedRuns {
     pub(crate) news: Vec<News>,
     /// The key's record after the observe mode requests were added.
     pub(crate) record: Option<Record>,
@@ -44,28 +44,28 @@ impl Driver {
     pub(crate) async fn observe(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
-    ) -> BTreeMap<Identity, Noted> {
+    ) -> BTreeMap<Identity, AddedRuns> {
         let pending = self.group_by_location(runs).await;
         let names = pending.iter().map(|(name, pending)| (*name, (*name, &pending.runs))).collect();
 
         // Records can change concurrently, so keep only the decision whose compare-and-swap succeeds.
         let mut decided = BTreeMap::new();
         let writing = self.update_keys(&names, |(name, runs), stored, now| {
-            let noted = self.add_runs(stored, runs, now);
-            let record = noted.record.clone();
-            decided.insert(*name, noted);
+            let added = self.add_runs(stored, runs, now);
+            let record = added.record.clone();
+            decided.insert(*name, added);
             record.map(Stored::Record)
         });
         let mut updates = writing.await;
 
         for (name, Pending { runs, news }) in pending {
-            let noted = decided.entry(name).or_default();
+            let added = decided.entry(name).or_default();
             if let Some(Ok(update)) = updates.remove(&name) {
                 self.update_bookkeeping(name, &update, runs.iter().map(|run| &run.claim.subject));
             } else {
-                *noted = cannot_tell(&runs, CannotTell::ReportLost);
+                *added = cannot_tell(&runs, CannotTell::ReportLost);
             }
-            noted.news.extend(news);
+            added.news.extend(news);
         }
         decided
     }
@@ -141,9 +141,9 @@ impl Driver {
     }
 
     /// Applies the observe mode requests in `runs` to `stored`, the entry that is stored for their key.
-    fn add_runs(&self, stored: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> Noted {
+    fn add_runs(&self, stored: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> AddedRuns {
         let Some(ObservedRun { claim, began_at, .. }) = runs.first() else {
-            return Noted::default();
+            return AddedRuns::default();
         };
         let env = Env { now, without: self.without, ..self.moment().into() };
 
@@ -172,7 +172,7 @@ impl Driver {
         for run in runs {
             news.extend(observed::note(&mut record, run.clone(), &env));
         }
-        Noted { news, record, payments_before }
+        AddedRuns { news, record, payments_before }
     }
 
     /// Updates the search index and the label's list of keys for the written record. Also indexes the keys and ids
@@ -188,12 +188,12 @@ impl Driver {
         };
 
         let name = Name(name);
-        let mut news = KeyNews {
-            completed: Some(KeyNames::with_observed(name, record, requests)),
-            ..KeyNews::default()
+        let mut updates = SideUpdates {
+            completed: Some(SearchTerms::with_observed(name, record, requests)),
+            ..SideUpdates::default()
         };
-        self.bookkeeping.before_record_is_written(name, *version, record, &mut news);
-        self.bookkeeping.after_replies_are_final(news, Some(update.now));
+        self.bookkeeping.before_record_is_written(name, *version, record, &mut updates);
+        self.bookkeeping.after_replies_are_final(updates, Some(update.now));
         if let Some(note) = LabelNote::of(name, record) {
             self.bookkeeping.note_label_later(note);
         }
@@ -229,11 +229,11 @@ fn location_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<
 }
 
 /// The result for `runs` if the server cannot tell what enforce mode would have answered.
-fn cannot_tell(runs: &[ObservedRun], reason: CannotTell) -> Noted {
-    let mut noted = Noted::default();
+fn cannot_tell(runs: &[ObservedRun], reason: CannotTell) -> AddedRuns {
+    let mut added = AddedRuns::default();
     for run in runs {
         let forecast = Forecast { cannot_tell: Some(reason), ..Forecast::new(run, None, None) };
-        noted.news.push(News { forecast, replaces: None });
+        added.news.push(News { forecast, replaces: None });
     }
-    noted
+    added
 }

@@ -233,7 +233,7 @@ impl Driver {
         let SwapResult { now, result } = answer?;
         let identity = planned.identity;
         let name = Name(identity.0);
-        let moment = self.clocks.heard(&name, now);
+        let moment = self.clocks.record_reading(&name, now);
 
         Ok(match result {
             Swapped::Done => RoundResult::Finished(KeyUpdate { now, ..planned.update }),

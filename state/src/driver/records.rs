@@ -15,7 +15,7 @@ impl Driver {
     pub async fn get(&self, identity: Identity) -> Result<Option<Record>, StoreError> {
         let name = Name(identity.0);
         let (moment, result) =
-            self.side_data.ask(Collection::Records, Write::read(name, None)).await?;
+            self.side_data.swap_one(Collection::Records, Write::read(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
 
         let record = records::read(&name, &value)?.record();

@@ -225,7 +225,7 @@ impl PendingOperation {
             outcome.text = Vec::new();
         }
 
-        let note = Note::new(self.counted, &reply).of_client_that(self.waiting);
+        let note = Note::new(self.counted, &reply).with_waiting(self.waiting);
         EncodedResult {
             kind: ResultKind::of(&reply),
             message: encode_reply(reply),

@@ -28,7 +28,7 @@ use entries::{Entries, IndexEntry, Item, Partition};
 
 pub use find::Indexed;
 pub use successes::PastSuccess;
-pub(crate) use terms::KeyNames;
+pub(crate) use terms::SearchTerms;
 
 /// The most search terms that are buffered for the store, and the most in one unsorted index entry.
 const UNWRITTEN_MAX: usize = 400_000;
@@ -77,14 +77,14 @@ impl SearchIndex {
         }
     }
 
-    pub(crate) fn add(&self, KeyNames(items): KeyNames) {
+    pub(crate) fn add(&self, SearchTerms(items): SearchTerms) {
         if let Some(unwritten) = self.unwritten.lock().admit() {
             unwritten.extend(items);
         }
     }
 
     /// Indexes a replayed key that a version without the search index may have completed, once for all its replays.
-    pub(crate) fn add_replayed(&self, names: KeyNames, now: StoreTime) {
+    pub(crate) fn add_replayed(&self, names: SearchTerms, now: StoreTime) {
         let Some(first_term) = names.0.first() else { return };
 
         let mut replayed = self.replayed.lock();
@@ -189,7 +189,7 @@ mod tests {
         let index = SearchIndex::new(SideData::new(store, Arc::new(Clocks::new(clock))));
         let replay = |key: usize, now_us| {
             let item = Item { until: StoreTime(key as u64), bytes: [0; 37] };
-            index.add_replayed(KeyNames(vec![item]), StoreTime(now_us));
+            index.add_replayed(SearchTerms(vec![item]), StoreTime(now_us));
         };
         (0..=REPLAYED_MAX).for_each(|key| replay(key, 0));
         assert_eq!(index.unwritten.lock().items().len(), REPLAYED_MAX);

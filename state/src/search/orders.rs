@@ -33,7 +33,7 @@ impl SearchIndex {
     async fn stored(&self, Identity(name): Identity) -> Result<Option<Stored>, StoreError> {
         let name = Name(name);
         let (moment, result) =
-            self.side_data().ask(Collection::Records, Write::read(name, None)).await?;
+            self.side_data().swap_one(Collection::Records, Write::read(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
 
         let stored = records::read(&name, &value)?;

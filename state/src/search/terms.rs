@@ -8,9 +8,9 @@ use super::successes::IndexedSuccess;
 use crate::Name;
 
 /// The search terms of one completed key.
-pub(crate) struct KeyNames(pub(super) Vec<Item>);
+pub(crate) struct SearchTerms(pub(super) Vec<Item>);
 
-impl KeyNames {
+impl SearchTerms {
     /// The search terms of a completed `record`. It no longer has the client's `key`, so the caller supplies that.
     pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
         let Subject { label, request_id, .. } = &record.subject;

@@ -239,7 +239,7 @@ impl Note {
     }
 
     /// Leaves a claim's reply out of the statistics if the gateway does not pass it on to its `waiting` client.
-    pub(crate) fn of_client_that(self, waiting: Waiting) -> Self {
+    pub(crate) fn with_waiting(self, waiting: Waiting) -> Self {
         let Some(what) = self.what else { return self };
 
         let counts_now = match waiting {

@@ -163,7 +163,7 @@ impl Strangers {
             let part = Batch { items: batch.items[..count].to_vec(), ..*batch };
             let write = self.queue_write(id.entry_name(written_at, number), None, &part);
 
-            let (_, swapped) = self.side_data.ask(Collection::Strangers, write).await?;
+            let (_, swapped) = self.side_data.swap_one(Collection::Strangers, write).await?;
             if swapped == Swapped::Void {
                 return Err(StoreError::void_write());
             }

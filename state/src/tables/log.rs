@@ -103,7 +103,7 @@ impl Log {
             let answers = self.side_data.store.swap(self.collection, writes).await;
             for (index, answer) in std::mem::take(&mut unwritten_indexes).into_iter().zip(answers) {
                 let answer = answer?;
-                self.side_data.clocks.heard(&Self::name(numbers[index]), answer.now);
+                self.side_data.clocks.record_reading(&Self::name(numbers[index]), answer.now);
                 match answer.result {
                     Swapped::Done => {}
                     // Retry with a new sequence number: another server has taken this one.

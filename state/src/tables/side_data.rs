@@ -71,7 +71,7 @@ impl SideData {
     }
 
     /// Sends one compare-and-swap to the store.
-    pub(crate) async fn ask(
+    pub(crate) async fn swap_one(
         &self,
         collection: Collection,
         write: Write,
@@ -79,7 +79,7 @@ impl SideData {
         let name = write.name;
         let answers = self.store.swap(collection, vec![write]).await;
         let answer = only_result(answers)?;
-        Ok((self.clocks.heard(&name, answer.now), answer.result))
+        Ok((self.clocks.record_reading(&name, answer.now), answer.result))
     }
 
     /// Updates a store entry's string value. `decide` gets the current value, and returns an optional change and a
@@ -241,7 +241,7 @@ impl SideData {
         let mut write = Write::read(name, None);
         for _ in 0..ROUNDS_MAX {
             let existed = write.expected.is_some();
-            let (moment, swapped) = self.ask(collection, write).await?;
+            let (moment, swapped) = self.swap_one(collection, write).await?;
 
             write = match swapped {
                 Swapped::Done => return Ok(existed),

@@ -74,7 +74,7 @@ impl<T> EntryUpdate<T> {
     ) -> Result<(), StoreError> {
         let SwapResult { now, result: swapped } = answer?;
         let name = self.write.name;
-        let moment = clocks.heard(&name, now);
+        let moment = clocks.record_reading(&name, now);
 
         let current = match (swapped, self.result_if_written.take()) {
             (Swapped::Done, Some(result)) => {

@@ -10,7 +10,7 @@ use latchkey_core::http::classify::is_refused_by_host;
 
 use crate::engine::report::route;
 use crate::engine::{Call, CallResult, Command, Engine};
-use crate::request::size_of;
+use crate::request::header_bytes;
 
 /// The pause before each repeat, in µs. A repeat that follows at once gets the next host of a round robin, before
 /// other requests take that turn. The one pause gives a restarting service time to listen again.
@@ -43,7 +43,7 @@ impl KeptCalls {
         let after = |ms: u32| now_us.saturating_add(u64::from(ms).saturating_mul(1_000));
         let kept = KeptCall {
             call: Rc::clone(call),
-            bytes: size_of(&call.headers).saturating_add(call.body.len()) as u64,
+            bytes: header_bytes(&call.headers).saturating_add(call.body.len()) as u64,
             repeats: 0,
             last_start_us: after(rule_timeout_ms / 2),
             deadline_us: after(call.timeout_ms),

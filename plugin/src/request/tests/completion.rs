@@ -301,7 +301,7 @@ fn fingerprints_stored_by_the_first_version_still_match_for_large_and_json_bodie
             let Reply::ClaimAgain(detour) = ask(Some(record.clone()), &retry).reply else {
                 panic!("{mode}")
             };
-            retry.digests.follow(detour, &mut retry.claim, &retry.send, &secrets).unwrap();
+            retry.digests.apply_detour(detour, &mut retry.claim, &retry.send, &secrets).unwrap();
             assert!(matches!(
                 ask(Some(record), &retry).reply,
                 Reply::NotClaimed(Verdict::InProgress { .. })

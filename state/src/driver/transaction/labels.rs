@@ -69,7 +69,7 @@ impl Transaction<'_> {
     /// A new list of the keys used for this key's label, to be stored together with the write at `write_index`.
     /// `None` unless that write grants a claim of a new key: the label of an older key already has such a list.
     pub(in crate::driver) fn new_history(&self, write_index: usize) -> Option<Addition> {
-        let note = self.news.label.as_ref()?;
+        let note = self.updates.label.as_ref()?;
         let sent = self.sent.as_ref()?;
         if !sent.is_new_key || !self.grants_claim() {
             return None;
@@ -80,14 +80,14 @@ impl Transaction<'_> {
     /// Drops the update for the label's [list of keys](Self::new_history), because the store has just created
     /// that list with this key in it.
     pub(in crate::driver) fn drop_label_note(&mut self) {
-        self.news.label = None;
+        self.updates.label = None;
     }
 
     /// The update for the list of keys used for this key's label. `None` unless the store has written or
     /// confirmed the record.
     pub(in crate::driver) fn take_label_note(&mut self) -> Option<LabelNote> {
         match self.status {
-            Status::Succeeded => self.news.label.take(),
+            Status::Succeeded => self.updates.label.take(),
             Status::Unfinished | Status::Failed(_) => None,
         }
     }

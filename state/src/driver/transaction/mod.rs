@@ -24,7 +24,7 @@ use super::Driver;
 use super::decision::{self, BatchOperation, Decision, DecisionInput};
 use super::placeholders::ReadValue;
 use super::recent::TrackedWrite;
-use crate::bookkeeping::{Bookkeeping, KeyNews};
+use crate::bookkeeping::{Bookkeeping, SideUpdates};
 use crate::clocks::Moment;
 use crate::expiries::Expiry;
 use crate::formats::records::{self, VersionedRecord};
@@ -52,7 +52,7 @@ pub(super) struct Transaction<'o> {
     replies: Vec<Reply>,
     standings: Vec<Option<KeyStanding>>,
     incidents: Vec<Incident>,
-    news: KeyNews,
+    updates: SideUpdates,
     status: Status,
 }
 
@@ -94,7 +94,7 @@ impl<'o> Transaction<'o> {
             replies: Vec::new(),
             standings: Vec::new(),
             incidents: Vec::new(),
-            news: KeyNews::default(),
+            updates: SideUpdates::default(),
             status: Status::Unfinished,
         }
     }
@@ -135,7 +135,7 @@ impl<'o> Transaction<'o> {
         let original = may_decide_again.then(|| content.clone());
 
         let expected = content.version();
-        let Decision { record, has_changed, counts, replies, standings, incidents, news } =
+        let Decision { record, has_changed, counts, replies, standings, incidents, updates } =
             self.decide(content, moment, driver);
         if self.other_keys.demand_for(record.as_ref(), &replies) {
             // Discard this decision, and decide again after reading the label's other keys.
@@ -146,7 +146,7 @@ impl<'o> Transaction<'o> {
         self.replies = replies;
         self.standings = standings;
         self.incidents = incidents;
-        self.news = news;
+        self.updates = updates;
 
         match swap::next(has_changed, certainty, &moment.into()) {
             Next::Write => {
@@ -219,7 +219,7 @@ impl<'o> Transaction<'o> {
             sent.running_record = Some(record.clone());
         }
 
-        bookkeeping.before_record_is_written(self.name, version, &record, &mut self.news);
+        bookkeeping.before_record_is_written(self.name, version, &record, &mut self.updates);
         let kept = records::kept(&record);
         Change::Put(Value { version, bytes: encode_record(record) }, kept)
     }
@@ -244,7 +244,7 @@ impl<'o> Transaction<'o> {
             Ok(answer) => answer,
             Err(error) => return self.fail(error),
         };
-        let moment = driver.clocks.heard(&self.name, now);
+        let moment = driver.clocks.record_reading(&self.name, now);
         self.store_time = Some(now);
 
         match (result, self.sent.take()) {
@@ -298,7 +298,7 @@ impl<'o> Transaction<'o> {
                     incident.log();
                     incidents.push(incident);
                 }
-                bookkeeping.after_replies_are_final(self.news, self.store_time);
+                bookkeeping.after_replies_are_final(self.updates, self.store_time);
 
                 for (operation, reply) in self.operations.iter().zip(self.replies) {
                     results[operation.index] = Ok(reply);
@@ -313,7 +313,7 @@ impl<'o> Transaction<'o> {
             Status::Unfinished => busy(),
         };
 
-        bookkeeping.after_write_is_unconfirmed(&self.news);
+        bookkeeping.after_write_is_unconfirmed(&self.updates);
         for operation in self.operations {
             results[operation.index] = Err(error.clone());
         }
@@ -339,7 +339,7 @@ impl<'o> Transaction<'o> {
     /// The attempts that may have run twice. Empty unless the store has written or confirmed the record.
     pub(super) fn take_duplicates(&mut self) -> Vec<Duplicate> {
         match self.status {
-            Status::Succeeded => std::mem::take(&mut self.news.duplicates),
+            Status::Succeeded => std::mem::take(&mut self.updates.duplicates),
             Status::Unfinished | Status::Failed(_) => Vec::new(),
         }
     }

@@ -133,8 +133,8 @@ impl Observations {
             tally.add_lost(rule, count);
         }
 
-        for (identity, noted) in driver.observe(all_runs).await {
-            tally.add_noted(identity, noted);
+        for (identity, added) in driver.observe(all_runs).await {
+            tally.count_added_runs(identity, added);
         }
         driver.bookkeeping().duplicates.note(std::mem::take(&mut tally.duplicates)).await;
 

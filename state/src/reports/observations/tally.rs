@@ -16,7 +16,7 @@ use latchkey_core::wire::state_v1::Observation;
 use super::list::{List, ListName, Listed, What};
 use super::orders::{ListedOrder, OrderList};
 use crate::allowances::{Allowances, Share};
-use crate::driver::Noted;
+use crate::driver::AddedRuns;
 use crate::incidents::duplicates::Duplicate;
 use crate::statistics::{Names, Statistic, Statistics, is_not_done_without_error, seconds};
 use crate::tables::buffered::Buffered;
@@ -113,8 +113,8 @@ impl<'a> Tally<'a> {
 
     /// Adds to the statistics and findings what enforce mode would have done with the observed requests that were
     /// just stored in the record of `identity`.
-    pub(super) fn add_noted(&mut self, identity: Identity, noted: Noted) {
-        let Noted { news, record, payments_before } = noted;
+    pub(super) fn count_added_runs(&mut self, identity: Identity, added: AddedRuns) {
+        let AddedRuns { news, record, payments_before } = added;
 
         for News { mut forecast, replaces } in news {
             if replaces.is_none() && self.may_exceed_budget(&forecast) {
