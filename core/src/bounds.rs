@@ -1,5 +1,5 @@
-//! The allowed ranges of the configuration's fields, and the default timeouts for the upstream call and for
-//! awaiting its late response.
+//! The allowed ranges of the configuration's fields, and the default timeouts for the upstream call
+//! and for awaiting its late response.
 //!
 //! Each range has its reason. The published schema has the ranges too.
 
@@ -11,12 +11,12 @@ pub(crate) const RULES_MAX: usize = 256;
 
 /// With a shorter timeout, most calls to the server over a network would fail.
 pub(crate) const STATE_TIMEOUT_MIN_MS: u32 = 10;
-/// The longest timeout for calls to the Latchkey server. With a longer timeout, a delayed duplicate of a call
-/// could arrive after the shortest lease has expired.
+/// The longest timeout for calls to the Latchkey server. With a longer timeout, a delayed duplicate
+/// of a call could arrive after the shortest lease has expired.
 pub const STATE_TIMEOUT_MAX_MS: u32 = 3_000;
 
-/// The shortest lease: twice the longest outage that a server does not notice, plus the error of its estimate of the
-/// store's clock. So an unnoticed outage cannot end a lease.
+/// The shortest lease: twice the longest outage that a server does not notice, plus the error of
+/// its estimate of the store's clock. So an unnoticed outage cannot end a lease.
 pub(crate) const LEASE_MIN_MS: u64 = 5_000;
 /// 0.1.0 allowed leases this short. Such a lease is raised to [`LEASE_MIN_MS`].
 pub(crate) const LEASE_ACCEPTED_MIN_MS: u64 = 4_000;
@@ -25,32 +25,35 @@ pub(crate) const LEASE_MAX_MS: u64 = 60 * 60 * 1_000;
 /// The longest retention of a key, 90 days: twice the longest that a payment provider documents.
 pub(crate) const TTL_MAX_S: u64 = 90 * 24 * 60 * 60;
 
-/// The default timeout for the upstream: twice Envoy's default for routes, because an execution outlives its client.
+/// The default timeout for the upstream: twice Envoy's default for routes, because an execution
+/// outlives its client.
 pub const EXECUTE_TIMEOUT_DEFAULT_MS: u32 = 30_000;
 /// The longest timeout for the upstream: an hour.
 pub const EXECUTE_TIMEOUT_MAX_MS: u32 = 60 * 60 * 1_000;
-/// How long a gateway waits for a response after the timeout, by default. Queues of application servers and calls to
-/// providers end within five minutes.
+/// How long a gateway waits for a response after the timeout, by default. Queues of application
+/// servers and calls to providers end within five minutes.
 pub(crate) const LISTEN_DEFAULT_MS: u32 = 5 * 60 * 1_000;
 /// The longest wait for a response after the timeout: an hour.
 pub(crate) const LISTEN_MAX_MS: u32 = 60 * 60 * 1_000;
-/// The largest stored response body. It travels in one call to the server, which is capped at 4 MiB.
+/// The largest stored response body. It travels in one call to the server, which is capped at
+/// 4 MiB.
 pub(crate) const RESPONSE_BODY_MAX_BYTES: u32 = 3 * 1024 * 1024;
-/// The highest limit for a request body. The Wasm VM keeps whole requests in memory, and Envoy's HTTP calls
-/// from a filter return up to 32 MiB.
+/// The highest limit for a request body. The Wasm VM keeps whole requests in memory, and Envoy's
+/// HTTP calls from a filter return up to 32 MiB.
 pub(crate) const REQUEST_BODY_MAX_BYTES: u32 = 32 * 1024 * 1024;
 /// The highest `attempts_max`. Senders of webhooks retry for weeks.
 pub(crate) const ATTEMPTS_MAX: u32 = 10_000;
 /// The longest `Retry-After`: an hour.
 pub(crate) const RETRY_AFTER_MAX_S: u32 = 60 * 60;
-/// The longest that a duplicate waits for a running request: five minutes, Envoy's default idle timeout for streams.
+/// The longest that a duplicate waits for a running request: five minutes, Envoy's default idle
+/// timeout for streams.
 pub const WAIT_MAX_MS: u32 = 5 * 60 * 1_000;
 
 /// The lowest HTTP status that a configuration may list. A 1xx is only an interim response.
 pub(crate) const STATUS_MIN: u16 = 200;
 pub(crate) const STATUS_MAX: u16 = 599;
-/// HTTP statuses for a reused key: 422 from the IETF Idempotency-Key draft (§2.7), and those that payment
-/// providers use.
+/// HTTP statuses for a reused key: 422 from the IETF Idempotency-Key draft (§2.7), and those that
+/// payment providers use.
 pub(crate) const MISMATCH_STATUSES: [u16; 3] = [422, 409, 400];
 
 /// The longest name in the configuration. Names are kept with every record and shown to people.
@@ -71,17 +74,20 @@ pub(crate) const PATH_BYTES_MAX: usize = 8 * 1024;
 /// The longest regular expression for a path. It is tried on every request.
 pub(crate) const PATTERN_BYTES_MAX: usize = 1024;
 
-/// The most fingerprints per request that a rule may ask for: two fingerprint versions under four secrets.
+/// The most fingerprints per request that a rule may ask for: two fingerprint versions under four
+/// secrets.
 pub const CANDIDATES_MAX: usize = 8;
 
-/// The most fingerprints that a claim may carry. Each has up to four variants: with and without account headers
-/// such as `Stripe-Account`, times two ways to compare multipart bodies.
+/// The most fingerprints that a claim may carry. Each has up to four variants: with and without
+/// account headers such as `Stripe-Account`, times two ways to compare multipart bodies.
 pub const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
 
-/// The most earlier store names of a key that a claim may carry, to find records from before a rule change.
+/// The most earlier store names of a key that a claim may carry, to find records from before a rule
+/// change.
 pub const PREVIOUS_MAX: usize = 7;
 
-/// The most values that a condition may list for one header or field. Providers have up to a hundred decline codes.
+/// The most values that a condition may list for one header or field. Providers have up to a
+/// hundred decline codes.
 pub(crate) const CHOICES_MAX: usize = 256;
 
 /// The most conditions in a rule's `outcomes`. Each is tried on every response.

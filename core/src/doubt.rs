@@ -1,12 +1,15 @@
-//! The warnings (*doubts*) that an operator gets before deciding a key whose outcome is unknown: by a *release*, which
-//! lets its retry run, or a *resolve*, which records its result. Deleting a key can raise them too.
+//! The warnings (*doubts*) that an operator gets before deciding a key whose outcome is unknown: by
+//! a *release*, which lets its retry run, or a *resolve*, which records its result. Deleting a key
+//! can raise them too.
 //!
-//! A decision can cost money in two ways. After a release, the customer may pay twice. After a resolve,
-//! the customer may hear "paid" for a request that never ran. [`doubts`] lists the facts that point to
-//! either. The dashboard's key page, the command line, bulk decisions, file uploads and approvals all call it.
+//! A decision can cost money in two ways. After a release, the customer may pay twice. After a
+//! resolve, the customer may hear "paid" for a request that never ran. [`doubts`] lists the facts
+//! that point to either. The dashboard's key page, the command line, bulk decisions, file uploads
+//! and approvals all call it.
 //!
-//! Warnings must be rare, or nobody reads them. So a declined key raises none. Nor does another client's key with the
-//! same label, such as an order number, unless a line of a provider's export (the *evidence*) could refer to that key.
+//! Warnings must be rare, or nobody reads them. So a declined key raises none. Nor does another
+//! client's key with the same label, such as an order number, unless a line of a provider's export
+//! (the *evidence*) could refer to that key.
 
 use serde::{Deserialize, Serialize};
 
@@ -55,17 +58,20 @@ pub struct Evidence {
     pub names_key_by: NamedBy,
     /// The timestamp in the line of the payment provider's export.
     pub line_time: Option<TimeRange>,
-    /// The earliest time at which the payment can have begun, according to the payment provider's export. `None` if
-    /// the export does not show that.
+    /// The earliest time at which the payment can have begun, according to the payment provider's
+    /// export. `None` if the export does not show that.
     #[serde(default)]
     pub payment_began: Option<StoreTime>,
     /// When the provider's file was exported, as the operator states it.
     pub exported_at: Option<StoreTime>,
-    /// Whether the operator states that the line of the payment provider's export is about this key's client.
+    /// Whether the operator states that the line of the payment provider's export is about this
+    /// key's client.
     pub is_limited_to_client: bool,
-    /// Whether the operator states that the line of the payment provider's export is about this key's rule.
+    /// Whether the operator states that the line of the payment provider's export is about this
+    /// key's rule.
     pub is_limited_to_rule: bool,
-    /// Whether the line of the payment provider's export is about an operation other than paying, such as a refund.
+    /// Whether the line of the payment provider's export is about an operation other than paying,
+    /// such as a refund.
     #[serde(default)]
     pub is_other_operation: bool,
     /// How many other payments with the label the provider's export shows from before this request.
@@ -86,8 +92,8 @@ pub struct OtherKey {
     pub is_same_rule: bool,
     /// Whether the other key is an [order](crate::record::order).
     pub is_order: bool,
-    /// Whether one key's request is a [follow-up](crate::label::second_success::are_two_steps) to the other key's,
-    /// so that the two cannot be the same operation.
+    /// Whether one key's request is a [follow-up](crate::label::second_success::are_two_steps) to
+    /// the other key's, so that the two cannot be the same operation.
     pub is_other_step: bool,
     /// Whether the other key's request has taken effect.
     pub standing: Standing,
@@ -104,11 +110,11 @@ pub enum Gap {
     Unreadable,
     /// Too many keys share the label or key value to look at them all.
     TooManyKeys,
-    /// Too many keys share the label to check them all. At least this many of them belong to the same
-    /// client and have succeeded.
+    /// Too many keys share the label to check them all. At least this many of them belong to the
+    /// same client and have succeeded.
     TooManyPayments(u64),
-    /// Too many keys of other clients share the label to check them all. The search is complete only for
-    /// the client whose key the operator is deciding.
+    /// Too many keys of other clients share the label to check them all. The search is complete
+    /// only for the client whose key the operator is deciding.
     OtherClients,
 }
 
@@ -117,7 +123,8 @@ pub enum Gap {
 pub struct OtherKeys {
     /// The keys that were found with the same label or key value.
     pub keys: Vec<OtherKey>,
-    /// Why the search for keys with the same label or key value may be incomplete. `None` if it is complete.
+    /// Why the search for keys with the same label or key value may be incomplete. `None` if it is
+    /// complete.
     pub gap: Option<Gap>,
 }
 
@@ -128,7 +135,8 @@ pub struct Case<'a> {
     pub record: &'a Record,
     /// What the operator wants to do.
     pub decision: Decision,
-    /// The line of a payment provider's export on which the decision is based. `None` if a person decides.
+    /// The line of a payment provider's export on which the decision is based. `None` if a person
+    /// decides.
     pub evidence: Option<Evidence>,
     /// The other keys with the same label or key value.
     pub others: &'a OtherKeys,
@@ -150,18 +158,21 @@ pub enum Doubt {
     OtherKeySucceeded(OtherKey),
     /// Another key with the same label may have had an effect, or may still run.
     OtherKeyOpen(OtherKey),
-    /// The line of the payment provider's export on which the decision is based could refer to another key.
+    /// The line of the payment provider's export on which the decision is based could refer to
+    /// another key.
     LineFitsOtherKey(OtherKey),
     /// The provider's export, or its line about this key, is older than the request.
     EvidenceTooOld {
         /// The time of the payment provider's export, or of its line about this key.
         evidence_at: StoreTime,
-        /// The earliest time at which a payment provider's export, or its line, would be recent enough for the key.
+        /// The earliest time at which a payment provider's export, or its line, would be recent
+        /// enough for the key.
         needed_at: StoreTime,
     },
     /// Nothing shows that the line of the provider's export was written after the last attempt.
     EvidenceUndated {
-        /// The earliest time at which a payment provider's export would be recent enough to decide the key.
+        /// The earliest time at which a payment provider's export would be recent enough to decide
+        /// the key.
         needed_at: StoreTime,
     },
     /// The other keys with the same label or key value could not be checked.
@@ -179,7 +190,8 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
         return vec![Doubt::OrderPaid];
     }
     if !record.unresolved() {
-        // An operator can only delete a completed key. That lets a retry run, so it is checked as a `Release`.
+        // An operator can only delete a completed key. That lets a retry run, so it is checked as a
+        // `Release`.
         return if is_release { against_delete(case) } else { Vec::new() };
     }
 
@@ -192,10 +204,12 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     }
 }
 
-/// The warnings against the decision in `case` if the upstream itself has reported the key's outcome.
+/// The warnings against the decision in `case` if the upstream itself has reported the key's
+/// outcome.
 ///
-/// The server asks by the upstream's idempotency key, so the answer "done" is about this very request. An
-/// answer also ends the upstream's work on it. But the upstream does not know if the label's other keys paid.
+/// The server asks by the upstream's idempotency key, so the answer "done" is about this very
+/// request. An answer also ends the upstream's work on it. But the upstream does not know if the
+/// label's other keys paid.
 #[must_use]
 pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     if matches!(case.decision, Decision::Resolve(kind) if kind.may_be_receipt()) {
@@ -219,13 +233,15 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
     })
 }
 
-/// The warning, if any, against re-executing a key with a [stored error](crate::transition::stored_error).
+/// The warning, if any, against re-executing a key with a [stored
+/// error](crate::transition::stored_error).
 ///
-/// `order-7` got 404, and its client has since paid with a new key. A late retry of the first key must not pay
-/// again.
+/// `order-7` got 404, and its client has since paid with a new key. A late retry of the first key
+/// must not pay again.
 ///
-/// If the new key got 404 too, only one of the two may run again: the later key, which the client still uses.
-/// But if the earlier key was deleted, its retry can already run, so the later key keeps its stored error.
+/// If the new key got 404 too, only one of the two may run again: the later key, which the client
+/// still uses. But if the earlier key was deleted, its retry can already run, so the later key
+/// keeps its stored error.
 #[must_use]
 pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
@@ -264,8 +280,8 @@ pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
     })
 }
 
-/// The warnings for an operator who wants to delete a completed key. Empty if the stored outcome may be a
-/// success, because the operator already knows that a retry would pay again.
+/// The warnings for an operator who wants to delete a completed key. Empty if the stored outcome
+/// may be a success, because the operator already knows that a retry would pay again.
 fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
     if case.record.may_have_stored_receipt() {
         return Vec::new();
@@ -280,8 +296,9 @@ fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// The warnings against releasing a key whose next retry would run anyway. If an unknown outcome once blocked
-/// the key, that retry first checks the label's other keys, and a release or a delete would bypass that check.
+/// The warnings against releasing a key whose next retry would run anyway. If an unknown outcome
+/// once blocked the key, that retry first checks the label's other keys, and a release or a delete
+/// would bypass that check.
 fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     if !case.record.looks_at_other_keys() {
         return Vec::new();
@@ -291,8 +308,8 @@ fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     changed_since.filter_map(|other| of_same_payment(case, other)).collect()
 }
 
-/// The warning against re-executing the key in `case` because the key `other` with its label has paid, or may pay.
-/// `None` if `other` was declined, or is for a different payment.
+/// The warning against re-executing the key in `case` because the key `other` with its label has
+/// paid, or may pay. `None` if `other` was declined, or is for a different payment.
 fn of_same_payment(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
     if !is_same_payment(case, other) {
         return None;
@@ -344,8 +361,8 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
             continue;
         }
 
-        // If a line of the payment provider's export is matched by idempotency key, it says nothing about other keys
-        // with the same label.
+        // If a line of the payment provider's export is matched by idempotency key, it says nothing
+        // about other keys with the same label.
         let looks_at_label =
             case.evidence.is_none_or(|evidence| evidence.names_key_by == NamedBy::Label);
         if looks_at_label && is_same_payment(case, other) {
@@ -366,10 +383,10 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// Whether `other` is, by its label, for the same payment as the key that is being decided. A customer can pay under
-/// two rules, by card and by wallet, so keys of other rules count unless the operator limits the payment
-/// provider's export to one rule. Even then they count for a release, which would pay again, unless
-/// the request is a refund or the like.
+/// Whether `other` is, by its label, for the same payment as the key that is being decided. A
+/// customer can pay under two rules, by card and by wallet, so keys of other rules count unless the
+/// operator limits the payment provider's export to one rule. Even then they count for a release,
+/// which would pay again, unless the request is a refund or the like.
 fn is_same_payment(case: &Case<'_>, other: &OtherKey) -> bool {
     let waives_other_rules = case.evidence.is_some_and(|evidence| {
         evidence.is_limited_to_rule
@@ -383,17 +400,18 @@ fn is_same_payment(case: &Case<'_>, other: &OtherKey) -> bool {
         && (other.is_same_rule || !waives_other_rules)
 }
 
-/// Whether `other` has the same namespace, client and rule as the key that an operator is deciding, as two
-/// instalments of one order do.
+/// Whether `other` has the same namespace, client and rule as the key that an operator is deciding,
+/// as two instalments of one order do.
 const fn is_same_series(other: &OtherKey) -> bool {
     other.is_same_namespace && other.is_same_client && other.is_same_rule
 }
 
 /// Whether the line of the payment provider's export could refer to the key `other`.
 ///
-/// Instalment 1 succeeded in May, and instalment 2 got stuck in June. If their rule says that labels
-/// repeat, a line that is dated in June is about instalment 2. A line without a date fits both.
-/// So does a "paid" line, unless the export also lists instalment 1, which may have been settled in June.
+/// Instalment 1 succeeded in May, and instalment 2 got stuck in June. If their rule says that
+/// labels repeat, a line that is dated in June is about instalment 2. A line without a date fits
+/// both. So does a "paid" line, unless the export also lists instalment 1, which may have been
+/// settled in June.
 fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     let Some(evidence) = &case.evidence else { return false };
     let is_named = other.shares == evidence.names_key_by
@@ -415,19 +433,19 @@ fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     is_named && !is_earlier_instalment
 }
 
-/// Whether the payment provider's export shows an earlier payment for each instalment with the label that is
-/// known to have succeeded.
+/// Whether the payment provider's export shows an earlier payment for each instalment with the
+/// label that is known to have succeeded.
 fn shows_earlier_instalments(case: &Case<'_>, evidence: &Evidence) -> bool {
     let series = case.others.keys.iter().filter(|other| is_same_series(other));
     let succeeded = series.filter(|other| other.standing == Standing::Succeeded);
     evidence.earlier_payments >= succeeded.count()
 }
 
-/// Whether a payment provider's export may release the key for a retry if the operator gives its export time
-/// only as "now".
+/// Whether a payment provider's export may release the key for a retry if the operator gives its
+/// export time only as "now".
 ///
-/// If the key has run again, this same export may have released it. An operator who repeats the command passes
-/// "now" again, although the export is older than the last attempt.
+/// If the key has run again, this same export may have released it. An operator who repeats the
+/// command passes "now" again, although the export is older than the last attempt.
 #[must_use]
 pub fn accepts_export_from_now(record: &Record) -> bool {
     !has_run_before(record)
@@ -458,16 +476,18 @@ fn still_working(record: &Record, now: StoreTime) -> Option<Doubt> {
     Some(Doubt::StillWorking { until })
 }
 
-/// When the last attempt began, read from its fencing token: the time of its claim, or a little later.
+/// When the last attempt began, read from its fencing token: the time of its claim, or a little
+/// later.
 #[must_use]
 pub const fn last_claim(record: &Record) -> StoreTime {
     StoreTime(record.fence.0)
 }
 
-/// A provider's "not paid" releases a key only if that line of the export is recent enough to cover the last attempt.
+/// A provider's "not paid" releases a key only if that line of the export is recent enough to cover
+/// the last attempt.
 ///
-/// Either the line's own times prove that, or the operator states that the file was exported after the attempt ended.
-/// Such a file would also list a successful payment.
+/// Either the line's own times prove that, or the operator states that the file was exported after
+/// the attempt ended. Such a file would also list a successful payment.
 fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> Option<Doubt> {
     let began = last_claim(case.record);
     let may_run_until = case.record.may_run_until(now).unwrap_or_default();
@@ -490,11 +510,11 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
     }
 }
 
-/// Whether only the key's last attempt, which ended at `ended`, can have caused a line of the payment
-/// provider's export. `line` is that line's time.
+/// Whether only the key's last attempt, which ended at `ended`, can have caused a line of the
+/// payment provider's export. `line` is that line's time.
 ///
-/// A recent time alone proves nothing. Say that key `b` pays order 7, and the provider then refuses key `a`. A
-/// daily export that begins between the two shows only the refusal.
+/// A recent time alone proves nothing. Say that key `b` pays order 7, and the provider then refuses
+/// key `a`. A daily export that begins between the two shows only the refusal.
 fn is_about_last_attempt(
     case: &Case<'_>,
     evidence: &Evidence,
@@ -525,7 +545,8 @@ fn is_about_last_attempt(
 fn too_old_to_resolve(record: &Record, evidence: &Evidence) -> Option<Doubt> {
     let line_at = evidence.line_time.map(|line| line.latest);
     let evidence_at = line_at.into_iter().chain(evidence.exported_at).min()?;
-    // Use the earlier time: a record that was recreated after a data loss is newer than its attempt's claim.
+    // Use the earlier time: a record that was recreated after a data loss is newer than its
+    // attempt's claim.
     let needed_at = record.created_at.min(last_claim(record));
     let is_too_old = evidence_at.plus(CLOCKS_DIFFER_US) < needed_at;
     is_too_old.then_some(Doubt::EvidenceTooOld { evidence_at, needed_at })

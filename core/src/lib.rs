@@ -3,7 +3,8 @@
 //! Times and ids are arguments, and decisions are return values. So tests can search millions of
 //! states.
 //!
-//! The modules form layers, so you can read from the top. No module imports from a later row, and a test checks that.
+//! The modules form layers, so you can read from the top. No module imports from a later row, and a
+//! test checks that.
 //!
 //! | modules | job |
 //! |---|---|

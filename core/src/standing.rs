@@ -1,15 +1,19 @@
-//! Derives a key's standing, such as succeeded, declined or unknown, from the results of all its attempts.
+//! Derives a key's standing, such as succeeded, declined or unknown, from the results of all its
+//! attempts.
 //!
-//! Each attempt has a [`Fate`]. [`Fate::of_result`] and [`Fate::of_failure`] read it from the attempt's
-//! report, and [`Standing::of`] derives the key's standing from all of them:
+//! Each attempt has a [`Fate`]. [`Fate::of_result`] and [`Fate::of_failure`] read it from the
+//! attempt's report, and [`Standing::of`] derives the key's standing from all of them:
 //!
 //! * **A known success outranks every failure**, whichever attempt or source it comes from.
-//! * **A failure speaks only for its own attempt.** Attempt 1 times out, and attempt 2 gets 422. That may be
-//!   the refusal of a duplicate, so the key stays unknown. The same goes after a step that may have charged.
-//!   Only a 402, or a service that says `declined`, speaks for the whole key.
-//! * **An attempt whose end nobody has seen may still run**, for five minutes from the last contact.
+//! * **A failure speaks only for its own attempt.** Attempt 1 times out, and attempt 2 gets 422.
+//!   That may be the refusal of a duplicate, so the key stays unknown. The same goes after a step
+//!   that may have charged. Only a 402, or a service that says `declined`, speaks for the whole
+//!   key.
+//! * **An attempt whose end nobody has seen may still run**, for five minutes from the last
+//!   contact.
 //!
-//! Used by transitions, questions to the service, operator warnings, labels, responses and the admin API.
+//! Used by transitions, questions to the service, operator warnings, labels, responses and the
+//! admin API.
 
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Fate, SERVICE_WORKS_US};
@@ -17,7 +21,8 @@ use crate::record::key_standing::{KeyStanding, PENDING_STATUS, Standing};
 use crate::record::{CompletedBy, FinalKind, Record, Sealed, State};
 use crate::time::StoreTime;
 
-/// After a 500, the attempt has ended. Other unclear statuses may come from a proxy while the service is still working.
+/// After a 500, the attempt has ended. Other unclear statuses may come from a proxy while the
+/// service is still working.
 const INTERNAL_ERROR: u16 = 500;
 
 impl Fate {
@@ -45,8 +50,8 @@ impl Fate {
 }
 
 impl Standing {
-    /// Unknown instead of running, if the gateway of `record` is lost. The record itself stays in progress until a retry
-    /// finds it. `resumed_at` is the end of the store's last outage.
+    /// Unknown instead of running, if the gateway of `record` is lost. The record itself stays in
+    /// progress until a retry finds it. `resumed_at` is the end of the store's last outage.
     #[must_use]
     pub fn unless_lost(self, record: &Record, now: StoreTime, resumed_at: StoreTime) -> Self {
         let is_lost = record.lease_until(resumed_at).is_some_and(|until| until <= now)
@@ -54,7 +59,8 @@ impl Standing {
         if self == Self::Running && is_lost { Self::Unknown } else { self }
     }
 
-    /// Whether the request of the key with this `record` has taken effect, judged by all its attempts.
+    /// Whether the request of the key with this `record` has taken effect, judged by all its
+    /// attempts.
     #[must_use]
     pub fn of(record: &Record) -> Self {
         if record.known_success().is_some() {
@@ -69,8 +75,8 @@ impl Standing {
             State::Completed { outcome, by: CompletedBy::Operator } => {
                 Self::with_result(outcome.kind, false)
             }
-            // Older server versions could store an earlier attempt's failure as the key's result. The latest attempt's
-            // outcome is then unknown.
+            // Older server versions could store an earlier attempt's failure as the key's result.
+            // The latest attempt's outcome is then unknown.
             State::Completed { by: CompletedBy::Execution(by), .. } if *by != record.execution => {
                 Self::Unknown
             }
@@ -80,7 +86,8 @@ impl Standing {
         }
     }
 
-    /// Whether a key counts as succeeded, declined or unknown once its latest attempt has a final response.
+    /// Whether a key counts as succeeded, declined or unknown once its latest attempt has a final
+    /// response.
     const fn with_result(kind: FinalKind, other_may_have_acted: bool) -> Self {
         match kind {
             FinalKind::Succeeded | FinalKind::Pending => Self::Succeeded,
@@ -92,8 +99,8 @@ impl Standing {
         }
     }
 
-    /// Whether a key has an unknown outcome or just waits for a retry, once its latest attempt has ended without a
-    /// final response.
+    /// Whether a key has an unknown outcome or just waits for a retry, once its latest attempt has
+    /// ended without a final response.
     #[must_use]
     pub const fn without_result(any_may_have_succeeded: bool) -> Self {
         if any_may_have_succeeded { Self::Unknown } else { Self::WaitsForRetry }
@@ -101,7 +108,8 @@ impl Standing {
 }
 
 impl KeyStanding {
-    /// What the client of this `record` learns: whether its request has taken effect, and its status.
+    /// What the client of this `record` learns: whether its request has taken effect, and its
+    /// status.
     #[must_use]
     pub fn of(record: &Record) -> Self {
         let standing = Standing::of(record);
@@ -111,8 +119,9 @@ impl KeyStanding {
             (_, Some(success)) if !record.has_stored_success() => {
                 Self { standing, status: success.said_done.or(success.status) }
             }
-            // Answer "unknown": another key with the same label has paid, or may have. "Declined" would make the
-            // client pay with a new key, and a shared label is too weak to say "paid".
+            // Answer "unknown": another key with the same label has paid, or may have. "Declined"
+            // would make the client pay with a new key, and a shared label is too weak to say
+            // "paid".
             (State::Completed { outcome, .. }, _) if outcome.yields_to_other_key => {
                 Self { standing: Standing::Unknown, status }
             }
@@ -123,7 +132,8 @@ impl KeyStanding {
         }
     }
 
-    /// What a client learns about its key from a final response. A gateway calls this before the response is stored.
+    /// What a client learns about its key from a final response. A gateway calls this before the
+    /// response is stored.
     #[must_use]
     pub fn with_result(kind: FinalKind, status: u16, other_may_have_acted: bool) -> Self {
         Self::for_client(Standing::with_result(kind, other_may_have_acted), kind, status)
@@ -131,8 +141,8 @@ impl KeyStanding {
 
     fn for_client(standing: Standing, kind: FinalKind, status: u16) -> Self {
         Self {
-            // Answer "unknown" after a trailing-slash redirect: the client can still follow it with the same key, and
-            // must not take a new key.
+            // Answer "unknown" after a trailing-slash redirect: the client can still follow it with
+            // the same key, and must not take a new key.
             standing: if kind == FinalKind::Moved { Standing::Unknown } else { standing },
             status: Some(if kind == FinalKind::Pending { PENDING_STATUS } else { status }),
         }
@@ -146,8 +156,8 @@ impl Sealed {
         self.kind.is_success()
     }
 
-    /// Whether this may be the response to a successful payment. False for a redirect that asks the client to send
-    /// the same request to another URL, such as a 307.
+    /// Whether this may be the response to a successful payment. False for a redirect that asks the
+    /// client to send the same request to another URL, such as a 307.
     #[must_use]
     pub const fn may_be_receipt(&self) -> bool {
         self.is_success() || (self.kind.may_be_receipt() && self.redirect.is_none())
@@ -155,7 +165,8 @@ impl Sealed {
 }
 
 impl Record {
-    /// Whether this key has paid its order, as the order's other keys must see it: partial work counts as unknown.
+    /// Whether this key has paid its order, as the order's other keys must see it: partial work
+    /// counts as unknown.
     #[must_use]
     pub fn try_standing(&self) -> Standing {
         let standing = Standing::of(self);
@@ -163,7 +174,8 @@ impl Record {
         if is_partial { Standing::Unknown } else { standing }
     }
 
-    /// Whether this key surely has not paid and is not running, so that another key of its order may run.
+    /// Whether this key surely has not paid and is not running, so that another key of its order
+    /// may run.
     #[must_use]
     pub fn frees_order(&self) -> bool {
         matches!(self.try_standing(), Standing::Declined | Standing::WaitsForRetry)
@@ -175,14 +187,14 @@ impl Record {
         self.tries().rfind(|tried| tried.try_standing() == Standing::Succeeded)
     }
 
-    /// The kind of result, such as success or decline, to store when this record is resolved with `kind`.
-    /// `is_answer` is true if the service resolves it, and false for an operator. `None` if the result would leave
-    /// an order stuck.
+    /// The kind of result, such as success or decline, to store when this record is resolved with
+    /// `kind`. `is_answer` is true if the service resolves it, and false for an operator. `None` if
+    /// the result would leave an order stuck.
     #[must_use]
     pub fn kind_of_resolution(&self, kind: FinalKind, is_answer: bool) -> Option<FinalKind> {
         if self.is_order() {
-            // Also accept a redirect that the service reports when asked about the key. The client still needs that
-            // redirect, as if it had been the response to its request.
+            // Also accept a redirect that the service reports when asked about the key. The client
+            // still needs that redirect, as if it had been the response to its request.
             let is_reported_redirect = is_answer && kind == FinalKind::Redirected;
             let is_accepted = kind.is_success() || kind.is_failure() || is_reported_redirect;
             return is_accepted.then_some(kind);
@@ -206,7 +218,8 @@ impl Record {
         listed.count().max(usize::from(self.has_stored_success()))
     }
 
-    /// When the key last changed state, or when the service said "done" about it, which can be much later.
+    /// When the key last changed state, or when the service said "done" about it, which can be much
+    /// later.
     #[must_use]
     pub fn standing_since(&self) -> StoreTime {
         if let Some(success) = self.known_success()
@@ -248,7 +261,8 @@ impl Record {
         self.attempts.iter().find(|attempt| attempt.counted_fate() == Fate::Succeeded)
     }
 
-    /// Whether an attempt may have succeeded or may still succeed, apart from the one that is running.
+    /// Whether an attempt may have succeeded or may still succeed, apart from the one that is
+    /// running.
     #[must_use]
     pub fn may_have_succeeded(&self) -> bool {
         self.attempts.iter().any(|attempt| attempt.counted_fate().may_be_success())
@@ -260,13 +274,15 @@ impl Record {
         self.attempts.iter().any(|attempt| attempt.counted_fate().may_have_acted())
     }
 
-    /// Whether the service, asked about the key, has answered "done", and not with a failure such as 402.
+    /// Whether the service, asked about the key, has answered "done", and not with a failure such
+    /// as 402.
     #[must_use]
     pub fn is_said_done(&self) -> bool {
         self.attempts.iter().any(|attempt| attempt.said_done.is_some())
     }
 
-    /// Whether the key waits for a retry because the service has answered "not done" about its attempts.
+    /// Whether the key waits for a retry because the service has answered "not done" about its
+    /// attempts.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         matches!(self.state, State::Retryable { released: false, .. })
@@ -283,8 +299,8 @@ impl Record {
         }
     }
 
-    /// When the last gateway stops listening for a late answer, which may be in the past. `None` for a
-    /// completed key.
+    /// When the last gateway stops listening for a late answer, which may be in the past. `None`
+    /// for a completed key.
     #[must_use]
     pub fn listens_until(&self) -> Option<StoreTime> {
         if !self.unresolved() {
@@ -293,13 +309,15 @@ impl Record {
         self.attempts.iter().filter_map(Attempt::listens_until).max()
     }
 
-    /// Until when a gateway waits for a response after the timeout. `None` unless one is still waiting at `now`.
+    /// Until when a gateway waits for a response after the timeout. `None` unless one is still
+    /// waiting at `now`.
     #[must_use]
     pub fn listening_at(&self, now: StoreTime) -> Option<StoreTime> {
         self.listens_until().filter(|until| *until > now)
     }
 
-    /// Until when the service may work on an attempt whose end nobody has seen, which may be in the past.
+    /// Until when the service may work on an attempt whose end nobody has seen, which may be in the
+    /// past.
     #[must_use]
     pub fn may_run_until(&self, now: StoreTime) -> Option<StoreTime> {
         if self.has_unseen_end(now) {
@@ -312,15 +330,17 @@ impl Record {
         listed_attempts_until.max(lost_attempt_until)
     }
 
-    /// Until when a retry would duplicate a timed-out upstream call whose response a gateway still waits for.
-    /// `None` if there is no such call, or if an operator has released the key in spite of it.
+    /// Until when a retry would duplicate a timed-out upstream call whose response a gateway still
+    /// waits for. `None` if there is no such call, or if an operator has released the key in spite
+    /// of it.
     #[must_use]
     pub fn open_call_until(&self, now: StoreTime) -> Option<StoreTime> {
         let counted = self.attempts.iter().filter(|attempt| attempt.cleared_by.is_none());
         counted.filter_map(Attempt::listens_until).max().filter(|until| *until > now)
     }
 
-    /// Whether the key's next retry runs without anybody's decision, unless other keys of its label or order forbid it.
+    /// Whether the key's next retry runs without anybody's decision, unless other keys of its label
+    /// or order forbid it.
     #[must_use]
     pub fn lets_retry_run(&self, now: StoreTime) -> bool {
         let State::Retryable { unknown, released, .. } = self.state else { return false };

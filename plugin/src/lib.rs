@@ -1,7 +1,7 @@
 //! The proxy-wasm filter.
 //!
-//! The modules form layers. No module imports from a later row, and a test checks that. Below [`filter`], times, ids
-//! and events are inputs, and commands are outputs.
+//! The modules form layers. No module imports from a later row, and a test checks that. Below
+//! [`filter`], times, ids and events are inputs, and commands are outputs.
 //!
 //! | modules | job | must not know |
 //! |---|---|---|

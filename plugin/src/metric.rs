@@ -19,7 +19,8 @@ pub enum Metric {
     RuleChanged,
     /// A duplicate of a request whose outcome is unknown was rejected.
     Held,
-    /// A retry was told to come back later, because the server is asking the service whether an attempt took effect.
+    /// A retry was told to come back later, because the server is asking the service whether an
+    /// attempt took effect.
     Asking,
     /// A retry came too early, or a duplicate waited for a request that failed.
     RetryLater,
@@ -27,13 +28,15 @@ pub enum Metric {
     Exhausted,
     /// A retry was rejected because the retry budget is used up.
     OverBudget,
-    /// A key could not be claimed, because the server was unavailable or the key's record was unreadable.
+    /// A key could not be claimed, because the server was unavailable or the key's record was
+    /// unreadable.
     StateFailures,
     /// A request was rejected because the worker has too much to do.
     Overloads,
     /// A client got its response before it could be stored.
     Unstored,
-    /// An execution lost its claim, so its client was answered from the key's record instead of by the upstream.
+    /// An execution lost its claim, so its client was answered from the key's record instead of by
+    /// the upstream.
     Fenced,
     /// A stored response was rejected, because it was changed or belongs to another request.
     Forged,
@@ -55,7 +58,8 @@ pub enum Metric {
     Rejected,
     /// A request passed unchanged under a rule in observe mode.
     Observed,
-    /// The server did not get a report about a request in observe mode, a webhook event, or a waiting duplicate.
+    /// The server did not get a report about a request in observe mode, a webhook event, or a
+    /// waiting duplicate.
     Unreported,
 }
 
@@ -71,7 +75,8 @@ pub const WORKERS_REPORTING: &str = "latchkey_workers_reporting";
 /// The gauge with the Unix time at which a server last answered. It is 0 after a failed call.
 pub const STATE_REACHED_AT: &str = "latchkey_state_reached_at";
 
-/// The gauge with the checksum of the latest configuration if the filter has rejected it, and otherwise 0.
+/// The gauge with the checksum of the latest configuration if the filter has rejected it, and
+/// otherwise 0.
 pub const REJECTED_CONFIGURATION: &str = "latchkey_rejected_configuration";
 
 impl Metric {

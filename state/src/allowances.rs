@@ -1,8 +1,10 @@
-//! Rate limits for the side data that unauthenticated senders cause, such as entries in the search index.
+//! Rate limits for the side data that unauthenticated senders cause, such as entries in the search
+//! index.
 //!
-//! These entries only help operators, and cannot be deleted together with a dropped key. So a server writes them for
-//! the first keys of a period, and skips them for the others. A period lasts as long as its entries, so the store holds
-//! at most two periods' entries for each start of a server.
+//! These entries only help operators, and cannot be deleted together with a dropped key. So a
+//! server writes them for the first keys of a period, and skips them for the others. A period lasts
+//! as long as its entries, so the store holds at most two periods' entries for each start of a
+//! server.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, Hash, RandomState};
@@ -10,7 +12,8 @@ use std::hash::{BuildHasher as _, Hash, RandomState};
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
-/// The most quota periods that are tracked at once: four for each rule that a configuration can have.
+/// The most quota periods that are tracked at once: four for each rule that a configuration can
+/// have.
 const PERIODS_MAX: usize = 1024;
 
 /// The scope of one quota on the store entries that unauthenticated senders cause.
@@ -22,7 +25,8 @@ pub(crate) struct Share<'a> {
     pub(crate) lifetime_us: u64,
 }
 
-/// The quotas for one kind of entry that unauthenticated senders cause, such as search index entries.
+/// The quotas for one kind of entry that unauthenticated senders cause, such as search index
+/// entries.
 #[derive(Debug, Default)]
 pub(crate) struct Allowances {
     hasher: RandomState,
@@ -37,8 +41,8 @@ struct Period {
 }
 
 impl Allowances {
-    /// Whether `subject`, such as a key or a client, fits in the quota `share`. Each period admits the first `limit`
-    /// distinct subjects.
+    /// Whether `subject`, such as a key or a client, fits in the quota `share`. Each period admits
+    /// the first `limit` distinct subjects.
     pub(crate) fn admit(
         &self,
         share: Share<'_>,
@@ -67,7 +71,8 @@ impl Allowances {
         period.subjects.contains(&subject_hash)
     }
 
-    /// Whether `subject`, a key or a client, gets no place in the quota `share`, because `limit` others fill it.
+    /// Whether `subject`, a key or a client, gets no place in the quota `share`, because `limit`
+    /// others fill it.
     pub(crate) fn excludes(&self, share: Share<'_>, subject: &[u8], limit: u32) -> bool {
         let periods = self.periods.lock();
         let Some(period) = periods.get(&self.hasher.hash_one(share)) else { return false };

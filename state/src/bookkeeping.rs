@@ -1,7 +1,7 @@
 //! What a server writes about a key besides its record.
 //!
-//! The driver tells [`Bookkeeping`] what happens to records, and `Bookkeeping` updates the writers below. None of these
-//! writers knows the driver.
+//! The driver tells [`Bookkeeping`] what happens to records, and `Bookkeeping` updates the writers
+//! below. None of these writers knows the driver.
 //!
 //! | writer | is updated | durability |
 //! |---|---|---|
@@ -29,7 +29,8 @@ use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
 use crate::{Addition, Name, StoreError, Version};
 
-/// The writers of the secondary data that a server derives from key records, such as the search index.
+/// The writers of the secondary data that a server derives from key records, such as the search
+/// index.
 #[derive(Debug)]
 pub struct Bookkeeping {
     /// The keys that have been used with each label.
@@ -46,7 +47,8 @@ pub struct Bookkeeping {
     pub search: SearchIndex,
 }
 
-/// The updates to secondary data, such as the search index, that follow if a decision about a key is committed.
+/// The updates to secondary data, such as the search index, that follow if a decision about a key
+/// is committed.
 #[derive(Default)]
 pub(crate) struct SideUpdates {
     /// The update for the list of keys that share this key's label.
@@ -72,8 +74,8 @@ impl Bookkeeping {
         }
     }
 
-    /// Saves for the audit log the keys that have expired with an unknown outcome, before they are deleted or
-    /// replaced. If this fails, the caller must keep their records.
+    /// Saves for the audit log the keys that have expired with an unknown outcome, before they are
+    /// deleted or replaced. If this fails, the caller must keep their records.
     pub(crate) async fn before_expired_keys_go(
         &self,
         expiries: &[Expiry],
@@ -81,7 +83,8 @@ impl Bookkeeping {
         self.expiries.write(expiries).await
     }
 
-    /// Called just before `record` is sent to the store with this `version`. The write may still fail.
+    /// Called just before `record` is sent to the store with this `version`. The write may still
+    /// fail.
     pub(crate) fn before_record_is_written(
         &self,
         name: Name,
@@ -96,7 +99,8 @@ impl Bookkeeping {
         }
     }
 
-    /// Called after `claim` has stored a forwarding pointer from the storage name `name` to the key `moved_to`.
+    /// Called after `claim` has stored a forwarding pointer from the storage name `name` to the key
+    /// `moved_to`.
     pub(crate) fn after_placeholder_is_written(
         &self,
         claim: &Claim,
@@ -108,12 +112,14 @@ impl Bookkeeping {
         self.strangers.note_placeholder(claim, name, version, moved_to, now);
     }
 
-    /// Caches a label's history (its list of keys), which the store has just created together with a record.
+    /// Caches a label's history (its list of keys), which the store has just created together with
+    /// a record.
     pub(crate) fn after_history_is_added(&self, history: Addition) {
         self.labels.remember_created(history.name, history.value);
     }
 
-    /// Writes the updates to labels' histories that must be durable before the reply. Returns one result for each.
+    /// Writes the updates to labels' histories that must be durable before the reply. Returns one
+    /// result for each.
     pub(crate) async fn note_labels_now(
         &self,
         notes: &[LabelNote],
@@ -127,7 +133,8 @@ impl Bookkeeping {
         self.labels.write_later(note);
     }
 
-    /// Updates the search index after the store has written or confirmed the key's record, at `store_time`.
+    /// Updates the search index after the store has written or confirmed the key's record, at
+    /// `store_time`.
     pub(crate) fn after_replies_are_final(
         &self,
         updates: SideUpdates,
@@ -140,7 +147,8 @@ impl Bookkeeping {
         }
     }
 
-    /// Schedules the label's check for a double payment, because an unconfirmed write may still have stored a success.
+    /// Schedules the label's check for a double payment, because an unconfirmed write may still
+    /// have stored a success.
     pub(crate) fn after_write_is_unconfirmed(&self, updates: &SideUpdates) {
         if let Some(success) = updates.label.as_ref().and_then(LabelNote::success_to_compare) {
             self.labels.compare_later(success);

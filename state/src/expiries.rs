@@ -1,8 +1,9 @@
-//! Queues an audit log entry for each key that expires [with an unknown outcome](Record::is_undecided).
+//! Queues an audit log entry for each key that expires [with an unknown
+//! outcome](Record::is_undecided).
 //!
-//! A server that finds such a record first queues an expiry event in the store, and only then deletes or
-//! replaces the record. That can happen during a retry, which must not wait for the audit log. So a background
-//! task writes the audit entry.
+//! A server that finds such a record first queues an expiry event in the store, and only then
+//! deletes or replaces the record. That can happen during a retry, which must not wait for the
+//! audit log. So a background task writes the audit entry.
 
 use std::collections::BTreeMap;
 
@@ -17,15 +18,16 @@ use crate::clocks::Moment;
 use crate::tables::side_data::{SideData, Text};
 use crate::{Collection, Kept, Name, StoreError};
 
-/// How long a server may take to write an expired key's audit entry before another server tries, in µs.
+/// How long a server may take to write an expired key's audit entry before another server tries, in
+/// µs.
 const TAKEN_US: u64 = MINUTE_US;
 
-/// How long an expired key's [`Expiry`] is kept after it is written to the audit log, in µs. If the key's
-/// record could not be deleted, this keeps the next sweep from logging the key again.
+/// How long an expired key's [`Expiry`] is kept after it is written to the audit log, in µs. If the
+/// key's record could not be deleted, this keeps the next sweep from logging the key again.
 const REPORTED_US: u64 = HOUR_US;
 
-/// What the audit log needs about a key that has expired with an unknown outcome. It omits the client's key,
-/// which can decrypt responses.
+/// What the audit log needs about a key that has expired with an unknown outcome. It omits the
+/// client's key, which can decrypt responses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expiry {
     /// The key's identity, in hexadecimal.
@@ -53,7 +55,8 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// What the audit log needs about `record`, if by `moment` it has expired with an unknown outcome.
+    /// What the audit log needs about `record`, if by `moment` it has expired with an unknown
+    /// outcome.
     pub(crate) fn of(name: Name, record: &Record, moment: Moment) -> Option<Self> {
         if !record.has_expired(moment.now, moment.is_clock_in_doubt) || !record.is_undecided() {
             return None;
@@ -74,8 +77,8 @@ impl Expiry {
         })
     }
 
-    /// The storage name of this expiry event. All servers derive the same name for one record, and another name for
-    /// a later record of the key.
+    /// The storage name of this expiry event. All servers derive the same name for one record, and
+    /// another name for a later record of the key.
     fn name(&self) -> Name {
         let digest = Sha256::new()
             .chain_update(&self.identity)
@@ -117,8 +120,8 @@ impl Expiry {
 
 /// A queue of events for the audit log: one for each key that has expired with an unknown outcome.
 ///
-/// **Durability: stored.** A key's event is stored before its record is removed. The event stays until an hour
-/// after its audit entry is written.
+/// **Durability: stored.** A key's event is stored before its record is removed. The event stays
+/// until an hour after its audit entry is written.
 #[derive(Debug)]
 pub struct ExpiryNotes {
     side_data: SideData,
@@ -129,8 +132,8 @@ impl ExpiryNotes {
         Self { side_data }
     }
 
-    /// Queues expired keys for the audit log and logs them, unless they are queued already. After an error, the
-    /// caller must not remove their records.
+    /// Queues expired keys for the audit log and logs them, unless they are queued already. After
+    /// an error, the caller must not remove their records.
     pub(crate) async fn write(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
         let by_name: BTreeMap<_, _> =
             expiries.iter().map(|expiry| (expiry.name(), expiry)).collect();
@@ -152,8 +155,8 @@ impl ExpiryNotes {
         result
     }
 
-    /// Reserves up to `limit` expired keys that need an audit log entry, except those that another server has just
-    /// reserved. Call [`Self::finish`] after you have written the entries.
+    /// Reserves up to `limit` expired keys that need an audit log entry, except those that another
+    /// server has just reserved. Call [`Self::finish`] after you have written the entries.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -161,7 +164,8 @@ impl ExpiryNotes {
         self.take_of_age(0, limit).await
     }
 
-    /// Reserves up to `limit` expired keys that need an audit log entry, and were found at least `age_us` ago.
+    /// Reserves up to `limit` expired keys that need an audit log entry, and were found at least
+    /// `age_us` ago.
     ///
     /// # Errors
     /// If the store cannot be reached.

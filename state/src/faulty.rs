@@ -25,14 +25,15 @@ pub enum Fault {
     IsSlow,
     /// The store applies all writes, but the answer for the entry with this name is lost.
     LosesAnswerFor(Name),
-    /// The store applies all writes of a call, but loses the first write's answer, and answers the second write
-    /// with an "unreadable" error.
+    /// The store applies all writes of a call, but loses the first write's answer, and answers the
+    /// second write with an "unreadable" error.
     FailsFirstTwo,
     /// The write succeeds, but other tasks may run before and after it.
     Yields,
 }
 
-/// An in-memory store whose compare-and-swap calls fail from call number `first` to call number `last`.
+/// An in-memory store whose compare-and-swap calls fail from call number `first` to call number
+/// `last`.
 #[derive(Debug)]
 pub struct Faulty {
     /// The underlying store.
@@ -51,9 +52,11 @@ pub struct Faulty {
     pub entries_read: AtomicUsize,
     /// Whether the store's `list` calls fail while all other calls work.
     pub fails_lists: AtomicBool,
-    /// Whether the store's next `list` call reads its entries at once, but returns them only after a second.
+    /// Whether the store's next `list` call reads its entries at once, but returns them only after
+    /// a second.
     pub delays_next_list: AtomicBool,
-    /// Whether the store skips the extra entries that should be created with a write, as a Redis cluster mostly does.
+    /// Whether the store skips the extra entries that should be created with a write, as a Redis
+    /// cluster mostly does.
     pub skips_additions: AtomicBool,
 }
 
@@ -88,7 +91,8 @@ impl Faulty {
         Self::start(Arc::new(MemoryStore::new(clock.clone())), clock.clone(), Fault::IsDown).await
     }
 
-    /// Makes the compare-and-swap calls from number `first` to `last` fail. Calls are numbered from 1.
+    /// Makes the compare-and-swap calls from number `first` to `last` fail. Calls are numbered
+    /// from 1.
     pub fn fail(&self, first: usize, last: usize) {
         self.first.store(first, Ordering::SeqCst);
         self.last.store(last, Ordering::SeqCst);

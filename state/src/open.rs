@@ -14,8 +14,8 @@ use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl, migratio
 /// What a store's URL looks like, for errors and help.
 pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or rediss://<host>:<port>";
 
-/// The URL schemes of Redis and Valkey: for a single server (TCP, TLS or socket), for Sentinel, and for a
-/// cluster.
+/// The URL schemes of Redis and Valkey: for a single server (TCP, TLS or socket), for Sentinel, and
+/// for a cluster.
 const REDIS_SCHEMES: [&str; 14] = [
     "redis",
     "valkey",
@@ -52,7 +52,8 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
 /// Opens the store at `url`, and returns a connected driver.
 ///
 /// # Errors
-/// A [temporary](StoreError::is_temporary) error if it may help to try again, else [`StoreError::Unfit`].
+/// A [temporary](StoreError::is_temporary) error if it may help to try again, else
+/// [`StoreError::Unfit`].
 pub async fn open(url: &StoreUrl) -> Result<Arc<Driver>, StoreError> {
     drive(connect(url).await?).await
 }
@@ -77,8 +78,8 @@ pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
     })
 }
 
-/// Opens the store at `url`, and migrates it if it has the first release's format. The migration needs the gateways'
-/// `secrets`.
+/// Opens the store at `url`, and migrates it if it has the first release's format. The migration
+/// needs the gateways' `secrets`.
 ///
 /// # Errors
 /// Those of [`open`].
@@ -129,8 +130,8 @@ async fn connect_migrated_redis(
         if !store.is_in_use().await? {
             return Err(error);
         }
-        // The migration failed, but a version without it has already used this store in the current format. So
-        // keep serving.
+        // The migration failed, but a version without it has already used this store in the current
+        // format. So keep serving.
         tracing::error!(%error, "retries of keys in the first format run again");
     }
     Ok(store)

@@ -17,13 +17,16 @@ use crate::{
     Version, Write,
 };
 
-/// How many entries a copy transfers in one request to the store: few enough that it hardly delays claims.
+/// How many entries a copy transfers in one request to the store: few enough that it hardly delays
+/// claims.
 const PAGE_SIZE: usize = 256;
 
-/// If a store's recorded last write time does not change for this long, no server is using the store.
+/// If a store's recorded last write time does not change for this long, no server is using the
+/// store.
 const QUIET_PERIOD: Duration = Duration::from_micros(3 * INTERVAL_US);
 
-/// An entry of the audit log is covered by a signed block of the log's chain within this time, in µs.
+/// An entry of the audit log is covered by a signed block of the log's chain within this time, in
+/// µs.
 const BLOCK_DELAY_US: u64 = MINUTE_US;
 
 /// All entries of a store, page by page.
@@ -32,7 +35,8 @@ pub struct Pages<'a> {
     next: Option<Cursor>,
 }
 
-/// The destination store of a copy or restore in progress. Servers do not use it before [`Self::finish`].
+/// The destination store of a copy or restore in progress. Servers do not use it before
+/// [`Self::finish`].
 pub struct Filling<'a> {
     store: &'a dyn Inventory,
     mark: StoreStamp,
@@ -48,7 +52,8 @@ struct PendingWrite {
 // === impl Pages ===
 
 impl<'a> Pages<'a> {
-    /// Pages through all entries of `store`, except the metadata that holds the store's id and last write time.
+    /// Pages through all entries of `store`, except the metadata that holds the store's id and last
+    /// write time.
     #[must_use]
     pub fn of(store: &'a dyn Inventory) -> Self {
         Self { store, next: Some(Cursor::default()) }
@@ -78,9 +83,9 @@ impl<'a> Filling<'a> {
         Self::begin_from(store, None).await
     }
 
-    /// Prepares `store` to receive a copy: marks it as incomplete, and empties it. Returns `None` if a server
-    /// uses it or it has keys, tokens or an audit log, unless an interrupted copy has left them. A store that has moved
-    /// takes only a `source` that includes it.
+    /// Prepares `store` to receive a copy: marks it as incomplete, and empties it. Returns `None`
+    /// if a server uses it or it has keys, tokens or an audit log, unless an interrupted copy has
+    /// left them. A store that has moved takes only a `source` that includes it.
     ///
     /// # Errors
     /// If the store cannot be read or written.
@@ -110,8 +115,8 @@ impl<'a> Filling<'a> {
         Self::empty(store, &stamps).await.map(Some)
     }
 
-    /// Like [`Self::begin`], for a store that you have `judged` to be an old copy. Returns `None` if
-    /// a server has used the store since.
+    /// Like [`Self::begin`], for a store that you have `judged` to be an old copy. Returns `None`
+    /// if a server has used the store since.
     ///
     /// # Errors
     /// If the store cannot be read or written.
@@ -144,8 +149,8 @@ impl<'a> Filling<'a> {
         Ok(Self { store, mark })
     }
 
-    /// Completes a copy into this store by writing the store id and last write time from `whole`. Servers can then
-    /// use the store.
+    /// Completes a copy into this store by writing the store id and last write time from `whole`.
+    /// Servers can then use the store.
     ///
     /// # Errors
     /// If the store cannot be written, or was emptied meanwhile.
@@ -173,8 +178,8 @@ fn deletion(entry: &Entry) -> Write {
     Write { change: Change::Delete, ..Write::check(entry.name, Some(entry.value.version)) }
 }
 
-/// The metadata that a copy of `store` inherits: the store's id, last write time and any detected data loss.
-/// `None` if no server has written this metadata.
+/// The metadata that a copy of `store` inherits: the store's id, last write time and any detected
+/// data loss. `None` if no server has written this metadata.
 ///
 /// # Errors
 /// If the store cannot be read, or is an unfinished copy.
@@ -297,8 +302,8 @@ pub async fn has_any(
     Ok(false)
 }
 
-/// Writes the `entries` that have not expired, and returns those that it wrote. If the store has another value
-/// under an entry's name, `replaces` decides whether to overwrite that value.
+/// Writes the `entries` that have not expired, and returns those that it wrote. If the store has
+/// another value under an entry's name, `replaces` decides whether to overwrite that value.
 ///
 /// # Errors
 /// If the store cannot be written. Some entries may be there then.
@@ -353,8 +358,9 @@ pub async fn latest_block_number(store: &dyn Store) -> Result<u64, StoreError> {
 
 /// Copies what the audit log has gained since [`latest_block_number`] returned `block_number`.
 ///
-/// A scan of the store misses some rows that servers write meanwhile. If it finds a block of the log's hash
-/// chain, but misses an entry that the block signs or the block before, the copy looks tampered with.
+/// A scan of the store misses some rows that servers write meanwhile. If it finds a block of the
+/// log's hash chain, but misses an entry that the block signs or the block before, the copy looks
+/// tampered with.
 ///
 /// # Errors
 /// If `from` cannot be read, or `to` cannot be written.
@@ -365,8 +371,8 @@ pub async fn copy_log_since(
 ) -> Result<(), StoreError> {
     let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
 
-    // Copy the audit log's hash chain before its entries. A block is written after the entries that it signs, so
-    // no copied block lacks its entries.
+    // Copy the audit log's hash chain before its entries. A block is written after the entries that
+    // it signs, so no copied block lacks its entries.
     for collection in [Collection::Chain, Collection::Audit] {
         let mut after = None;
         loop {
@@ -414,8 +420,8 @@ async fn add_counts(store: &dyn Store, counts: Counts) -> Result<StoreTime, Stor
     Ok(results.remove(0)?.now)
 }
 
-/// Writes the store id and last write time in `new` to each store partition. Fails if a server or another
-/// copy operation has written values that are not in `seen`.
+/// Writes the store id and last write time in `new` to each store partition. Fails if a server or
+/// another copy operation has written values that are not in `seen`.
 async fn replace_stamps(
     store: &dyn Store,
     seen: &[StoreStamp],

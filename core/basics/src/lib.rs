@@ -1,4 +1,5 @@
-//! Small helpers of `core`, most of which the dashboard shares. The dashboard would build much more slowly if it used all of `core`.
+//! Small helpers of `core`, most of which the dashboard shares. The dashboard would build much more
+//! slowly if it used all of `core`.
 
 #![forbid(unsafe_code)]
 

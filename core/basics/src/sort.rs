@@ -1,7 +1,8 @@
 //! A stable sort whose code all types share.
 //!
-//! The standard sorts add about 7 kB to the filter for each type and comparison, which Envoy compiles at every
-//! start. Use them only for the lists that are long in ordinary requests, such as the fields of a body.
+//! The standard sorts add about 7 kB to the filter for each type and comparison, which Envoy
+//! compiles at every start. Use them only for the lists that are long in ordinary requests, such as
+//! the fields of a body.
 
 use std::cmp::Ordering;
 

@@ -16,16 +16,19 @@ use crate::time::StoreTime;
 /// How many time slots a retry budget's sliding window has.
 pub const SLOTS: u64 = 10;
 
-/// A retry budget's highest ratio: one re-execution for each first execution. A higher ratio would limit nothing.
+/// A retry budget's highest ratio: one re-execution for each first execution. A higher ratio would
+/// limit nothing.
 pub const RATIO_PERMILLE_MAX: u32 = 1000;
 
 /// [`RATIO_PERMILLE_MAX`] as the configuration writes it.
 pub(crate) const RATIO_MAX: f64 = RATIO_PERMILLE_MAX as f64 / 1000.0;
 
-/// A retry budget's highest `min_per_s`. More would limit nothing. With [`WINDOW_MAX_S`], this also prevents overflow.
+/// A retry budget's highest `min_per_s`. More would limit nothing. With [`WINDOW_MAX_S`], this also
+/// prevents overflow.
 pub const MIN_PER_S_MAX: u32 = 1_000_000;
 
-/// A retry budget's longest window, in s. A longer one would keep a spent budget spent for longer than an outage.
+/// A retry budget's longest window, in s. A longer one would keep a spent budget spent for longer
+/// than an outage.
 pub const WINDOW_MAX_S: u32 = 60 * 60;
 
 /// What a budget allows within its window: re-executions up to
@@ -41,7 +44,8 @@ pub struct Limits {
     pub window_s: u32,
 }
 
-/// The budgets that must grant a retry token for a claim's re-execution. Without any, no token is needed.
+/// The budgets that must grant a retry token for a claim's re-execution. Without any, no token is
+/// needed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Budget {
     /// The retry budget that all clients of the rule share.
@@ -59,15 +63,16 @@ pub enum Scope {
     Client,
 }
 
-/// Identifies a retry budget's stored counters. It includes the window's length, because counts from time slots
-/// of different lengths cannot be added up.
+/// Identifies a retry budget's stored counters. It includes the window's length, because counts
+/// from time slots of different lengths cannot be added up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId {
     /// The deployment's namespace.
     pub namespace: String,
     /// The rule.
     pub rule: String,
-    /// The client that the retry budget belongs to. `None` for the budget that all of the rule's clients share.
+    /// The client that the retry budget belongs to. `None` for the budget that all of the rule's
+    /// clients share.
     pub client: Option<String>,
     /// The length of the retry budget's sliding window, in s.
     pub window_s: u32,
@@ -109,15 +114,16 @@ pub enum Posted {
 pub struct Denied {
     /// How many re-executions the retry budget currently allows within its window.
     pub quota: u64,
-    /// The time until the retry budget allows the next re-execution if it gets no other update, in µs. At most
-    /// until its window ends.
+    /// The time until the retry budget allows the next re-execution if it gets no other update, in
+    /// µs. At most until its window ends.
     pub after_us: u64,
 }
 
 /// The counts for a tenth of a retry budget's window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
-    /// The number of this time slot of the retry budget, counted from the epoch of the store's clock.
+    /// The number of this time slot of the retry budget, counted from the epoch of the store's
+    /// clock.
     pub number: u64,
     /// How many first executions the retry budget has counted in this time slot.
     pub firsts: u64,
@@ -142,8 +148,8 @@ impl Limits {
     /// How long one slot of the retry budget's window is, in µs.
     #[must_use]
     pub const fn slot_us(&self) -> u64 {
-        // A time slot is a tenth of the window, which is exact in µs. Return 1 for a window of 0, so that a
-        // slot's length is never 0.
+        // A time slot is a tenth of the window, which is exact in µs. Return 1 for a window of 0,
+        // so that a slot's length is never 0.
         if self.window_s == 0 { 1 } else { self.window_s as u64 * (1_000_000 / SLOTS) }
     }
 
@@ -168,7 +174,8 @@ impl Limits {
 // === impl Budget ===
 
 impl Budget {
-    /// The retry budget counters, per rule and per client, from which a claim takes its retry token.
+    /// The retry budget counters, per rule and per client, from which a claim takes its retry
+    /// token.
     pub fn accounts(
         &self,
         namespace: &str,
@@ -192,7 +199,8 @@ impl Budget {
 // === impl AccountId ===
 
 impl AccountId {
-    /// A fixed-length id for the retry budget's counters: SHA-256 over this struct's length-prefixed fields.
+    /// A fixed-length id for the retry budget's counters: SHA-256 over this struct's
+    /// length-prefixed fields.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         let Self { namespace, rule, client, window_s } = self;
@@ -287,7 +295,8 @@ impl Account {
         Posted::Denied(Denied { quota: limits.quota(totals.firsts), after_us })
     }
 
-    /// Adds first executions and retries to the time slot with this number, which must be the newest.
+    /// Adds first executions and retries to the time slot with this number, which must be the
+    /// newest.
     fn count(&mut self, number: u64, firsts: u64, retries: u64) {
         // If the clock went back, keep counting in the retry budget's newest time slot.
         match self.0.last_mut().filter(|slot| slot.number >= number) {
@@ -300,8 +309,8 @@ impl Account {
     }
 }
 
-/// A retry budget's stored form: each time slot's number, first executions and retries, oldest slot first,
-/// separated by spaces.
+/// A retry budget's stored form: each time slot's number, first executions and retries, oldest slot
+/// first, separated by spaces.
 impl fmt::Display for Account {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, Slot { number, firsts, retries }) in self.0.iter().enumerate() {

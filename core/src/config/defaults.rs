@@ -7,11 +7,12 @@ use super::profile::merge;
 use super::{OnStateFailure, Part, Source, raw};
 use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, WAIT_MAX_MS};
 
-/// Orders are kept for 30 days by default, because a customer can come back to an old checkout page weeks later.
+/// Orders are kept for 30 days by default, because a customer can come back to an old checkout page
+/// weeks later.
 const ORDER_TTL_S: u64 = 30 * 24 * 60 * 60;
 
-/// How much longer than the upstream timeout a request waits under `one_at_a_time`. A waiting request on another worker
-/// learns of a response up to a second after it was stored.
+/// How much longer than the upstream timeout a request waits under `one_at_a_time`. A waiting
+/// request on another worker learns of a response up to a second after it was stored.
 const SESSION_WAIT_MARGIN_MS: u32 = 2_000;
 
 /// Whether [`add_defaults`] has anything to add to `rule`.
@@ -87,7 +88,8 @@ fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
         "key": { "required": false },
         "on_conflict": { "wait": { "timeout_ms": wait_ms } },
         "store": { "set_cookie": true },
-        // Normalize multipart bodies, because a browser chooses a new boundary for each click of a double click.
+        // Normalize multipart bodies, because a browser chooses a new boundary for each click of a
+        // double click.
         "fingerprint": { "normalize": ["multipart"], "headers": credentials },
     });
     if rule.client.is_none() {
@@ -96,8 +98,8 @@ fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
     defaults
 }
 
-/// Completes an entry of `previous` (a rule's earlier settings). Omitted fields come from the current rule, and then
-/// from the defaults of the entry's profile and source.
+/// Completes an entry of `previous` (a rule's earlier settings). Omitted fields come from the
+/// current rule, and then from the defaults of the entry's profile and source.
 fn complete_previous(
     rule: &raw::Rule,
     written: &mut Value,
@@ -125,8 +127,8 @@ fn complete_previous(
     for (name, current) in current_fields {
         let field = entry.remove(name).or(current).filter(|field| !field.is_null());
         if name == "client" && field.is_none() {
-            // Leave `client` unset in this entry of the rule's `previous` settings: it defaults to the name of the
-            // entry's webhook `source`.
+            // Leave `client` unset in this entry of the rule's `previous` settings: it defaults to
+            // the name of the entry's webhook `source`.
             continue;
         }
 
@@ -143,9 +145,9 @@ fn complete_previous(
     }
 }
 
-/// Drops the default `key.required` if the rule itself says where the key is: the defaults of a `profile` or
-/// webhook `source` only describe their usual key. The default stays under `on_state_failure: pass`, which
-/// cannot require a key.
+/// Drops the default `key.required` if the rule itself says where the key is: the defaults of a
+/// `profile` or webhook `source` only describe their usual key. The default stays under
+/// `on_state_failure: pass`, which cannot require a key.
 fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
     let raw::Key { header, also, body, query, parts, fallback, .. } = &rule.key;
     let has_list = !also.is_empty() || !parts.is_empty() || !fallback.is_empty();
@@ -159,8 +161,8 @@ fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
     }
 }
 
-/// Removes a webhook sender's `key.parts` and `key.fallback` from `defaults` if the rule's `own` settings say
-/// where the key is.
+/// Removes a webhook sender's `key.parts` and `key.fallback` from `defaults` if the rule's `own`
+/// settings say where the key is.
 fn keep_own_key(own: &Value, defaults: &mut Value, source: Option<Source>) {
     let Some(Value::Object(default_key)) = defaults.get_mut("key") else { return };
 
@@ -176,7 +178,8 @@ fn keep_own_key(own: &Value, defaults: &mut Value, source: Option<Source>) {
     }
     default_key.remove("fallback");
 
-    // Keep the webhook sender's id header: `key.also` adds further headers, and does not replace it.
+    // Keep the webhook sender's id header: `key.also` adds further headers, and does not replace
+    // it.
     if let Some(source) = source
         && let Some(header) = source.sender().first_id
         && is_set(own, "also")
@@ -191,8 +194,8 @@ fn is_set(object: &Value, name: &str) -> bool {
     object.get(name).is_some_and(|value| !value.is_null() && *value != json!([]))
 }
 
-/// Merges the HTTP status lists of the default `outcomes` into the rule's. A status that the rule lists itself
-/// keeps the rule's classification.
+/// Merges the HTTP status lists of the default `outcomes` into the rule's. A status that the rule
+/// lists itself keeps the rule's classification.
 fn keep_own_statuses(rule: &mut Value, defaults: &mut Value) {
     let Some(Value::Object(lists)) = defaults.get_mut("outcomes").map(Value::take) else { return };
     let own = rule.get("outcomes").and_then(Value::as_object).cloned().unwrap_or_default();

@@ -5,7 +5,8 @@ use std::fmt;
 /// The path of an error that concerns no single field.
 pub(super) const WHOLE: &str = ".";
 
-/// The most errors that are reported at once. More than this usually means that the file is something else.
+/// The most errors that are reported at once. More than this usually means that the file is
+/// something else.
 pub(super) const ERRORS_MAX: usize = 50;
 
 /// What is wrong with a field, and where it is.

@@ -3,22 +3,22 @@
 use super::{Config, REQUEST_BYTES_MAX, Rule, Target};
 
 impl Config {
-    /// Whether a stored order belongs to a rule whose `orders` setting, which names its set of orders, differs
-    /// from `rule`'s. `rule` has found the order under a previous storage name. The order's `request` and
-    /// `rule_name` are as in its [`Subject`](crate::record::Subject).
+    /// Whether a stored order belongs to a rule whose `orders` setting, which names its set of
+    /// orders, differs from `rule`'s. `rule` has found the order under a previous storage name. The
+    /// order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
     ///
-    /// Say that a configuration had one rule for payments, and now also has one for refunds. Both also look up
-    /// the orders that were stored without an `orders` name. Such an order is foreign only if no rule with the
-    /// same `orders` could have stored it. If that is unclear, the order belongs to both rules: that may block
-    /// a refund, but pays nothing twice.
+    /// Say that a configuration had one rule for payments, and now also has one for refunds. Both
+    /// also look up the orders that were stored without an `orders` name. Such an order is foreign
+    /// only if no rule with the same `orders` could have stored it. If that is unclear, the order
+    /// belongs to both rules: that may block a refund, but pays nothing twice.
     #[must_use]
     pub fn is_foreign_order(&self, rule: &Rule, request: &str, rule_name: &str) -> bool {
         let target = stored_target(request);
         let reached = self.rules_reached_by(target.as_ref(), rule_name);
         let mut possible_sets: Vec<_> = reached.into_iter().filter_map(orders_of).collect();
 
-        // The rule named in the order's record may also have stored the order: an Envoy route can select a rule by
-        // name, and that rule then needs no path, and need not be the first match.
+        // The rule named in the order's record may also have stored the order: an Envoy route can
+        // select a rule by name, and that rule then needs no path, and need not be the first match.
         if let Some((_, named)) = self.rule_named(rule_name.as_bytes())
             && (possible_sets.is_empty()
                 || named.matches.paths.is_empty()
@@ -35,8 +35,8 @@ impl Config {
 
     /// The rules that may have guarded a request to `target`, whose record names `rule_name`.
     fn rules_reached_by(&self, target: Option<&Target<'_>>, rule_name: &str) -> Vec<&Rule> {
-        // An order's record has the request's path but not its host. So any rule that matches the path may have
-        // stored the order, up to the first rule that takes all these requests.
+        // An order's record has the request's path but not its host. So any rule that matches the
+        // path may have stored the order, up to the first rule that takes all these requests.
         let mut reached = Vec::new();
         for rule in self.rules.iter().filter(|rule| has_endpoint(rule, target)) {
             reached.push(rule);

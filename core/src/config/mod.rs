@@ -145,7 +145,8 @@ impl Config {
         let rules = config.rules.as_deref().unwrap_or_default();
         if rules.iter().any(defaults::applies_to) {
             defaults::add_defaults(rules, &mut value);
-            // Parse from text again: a second deserializer, for `Value`, would make the filter larger.
+            // Parse from text again: a second deserializer, for `Value`, would make the filter
+            // larger.
             let completed = shape::read(value.to_string().as_bytes())?;
             config = completed.config;
             errors.extend(completed.errors);

@@ -45,9 +45,10 @@ impl Profile {
     }
 
     pub(super) fn defaults(self, source: Option<Source>) -> Value {
-        // Stripe limits only a key's length (API reference, "Idempotent requests"). The syntax `opaque` keeps a key's
-        // quotes, so it would miss keys that were stored with their quotes stripped. Keys are optional, because
-        // stripe-php sends none unless retries are on (CurlClient.php).
+        // Stripe limits only a key's length (API reference, "Idempotent requests"). The syntax
+        // `opaque` keeps a key's quotes, so it would miss keys that were stored with their quotes
+        // stripped. Keys are optional, because stripe-php sends none unless retries are on
+        // (CurlClient.php).
         let stripe_key = json!({ "syntax": "any", "required": false });
 
         match self {
@@ -60,8 +61,8 @@ impl Profile {
             Self::Acp => json!({
                 "key": { "syntax": "opaque", "scope": "endpoint", "upstream": "client" },
                 "fingerprint": { "body": "json_values" },
-                // Under the Agentic Commerce Protocol, a retry may run again after any 5xx. So no 5xx is stored as
-                // final, not even 501 or 505.
+                // Under the Agentic Commerce Protocol, a retry may run again after any 5xx. So no
+                // 5xx is stored as final, not even 501 or 505.
                 "outcomes": { "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>() },
                 "retry": { "attempts_max": 100, "budget": null },
                 "responses": { "errors": "acp", "echo": ["idempotency-key", "request-id"] },
@@ -97,19 +98,22 @@ fn events(days: u64) -> Value {
     let retryable: Vec<u16> = (300..=499).filter(|status| !may_hide_success(*status)).collect();
 
     json!({
-        // Forward the event id unchanged, because it may be signed. Scope it by URL, because one event can go to
-        // several addresses.
+        // Forward the event id unchanged, because it may be signed. Scope it by URL, because one
+        // event can go to several addresses.
         "key": {
             "syntax": "opaque",
             "upstream": "client",
             "scope": "url",
             "length_max": KEY_LENGTH_MAX_BYTES,
         },
-        // Ignore the body, because redeliveries of one webhook can differ, for example in a counter.
+        // Ignore the body, because redeliveries of one webhook can differ, for example in a
+        // counter.
         "fingerprint": { "body": "ignore" },
-        // Let duplicates wait: webhook senders count a rejection as a failed delivery, and give up after a few.
+        // Let duplicates wait: webhook senders count a rejection as a failed delivery, and give up
+        // after a few.
         "on_conflict": { "wait": { "timeout_ms": EXECUTE_TIMEOUT_DEFAULT_MS } },
-        // Store only a success as final. Otherwise the rejection of a forged webhook would be replayed to the real one.
+        // Store only a success as final. Otherwise the rejection of a forged webhook would be
+        // replayed to the real one.
         "outcomes": {
             "retryable": retryable,
             "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>(),

@@ -1,7 +1,8 @@
 //! Feeds a configuration's JSON to serde, and says at which field serde has stopped.
 //!
-//! `serde_json` with `serde_path_to_error` does the same, but copies its parser into the code for each of our
-//! structs, and Envoy compiles all copies at every start. Here `serde_json` splits each list and object in one place.
+//! `serde_json` with `serde_path_to_error` does the same, but copies its parser into the code for
+//! each of our structs, and Envoy compiles all copies at every start. Here `serde_json` splits each
+//! list and object in one place.
 
 use std::fmt::{self, Display};
 
@@ -33,7 +34,8 @@ type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Copy)]
 struct Reader<'de>(&'de RawValue);
 
-/// The members of an object, in their order and with their duplicates, or the items of a list, which have no names.
+/// The members of an object, in their order and with their duplicates, or the items of a list,
+/// which have no names.
 #[derive(Default)]
 struct Children<'de> {
     all: Vec<Child<'de>>,
@@ -85,11 +87,13 @@ impl<'de> Reader<'de> {
     #[inline(never)]
     fn children(self) -> Result<Children<'de>> {
         let mut parser = serde_json::Deserializer::from_slice(self.0.get().as_bytes());
-        // The parser's own error would count lines from this value, and not from the start of the file.
+        // The parser's own error would count lines from this value, and not from the start of the
+        // file.
         parser.deserialize_any(Children::default()).map_err(|_| Error::custom("invalid type"))
     }
 
-    /// The name of an enum's variant. As in `serde_json`, `{"hold": null}` means the same as `"hold"`.
+    /// The name of an enum's variant. As in `serde_json`, `{"hold": null}` means the same as
+    /// `"hold"`.
     #[inline(never)]
     fn variant(self) -> Result<String> {
         if self.starts_with('"')

@@ -1,4 +1,5 @@
-//! The types of a rule after validation. `raw/rule.rs` has the defaults, and `validate/rule/` the checks.
+//! The types of a rule after validation. `raw/rule.rs` has the defaults, and `validate/rule/` the
+//! checks.
 
 use serde::{Deserialize, Serialize};
 
@@ -381,8 +382,9 @@ impl Rule {
     /// the scenarios that are counted.
     #[must_use]
     pub fn round_trips(&self) -> u64 {
-        // Updating the list of keys with the same label takes two round trips to the store: a read and a write.
-        // Under `once_per`, the list is read together with the order, so only the write adds a round trip.
+        // Updating the list of keys with the same label takes two round trips to the store: a read
+        // and a write. Under `once_per`, the list is read together with the order, so only the
+        // write adds a round trip.
         let for_history = match (&self.once_per, self.label.is_empty()) {
             (Some(_), _) => 1,
             (None, false) => 2,

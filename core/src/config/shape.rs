@@ -1,7 +1,7 @@
 //! Reads a configuration's text, and finds all unknown and mistyped fields.
 //!
-//! Serde stops at its first error. So we note the error, take the field out, and read again. What is left
-//! in the end can be validated, so that one run reports the errors of both kinds.
+//! Serde stops at its first error. So we note the error, take the field out, and read again. What
+//! is left in the end can be validated, so that one run reports the errors of both kinds.
 
 use serde_json::{Value, json};
 
@@ -26,7 +26,8 @@ struct Expected {
     placeholder: Value,
 }
 
-/// Parses a configuration, and collects its unknown and mistyped fields. Fails only if nothing is left to validate.
+/// Parses a configuration, and collects its unknown and mistyped fields. Fails only if nothing is
+/// left to validate.
 pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
     // Editors on Windows begin a file with a byte order mark.
     let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
@@ -54,8 +55,8 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
         }
     }
 
-    // Report a duplicate field from the first parse of the JSON text, because the parsed `value` keeps only the
-    // field's last occurrence.
+    // Report a duplicate field from the first parse of the JSON text, because the parsed `value`
+    // keeps only the field's last occurrence.
     if errors.is_empty() || first_error.message.starts_with("duplicate field") {
         errors.insert(0, ConfigError { path: first_error.path, reason: first_error.message });
     }
@@ -73,8 +74,8 @@ fn take_out(config: &mut Value, error: &ParseError) -> String {
         return format!("unknown field. Use {}", choices(&error.message));
     }
 
-    // Find out what the field expects by parsing a value that no field accepts. Serde's error then lists the fields of
-    // an object or the variants of an enum.
+    // Find out what the field expects by parsing a value that no field accepts. Serde's error then
+    // lists the fields of an object or the variants of an enum.
     let probe = json!({ "?": null });
     let found = config.pointer_mut(&error.pointer).map(|value| std::mem::replace(value, probe));
     let probe_message = parse(config.to_string().as_bytes()).err().map(|error| error.message);
@@ -84,7 +85,8 @@ fn take_out(config: &mut Value, error: &ParseError) -> String {
     format!("{} is invalid. Use {description}", shown(&found.unwrap_or_default()))
 }
 
-/// Removes the field at `pointer`. A list item is replaced by `placeholder`, so that later items keep their indexes.
+/// Removes the field at `pointer`. A list item is replaced by `placeholder`, so that later items
+/// keep their indexes.
 fn remove(config: &mut Value, pointer: &str, placeholder: Value) {
     let Some((parent, name)) = pointer.rsplit_once('/') else { return };
     if let Some(Value::Object(fields)) = config.pointer_mut(parent) {
@@ -128,9 +130,9 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// Whether the error `later` may only result from removing the invalid field that `earlier` reports.
-/// Removing a mistyped `client.header` leaves a `client` without a name, and removing a mistyped `rules[0]`
-/// leaves a rule without a `client`.
+/// Whether the error `later` may only result from removing the invalid field that `earlier`
+/// reports. Removing a mistyped `client.header` leaves a `client` without a name, and removing a
+/// mistyped `rules[0]` leaves a rule without a `client`.
 pub(super) fn follows_from(later: &ConfigError, earlier: &ConfigError) -> bool {
     contains(&earlier.path, &later.path) || contains(&later.path, &earlier.path)
 }

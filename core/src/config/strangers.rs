@@ -11,15 +11,16 @@ impl Rule {
     }
 
     fn strangers(&self, client: &str) -> Option<Strangers> {
-        // Exempt the keys of customer sessions (`one_at_a_time`) from the cap on unauthenticated senders'
-        // keys, so that a flood of requests cannot evict a session's key.
+        // Exempt the keys of customer sessions (`one_at_a_time`) from the cap on unauthenticated
+        // senders' keys, so that a flood of requests cannot evict a session's key.
         if self.key.is_session {
             return None;
         }
 
         let are_events = self.is_for_events();
         let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
-        // A webhook's client header is no authentication: senders name their account in it, and anyone can set it.
+        // A webhook's client header is no authentication: senders name their account in it, and
+        // anyone can set it.
         let is_named_by_sender = are_events && matches!(self.client.name, ClientName::Header(_));
 
         let name_without_realm = match &self.client.realm {

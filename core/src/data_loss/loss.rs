@@ -20,14 +20,16 @@ pub struct Loss {
     pub from_us: u64,
     /// The end of the period of data loss: when the loss was noticed.
     pub until_us: u64,
-    /// The affected namespaces, if the data loss was reported only by gateways that are restricted to them. Such
-    /// gateways must not be able to suspend requests in other namespaces.
+    /// The affected namespaces, if the data loss was reported only by gateways that are restricted
+    /// to them. Such gateways must not be able to suspend requests in other namespaces.
     pub only: Option<BTreeSet<String>>,
-    /// Whether restoring a backup has shortened the period of data loss. Gateways may still report the longer one.
+    /// Whether restoring a backup has shortened the period of data loss. Gateways may still report
+    /// the longer one.
     pub is_restored: bool,
     /// Whether an operator has acknowledged the data loss.
     pub acknowledged: bool,
-    /// Whether the store has evicted some keys of this period. `cause` then has a value that older servers know.
+    /// Whether the store has evicted some keys of this period. `cause` then has a value that older
+    /// servers know.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_eviction: bool,
 }

@@ -1,7 +1,7 @@
 //! Whether a store still has what was written to it.
 //!
-//! Servers write the time into the store's [`StoreStamp`] every second, and they and their gateways remember
-//! it. A store that does not know a time that was [seen](SeenStamp) in it has lost data.
+//! Servers write the time into the store's [`StoreStamp`] every second, and they and their gateways
+//! remember it. A store that does not know a time that was [seen](SeenStamp) in it has lost data.
 
 mod loss;
 mod moving;

@@ -5,8 +5,8 @@ use crate::record::key_standing::Standing;
 use crate::record::{Past, Record, State};
 use crate::transition::order::rearrange;
 
-/// Whether a key or an order ran again after the store lost its record, and both the execution in the `backup`
-/// and the new one may have had an effect.
+/// Whether a key or an order ran again after the store lost its record, and both the execution in
+/// the `backup` and the new one may have had an effect.
 #[must_use]
 pub fn ran_twice(backup: &Record, present: &Record) -> bool {
     let is_lost = |old: &&Record| !present.tries().any(|tried| is_same_try(old, tried));
@@ -15,8 +15,8 @@ pub fn ran_twice(backup: &Record, present: &Record) -> bool {
         && !present.tries().filter(is_new).all(did_nothing)
 }
 
-/// The record that a restore writes instead of `present`, or `None` to keep `present`. For an order, it merges
-/// the payment attempts of both records.
+/// The record that a restore writes instead of `present`, or `None` to keep `present`. For an
+/// order, it merges the payment attempts of both records.
 #[must_use]
 pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
     if !backup.is_order() || !present.is_order() {
@@ -39,14 +39,16 @@ pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
         }
     })?;
 
-    // Raise the order's revision, to reject an operator's decision that is based on its state before the restore.
+    // Raise the order's revision, to reject an operator's decision that is based on its state
+    // before the restore.
     order.revision = order.revision.saturating_add(1);
     has_changed.then_some(order)
 }
 
-/// Whether both records describe the same use of a key, including its retries. `created_at` alone is not
-/// enough, because it changes when a running execution restores its record. Suspected duplicates in `history`
-/// are ignored: a server that finds a data loss adds them to a record that they did not come from.
+/// Whether both records describe the same use of a key, including its retries. `created_at` alone
+/// is not enough, because it changes when a running execution restores its record. Suspected
+/// duplicates in `history` are ignored: a server that finds a data loss adds them to a record that
+/// they did not come from.
 fn is_same_try(backup: &Record, present: &Record) -> bool {
     let is_earlier_attempt = |past: &Past| past.fence == backup.fence && !past.suspected;
     (backup.created_at == present.created_at && backup.try_key() == present.try_key())
@@ -54,8 +56,8 @@ fn is_same_try(backup: &Record, present: &Record) -> bool {
         || present.history.iter().any(is_earlier_attempt)
 }
 
-/// Whether the backup's record of one payment attempt for an order should replace the store's. A success is
-/// undone only if the service has said that the payment has failed after all.
+/// Whether the backup's record of one payment attempt for an order should replace the store's. A
+/// success is undone only if the service has said that the payment has failed after all.
 fn knows_more(backup: &Record, present: &Record) -> bool {
     if backup.is_reopened() || present.is_reopened() {
         return !present.is_reopened() && backup.fence >= present.fence;
@@ -66,8 +68,8 @@ fn knows_more(backup: &Record, present: &Record) -> bool {
     (backup.has_stored_success() || !is_later_decision) && replaces(backup, present)
 }
 
-/// Whether a backup's record of a key replaces the `present` one in the store. A record that already has a
-/// result is only replaced by a success.
+/// Whether a backup's record of a key replaces the `present` one in the store. A record that
+/// already has a result is only replaced by a success.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
     if backup.has_stored_success() && Standing::of(present) == Standing::Declined {
@@ -79,8 +81,8 @@ pub fn replaces(backup: &Record, present: &Record) -> bool {
 
     let is_later = backup.changed_at > present.changed_at && !overlooks_attempt(backup, present);
     let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
-    // The backup has this attempt's result. The store's record (`present`) may still have a later change time, if
-    // a retry found it in progress and updated it.
+    // The backup has this attempt's result. The store's record (`present`) may still have a later
+    // change time, if a retry found it in progress and updated it.
     let is_its_outcome = backup.fence == present.fence && !backup.unresolved();
     present.unresolved() && (is_later || is_lost || is_its_outcome)
 }

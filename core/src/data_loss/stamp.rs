@@ -11,15 +11,16 @@ use crate::wire::state_v1;
 /// How often servers write the time into the store to detect data loss, in µs.
 pub const INTERVAL_US: u64 = 1_000_000;
 
-/// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects far less.
+/// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects
+/// far less.
 pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
 
-/// After the store's clock jumps by over an hour, servers trust it again once it has been steady for six
-/// hours. That gives operators time to correct it.
+/// After the store's clock jumps by over an hour, servers trust it again once it has been steady
+/// for six hours. That gives operators time to correct it.
 pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
 
-/// How many recent intervals between writes of the stamp are kept. Together they span more time than passes between an
-/// idle gateway's calls.
+/// How many recent intervals between writes of the stamp are kept. Together they span more time
+/// than passes between an idle gateway's calls.
 pub(super) const RECENT_GAPS: usize = 16;
 
 /// How many older, long intervals between writes of the stamp are kept, so that a gateway that was
@@ -27,17 +28,19 @@ pub(super) const RECENT_GAPS: usize = 16;
 pub(super) const LONG_GAPS: usize = 8;
 const LONG_GAP_US: u64 = 5 * INTERVAL_US;
 
-/// What a server or a gateway remembers of a [`StoreStamp`] to detect data loss: its id and its time.
+/// What a server or a gateway remembers of a [`StoreStamp`] to detect data loss: its id and its
+/// time.
 pub type SeenStamp = state_v1::Sighting;
 
-/// For the address of each node of a store: the node's count of the keys that it has deleted to free memory.
+/// For the address of each node of a store: the node's count of the keys that it has deleted to
+/// free memory.
 pub type Evictions = BTreeMap<String, u64>;
 
 /// How many nodes' counts are kept. A failover can bring any number of addresses.
 const NODES_MAX: usize = 64;
 
-/// The *stamp*: an entry with the store's id and a time, which servers keep updating to detect data loss.
-/// Times are µs of the store's clock.
+/// The *stamp*: an entry with the store's id and a time, which servers keep updating to detect data
+/// loss. Times are µs of the store's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreStamp {
     /// The store's random id. A copy of the store has the same id.
@@ -46,27 +49,32 @@ pub struct StoreStamp {
     pub born_us: u64,
     /// When a server last wrote a stamp to the store. This value never decreases.
     pub at_us: u64,
-    /// Intervals between consecutive writes of the stamp. If a server or gateway saw a stamp with a time inside
-    /// an interval, the store has lost that write. This proves data loss even after later writes.
+    /// Intervals between consecutive writes of the stamp. If a server or gateway saw a stamp with a
+    /// time inside an interval, the store has lost that write. This proves data loss even after
+    /// later writes.
     pub(super) gaps: Vec<(u64, u64)>,
     /// The store's latest data loss.
     pub loss: Option<Loss>,
     /// Whether copying another store's data into this store has begun, but not finished.
     pub incomplete: bool,
-    /// The store to which this one's data has moved. `incomplete` is set too, so that versions up to 0.6.0 refuse it.
+    /// The store to which this one's data has moved. `incomplete` is set too, so that versions up
+    /// to 0.6.0 refuse it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
-    /// Admin tokens created before this time are distrusted, because the store may have lost their revocation.
+    /// Admin tokens created before this time are distrusted, because the store may have lost their
+    /// revocation.
     #[serde(default)]
     pub doubts_tokens_before_us: u64,
-    /// The store's clock when the stamp was last written. Only set if the clock has gone back to before `at_us`.
+    /// The store's clock when the stamp was last written. Only set if the clock has gone back to
+    /// before `at_us`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) clock_us: Option<u64>,
-    /// How much longer the store's clock must be steady after a large jump before servers trust it. A server that
-    /// starts resumes this countdown.
+    /// How much longer the store's clock must be steady after a large jump before servers trust it.
+    /// A server that starts resumes this countdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_doubt_left_us: Option<u64>,
-    /// The evictions that servers have seen, so that a restart hides none. Older servers drop this field.
+    /// The evictions that servers have seen, so that a restart hides none. Older servers drop this
+    /// field.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) evictions: Evictions,
 }
@@ -103,8 +111,8 @@ impl StoreStamp {
         self.clock_us.unwrap_or(self.at_us)
     }
 
-    /// For how long a server that starts at `now` distrusts the store's clock, in µs. The server cannot distinguish
-    /// a long downtime of all servers from a clock jump.
+    /// For how long a server that starts at `now` distrusts the store's clock, in µs. The server
+    /// cannot distinguish a long downtime of all servers from a clock jump.
     #[must_use]
     pub fn clock_doubt_at_start_us(&self, now: StoreTime) -> Option<u64> {
         if now.0.abs_diff(self.written_at_us()) > LARGE_JUMP_US {
@@ -133,8 +141,8 @@ impl StoreStamp {
         self.gaps.extend(long.take(LONG_GAPS));
     }
 
-    /// Returns a data loss if the store has no trace of a stamp that was `seen` in it earlier. `self` must have
-    /// been read from the store after `seen`.
+    /// Returns a data loss if the store has no trace of a stamp that was `seen` in it earlier.
+    /// `self` must have been read from the store after `seen`.
     #[must_use]
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
         if seen.store != self.id {
@@ -151,7 +159,8 @@ impl StoreStamp {
         Some(Loss::new(seen.store, Cause::Older, from_us, seen.at_us))
     }
 
-    /// The loss that `seen` proves, unless it is recorded already. With `only_namespace`, the loss affects no other.
+    /// The loss that `seen` proves, unless it is recorded already. With `only_namespace`, the loss
+    /// affects no other.
     #[must_use]
     pub fn unrecorded_loss(&self, seen: &SeenStamp, only_namespace: Option<&str>) -> Option<Loss> {
         let mut loss = self.lacks(seen)?;
@@ -176,7 +185,8 @@ impl StoreStamp {
     /// Records a data loss, unless it is already known. Merges it with any unacknowledged loss.
     pub fn record(&mut self, mut found: Loss, now: StoreTime) {
         if found.only.is_some() {
-            // End the reported data loss at `now` at the latest. A time in the future would hide later losses.
+            // End the reported data loss at `now` at the latest. A time in the future would hide
+            // later losses.
             found.until_us = found.until_us.min(now.0);
         }
         if self.knows(&found) {
@@ -184,7 +194,8 @@ impl StoreStamp {
         }
 
         if found.cause == Cause::Empty && found.only.is_none() {
-            // Give the emptied store its old id back, so that a restored backup is recognised as the same store.
+            // Give the emptied store its old id back, so that a restored backup is recognised as
+            // the same store.
             self.id = found.store;
             self.born_us = found.from_us;
         }
@@ -198,9 +209,11 @@ impl StoreStamp {
         self.advance(now);
     }
 
-    /// Records a loss if a node has evicted keys. `last` has the counts that this server has compared before.
+    /// Records a loss if a node has evicted keys. `last` has the counts that this server has
+    /// compared before.
     ///
-    /// A node's first count proves nothing, because it may be older than our keys. A count can also be reset.
+    /// A node's first count proves nothing, because it may be older than our keys. A count can also
+    /// be reset.
     pub fn compare_evictions(
         &mut self,
         counts: &Evictions,
@@ -227,9 +240,10 @@ impl StoreStamp {
         }
     }
 
-    /// Records a data loss that a gateway or a backup proves. If the loss is new, admin tokens are distrusted,
-    /// because no server remembers which were revoked. A loss from a gateway that is restricted to some namespaces
-    /// leaves the tokens trusted: that gateway must not be able to lock operators out.
+    /// Records a data loss that a gateway or a backup proves. If the loss is new, admin tokens are
+    /// distrusted, because no server remembers which were revoked. A loss from a gateway that is
+    /// restricted to some namespaces leaves the tokens trusted: that gateway must not be able to
+    /// lock operators out.
     pub fn record_unwitnessed(&mut self, found: Loss, now: StoreTime) {
         if found.only.is_none() && !self.knows(&found) {
             self.doubts_tokens_before_us =
@@ -238,7 +252,8 @@ impl StoreStamp {
         self.record(found, now);
     }
 
-    /// Whether `backup` was taken from this store, or possibly from an earlier store that this store has replaced.
+    /// Whether `backup` was taken from this store, or possibly from an earlier store that this
+    /// store has replaced.
     #[must_use]
     pub fn follows(&self, backup: &Self) -> bool {
         if self.id == backup.id {
@@ -250,7 +265,8 @@ impl StoreStamp {
         }
     }
 
-    /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was restored.
+    /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was
+    /// restored.
     pub fn restored(&mut self, at_us: u64) {
         if let Some(loss) = &mut self.loss
             && (loss.from_us..loss.until_us).contains(&at_us)
@@ -261,7 +277,8 @@ impl StoreStamp {
         }
     }
 
-    /// Marks the data loss as acknowledged, unless it has grown beyond the `until_us` that the operator saw.
+    /// Marks the data loss as acknowledged, unless it has grown beyond the `until_us` that the
+    /// operator saw.
     pub fn acknowledge(&mut self, until_us: u64) {
         if let Some(loss) = &mut self.loss
             && loss.until_us <= until_us
@@ -270,8 +287,8 @@ impl StoreStamp {
         }
     }
 
-    /// Trusts admin tokens again after a data loss, because an operator has confirmed those created before
-    /// `before_us`. Does nothing if newer tokens are distrusted too.
+    /// Trusts admin tokens again after a data loss, because an operator has confirmed those created
+    /// before `before_us`. Does nothing if newer tokens are distrusted too.
     pub const fn confirm_tokens(&mut self, before_us: u64) {
         if self.doubts_tokens_before_us <= before_us {
             self.doubts_tokens_before_us = 0;

@@ -24,8 +24,8 @@ impl Trace {
 
         let later_executions = record.history.iter().filter(|past| past.fence > fence).count();
         if later_executions == HISTORY_MAX {
-            // The record's bounded history is full of later executions, so `execution` may have been evicted
-            // from it. That is no data loss.
+            // The record's bounded history is full of later executions, so `execution` may have
+            // been evicted from it. That is no data loss.
             return Self::Kept;
         }
         if record.tries().any(|tried| tried.knows(execution)) {
@@ -36,9 +36,9 @@ impl Trace {
     }
 }
 
-/// Adds an execution that the store lost, and that was then [repeated](Trace::Repeated), to its key's record.
-/// So it counts as one suspected duplicate, even if several servers find it or its outcome arrives late.
-/// Returns the increments for the statistics.
+/// Adds an execution that the store lost, and that was then [repeated](Trace::Repeated), to its
+/// key's record. So it counts as one suspected duplicate, even if several servers find it or its
+/// outcome arrives late. Returns the increments for the statistics.
 pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Counts {
     if record.attempts.get(fence).is_none() {
         let lost = Attempt::unreported(fence, 0, StoreTime(fence.0));

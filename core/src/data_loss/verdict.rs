@@ -1,4 +1,5 @@
-//! Whether a store is the one that we expect. `serve`, `init` and the commands all ask here, before they write.
+//! Whether a store is the one that we expect. `serve`, `init` and the commands all ask here, before
+//! they write.
 
 use super::{Loss, SeenStamp, StoreStamp};
 
@@ -16,14 +17,16 @@ pub struct Found {
 pub struct Expected {
     /// Its id when `latchkey init` prepared it.
     pub id: u64,
-    /// The last stamp that we saw in it. That has another id if the store was replaced under a running server.
+    /// The last stamp that we saw in it. That has another id if the store was replaced under a
+    /// running server.
     pub seen: Option<SeenStamp>,
 }
 
 /// How a store compares with the expected one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It has all that we know of. So has a fresh copy: only the address tells it from its original.
+    /// It has all that we know of. So has a fresh copy: only the address tells it from its
+    /// original.
     Same,
     /// It is missing or empty.
     New,
@@ -35,7 +38,8 @@ pub enum Verdict {
     Moved(String),
 }
 
-/// Judges a store. Read `expected` first, because a running server writes a newer stamp every second.
+/// Judges a store. Read `expected` first, because a running server writes a newer stamp every
+/// second.
 #[must_use]
 pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
     let Some(stamp) = &found.stamp else {
@@ -61,8 +65,8 @@ pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
 }
 
 impl SeenStamp {
-    /// Whether this store can be a fresh start in place of `other`. Two stores that were used side by side belong to
-    /// different installations.
+    /// Whether this store can be a fresh start in place of `other`. Two stores that were used side
+    /// by side belong to different installations.
     #[must_use]
     pub const fn began_after(&self, other: &Self) -> bool {
         self.born_us > other.at_us
@@ -70,7 +74,8 @@ impl SeenStamp {
 }
 
 impl Found {
-    /// The loss that a server would record at its start, or else the one that nobody has acknowledged.
+    /// The loss that a server would record at its start, or else the one that nobody has
+    /// acknowledged.
     #[must_use]
     pub fn loss(&self, expected: Option<&Expected>) -> Option<Loss> {
         let stamp = self.stamp.as_ref()?;

@@ -2,8 +2,8 @@
 
 use latchkey_basics::sort::sort;
 
-/// The values of the cookie `name` in these lines of `Cookie`, sorted and each once. A browser sends several if
-/// they were set for different paths or domains.
+/// The values of the cookie `name` in these lines of `Cookie`, sorted and each once. A browser
+/// sends several if they were set for different paths or domains.
 pub(crate) fn cookie_values<'a>(
     lines: impl Iterator<Item = &'a [u8]>,
     name: &str,

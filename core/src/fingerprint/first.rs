@@ -1,4 +1,5 @@
-//! Computes fingerprints of large bodies and JSON as the first release did, so that its stored keys still match.
+//! Computes fingerprints of large bodies and JSON as the first release did, so that its stored keys
+//! still match.
 
 use super::{Candidate, Framed, VERSION_JSON, VERSION_LARGE, VERSION_RAW, json};
 
@@ -13,8 +14,8 @@ const fn first_version(present: u32) -> Option<u32> {
 }
 
 impl Candidate {
-    /// Whether `stored` is in the fingerprint format of Latchkey's first release that this fingerprint's format has
-    /// replaced. The two may then differ even for the same request.
+    /// Whether `stored` is in the fingerprint format of Latchkey's first release that this
+    /// fingerprint's format has replaced. The two may then differ even for the same request.
     pub(crate) fn has_replaced(&self, stored: &Self) -> bool {
         let is_older = first_version(self.fingerprint.version) == Some(stored.fingerprint.version);
         is_older && stored.recipe == 0 && self.recipe != 0
@@ -28,7 +29,8 @@ impl Framed {
         first_version(self.version).is_some()
     }
 
-    /// The fingerprint's hash input for this request and its `body`, in the format of Latchkey's first release.
+    /// The fingerprint's hash input for this request and its `body`, in the format of Latchkey's
+    /// first release.
     #[must_use]
     pub fn as_at_first(&self, body: &[u8]) -> Option<Self> {
         let version = first_version(self.version)?;

@@ -1,4 +1,5 @@
-//! Normalizes bodies: removes what differs between two encodings of the same content, such as a multipart boundary.
+//! Normalizes bodies: removes what differs between two encodings of the same content, such as a
+//! multipart boundary.
 
 use super::json::media_type;
 use super::query::{decoded, field_names};
@@ -82,7 +83,8 @@ fn form(body: &[u8], excluded: &[String]) -> Option<Vec<u8>> {
     fields
         .retain(|(name, _)| !excluded.iter().any(|excluded_name| excluded_name.as_bytes() == name));
 
-    // Do not sort if a name has `[]`: in `items[][id]=1&items[][count]=2`, the order says which fields belong together.
+    // Do not sort if a name has `[]`: in `items[][id]=1&items[][count]=2`, the order says which
+    // fields belong together.
     let has_list = fields.iter().any(|(name, _)| name.windows(2).any(|pair| pair == b"[]"));
     if !has_list {
         fields.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -129,7 +131,8 @@ fn upload_type(content_type: &[u8], body: &[u8]) -> Option<(String, String)> {
         return None;
     }
 
-    // Headers cannot contain NUL, so this never collides with the content type of a request that is hashed raw.
+    // Headers cannot contain NUL, so this never collides with the content type of a request that is
+    // hashed raw.
     let without_boundary = format!("{before}\0{after}");
     let delimiter = format!("--{}", boundary.trim_ascii().trim_matches('"'));
     Some((without_boundary, delimiter))

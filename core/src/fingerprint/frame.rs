@@ -10,7 +10,8 @@ use super::{
     VERSION_JSON, VERSION_LARGE, VERSION_RAW, VERSION_VALUES, cookie_values, query,
 };
 
-/// The hash input for a request's fingerprint. The host is left out, and added when the digest is computed.
+/// The hash input for a request's fingerprint. The host is left out, and added when the digest is
+/// computed.
 #[derive(Clone, Debug)]
 pub struct Framed {
     pub(super) version: u32,
@@ -45,8 +46,9 @@ impl Framed {
         RequestDigest { version: self.version, digest: hash.finalize().into() }
     }
 
-    /// Drops the body from the fingerprint's hash input, to save memory. What remains is only good for
-    /// [`Self::as_at_first`], which rebuilds the hash input in the format of Latchkey's first release.
+    /// Drops the body from the fingerprint's hash input, to save memory. What remains is only good
+    /// for [`Self::as_at_first`], which rebuilds the hash input in the format of Latchkey's first
+    /// release.
     pub fn drop_body(&mut self) {
         self.bytes.truncate(self.body_at);
         self.bytes.shrink_to_fit();
@@ -63,8 +65,8 @@ impl Recipe {
     /// Hashes the parts of `request` that these fingerprint settings compare.
     ///
     /// Under [`BodyMode::Json`] a body is hashed raw if it is no plain JSON, has a content coding,
-    /// or is too large, too deep or has too many values. Its fingerprint then has a raw-body format version, so
-    /// it only equals the same bytes, and never a body that was read as JSON.
+    /// or is too large, too deep or has too many values. Its fingerprint then has a raw-body format
+    /// version, so it only equals the same bytes, and never a body that was read as JSON.
     #[must_use]
     pub fn digest(&self, request: &Parts<'_>) -> RequestDigest {
         let body = self.hashed_body(request);

@@ -1,4 +1,5 @@
-//! Computes the fingerprint by which requests are compared, and the derived key that the upstream gets.
+//! Computes the fingerprint by which requests are compared, and the derived key that the upstream
+//! gets.
 //!
 //! A fingerprint is SHA-256 over a version byte and the length-framed parts of a request, then HMAC
 //! with the deployment's secret. So people who can read the store cannot confirm a guess at a short
@@ -35,20 +36,23 @@ use subtle::ConstantTimeEq;
 /// a new number.
 const VERSION_RAW: u32 = 1;
 
-/// The version of a fingerprint with the body's JSON value in it. Version 2 was the first release's way to hash JSON.
+/// The version of a fingerprint with the body's JSON value in it. Version 2 was the first release's
+/// way to hash JSON.
 const VERSION_JSON: u32 = 3;
 
 /// The version of a fingerprint with the BLAKE3 digest of a large body in it.
 const VERSION_LARGE: u32 = 4;
 
-/// The fingerprint format version for JSON bodies whose numbers are compared by value, so `1.0` equals `1`.
+/// The fingerprint format version for JSON bodies whose numbers are compared by value, so `1.0`
+/// equals `1`.
 const VERSION_VALUES: u32 = 5;
 
-/// The fingerprint format version under [`BodyMode::Ignore`], where all requests have the same fingerprint.
+/// The fingerprint format version under [`BodyMode::Ignore`], where all requests have the same
+/// fingerprint.
 const VERSION_IGNORE: u32 = 6;
 
-/// From this size on, the bytes of a body are hashed with BLAKE3. In WebAssembly it is four times as fast
-/// as SHA-256.
+/// From this size on, the bytes of a body are hashed with BLAKE3. In WebAssembly it is four times
+/// as fast as SHA-256.
 const LARGE_BYTES: usize = 4096;
 
 /// Shows whether two requests are the same.
@@ -73,14 +77,16 @@ impl PartialEq for Fingerprint {
 
 impl Eq for Fingerprint {}
 
-/// A request's fingerprint, and the upstream's idempotency key that is derived with the same secret.
+/// A request's fingerprint, and the upstream's idempotency key that is derived with the same
+/// secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// The request's fingerprint.
     pub fingerprint: Fingerprint,
     /// What every execution of the key sends to the upstream as `Idempotency-Key`.
     pub derived_key: String,
-    /// The [`Recipe::checksum`] of the fingerprint's settings, or 0 if an older version made the fingerprint.
+    /// The [`Recipe::checksum`] of the fingerprint's settings, or 0 if an older version made the
+    /// fingerprint.
     pub recipe: u32,
 }
 
@@ -88,7 +94,8 @@ impl Candidate {
     /// Whether both fingerprints belong to the same key, and were made with the same secret and
     /// settings (recipe). An unknown recipe matches any.
     pub(crate) fn is_comparable(&self, other: &Self) -> bool {
-        // Also compare the upstream keys derived from the secrets, to detect different secrets with one id.
+        // Also compare the upstream keys derived from the secrets, to detect different secrets with
+        // one id.
         self.fingerprint.secret == other.fingerprint.secret
             && self.derived_key == other.derived_key
             && (self.recipe == other.recipe || self.recipe == 0 || other.recipe == 0)

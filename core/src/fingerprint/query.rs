@@ -26,7 +26,8 @@ pub(super) fn field_names(paths: &[String]) -> Vec<String> {
     paths.iter().cloned().chain(nested).collect()
 }
 
-/// `a[b][c]` for `a.b.c`, as Rails, PHP and Stripe write nested fields. `None` if `path` has no dot.
+/// `a[b][c]` for `a.b.c`, as Rails, PHP and Stripe write nested fields. `None` if `path` has no
+/// dot.
 pub(crate) fn in_brackets(path: &str) -> Option<String> {
     let (first, rest) = path.split_once('.')?;
     Some(format!("{first}[{}]", rest.replace('.', "][")))

@@ -105,9 +105,9 @@ impl Recipe {
                 self.with_dotted_names(DottedNames { are_excluded, is_in_checksum: false });
             variants.splice(..0, [current, as_in_0_5]);
         } else {
-            // Also fingerprint with dotted JSON member names excluded, because the key's first request may have had
-            // one. Otherwise no settings checksum would match the stored one, and a reused key would look like a rule
-            // change.
+            // Also fingerprint with dotted JSON member names excluded, because the key's first
+            // request may have had one. Otherwise no settings checksum would match the stored one,
+            // and a reused key would look like a rule change.
             variants.push(current);
         }
         variants

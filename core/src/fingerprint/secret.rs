@@ -61,8 +61,9 @@ impl Secret {
         self.keyed(b"fingerprint", &digest.digest)
     }
 
-    /// The upstream's idempotency key: a version 8 UUID (RFC 9562 §5.8) derived from the stored key's `identity`.
-    /// It is the same for every execution of a key, providers accept its format, and outsiders cannot guess it.
+    /// The upstream's idempotency key: a version 8 UUID (RFC 9562 §5.8) derived from the stored
+    /// key's `identity`. It is the same for every execution of a key, providers accept its format,
+    /// and outsiders cannot guess it.
     #[must_use]
     pub fn derived_key(&self, identity: &Identity) -> String {
         uuid(self.keyed(b"derived key", &identity.0))
@@ -75,7 +76,8 @@ impl Secret {
         format!("hidden-{}", hex::encode(digest.get(..12).unwrap_or_default()))
     }
 
-    /// A keyed digest that is never 0. It costs far less than HMAC, so the filter can afford one for each cookie.
+    /// A keyed digest that is never 0. It costs far less than HMAC, so the filter can afford one
+    /// for each cookie.
     pub(crate) fn short_digest(&self, text: &[u8]) -> u64 {
         self.short.hash(text).max(1)
     }
@@ -86,7 +88,8 @@ impl Secret {
         self.keyed(b"signature", text.as_bytes())
     }
 
-    /// Derives the key that encrypts a stored response from this secret and the byte strings in `parts`.
+    /// Derives the key that encrypts a stored response from this secret and the byte strings in
+    /// `parts`.
     pub(crate) fn outcome_key(&self, parts: [&[u8]; 6]) -> [u8; 32] {
         self.keyed(b"outcome", &framed_digest(parts))
     }

@@ -1,6 +1,8 @@
-//! A condition on a request or a response: the values that its headers, body fields and other parts must all match.
+//! A condition on a request or a response: the values that its headers, body fields and other parts
+//! must all match.
 //!
-//! Values are compared as text, because headers, queries and forms have no types. So `7` fits `"7"`.
+//! Values are compared as text, because headers, queries and forms have no types. So `7` fits
+//! `"7"`.
 
 use memchr::memmem;
 use serde_json::Value;
@@ -36,7 +38,8 @@ impl From<String> for Mistake {
 pub struct Condition {
     /// The HTTP statuses that the condition accepts in a response. Empty if it names none.
     pub statuses: Vec<u16>,
-    /// The message's parts to test, such as headers or body fields. Each must have one of its accepted values.
+    /// The message's parts to test, such as headers or body fields. Each must have one of its
+    /// accepted values.
     pub parts: Vec<(Part, Vec<Choice>)>,
 }
 
@@ -51,7 +54,8 @@ pub enum Choice {
     Prefix(String),
     /// Matches any text that has this text in it, and any list with such a text.
     Contains(String),
-    /// Whether the tested header, field or parameter must be present or absent. Null and `[]` count as absent.
+    /// Whether the tested header, field or parameter must be present or absent. Null and `[]` count
+    /// as absent.
     Present(bool),
 }
 
@@ -59,7 +63,8 @@ pub enum Choice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
     No,
-    /// It is unknown whether the body matches, because a tested field is ambiguous, or too deep to compare.
+    /// It is unknown whether the body matches, because a tested field is ambiguous, or too deep to
+    /// compare.
     Unreadable,
     Yes,
 }
@@ -157,7 +162,8 @@ impl Condition {
         })
     }
 
-    /// Whether a body matches the condition. `fields` are the body's values at `paths`, which include [`Self::fields`].
+    /// Whether a body matches the condition. `fields` are the body's values at `paths`, which
+    /// include [`Self::fields`].
     pub(crate) fn fits_body(&self, paths: &[&[String]], fields: &[Field]) -> Fit {
         let mut fit = Fit::Yes;
         for (part, choices) in &self.parts {
@@ -197,7 +203,8 @@ fn fit_of_field(field: Option<&Field>, choices: &[Choice]) -> Fit {
 /// Checks that a condition on a response may test `part`.
 fn check_part_of_response(part: &Part) -> Result<(), &'static str> {
     match part {
-        // Reject paths like `errors[0]`. Such a field would always be missing, so `present: false` would match.
+        // Reject paths like `errors[0]`. Such a field would always be missing, so `present: false`
+        // would match.
         Part::Field(path) if path.iter().any(|step| step.ends_with(']')) => Err(INVALID_PATH),
         Part::Header(_) | Part::Field(_) => Ok(()),
         Part::Cookie(_) | Part::Query(_) | Part::Path(_) | Part::Body => {

@@ -1,7 +1,9 @@
-//! The headers that the gateway adds to a service's response, so that no client misreads its status.
+//! The headers that the gateway adds to a service's response, so that no client misreads its
+//! status.
 //!
-//! A client reads a plain 402 as "declined", and pays with a new key. It reads a plain 200 as "paid". So a
-//! response gets a [`Hint`] whenever its status alone would misstate what the key's request has done.
+//! A client reads a plain 402 as "declined", and pays with a new key. It reads a plain 200 as
+//! "paid". So a response gets a [`Hint`] whenever its status alone would misstate what the key's
+//! request has done.
 
 use crate::http::classify::status::only_redirects;
 use crate::http::classify::{AddressCorrection, UpstreamResponse, Word};
@@ -23,8 +25,8 @@ pub struct Hint {
 }
 
 impl Hint {
-    /// The headers for "outcome unknown, retry", added to a service's refusal that Latchkey's server has not stored
-    /// yet. If the server never gets the refusal, the request may run again.
+    /// The headers for "outcome unknown, retry", added to a service's refusal that Latchkey's
+    /// server has not stored yet. If the server never gets the refusal, the request may run again.
     pub const UNSTORED_FAILURE: Self =
         Self { should_retry: true, standing: Standing::Unknown, is_pending: false };
 
@@ -48,8 +50,9 @@ impl Hint {
         Some(Self { should_retry: false, standing: key.standing, is_pending })
     }
 
-    /// The retry and outcome headers for a `response` that is not final. `None` if it asks the client to do something
-    /// first, such as to sign in or to wait: clients handle those responses, and the headers would override that.
+    /// The retry and outcome headers for a `response` that is not final. `None` if it asks the
+    /// client to do something first, such as to sign in or to wait: clients handle those responses,
+    /// and the headers would override that.
     #[must_use]
     pub fn for_failure(
         response: &UpstreamResponse<'_>,
@@ -63,19 +66,22 @@ impl Hint {
             || response.correction == Some(AddressCorrection::Transport);
 
         let should_retry = match (kind, on_ambiguous) {
-            // Latchkey's server will ask the service for the unknown outcome, and the client must retry to get it.
+            // Latchkey's server will ask the service for the unknown outcome, and the client must
+            // retry to get it.
             (FailKind::Ambiguous, OnAmbiguous::Ask) => true,
             (FailKind::Ambiguous, OnAmbiguous::Hold) => false,
             _ if asks_client_to_act && kind != FailKind::Ambiguous => return None,
-            // Advise a retry only for transient statuses: Envoy's 404 for a missing route, for example, would repeat.
+            // Advise a retry only for transient statuses: Envoy's 404 for a missing route, for
+            // example, would repeat.
             (FailKind::NeverSent, _) => libraries_retry(status),
             _ => !response.advice.forbids_retry(),
         };
         Some(Self { should_retry, standing, is_pending: false })
     }
 
-    /// The "outcome unknown" headers for a response that streams to its client before the gateway has classified it.
-    /// `None` unless a client could mistake the response for a decline or a success.
+    /// The "outcome unknown" headers for a response that streams to its client before the gateway
+    /// has classified it. `None` unless a client could mistake the response for a decline or a
+    /// success.
     #[must_use]
     pub fn for_stream(response: &UpstreamResponse<'_>) -> Option<Self> {
         let status = response.status?;
@@ -91,7 +97,8 @@ impl Hint {
         Some(Self { should_retry: false, standing: Standing::Unknown, is_pending: false })
     }
 
-    /// The retry and outcome headers to add to the response. They replace the service's headers of the same names.
+    /// The retry and outcome headers to add to the response. They replace the service's headers of
+    /// the same names.
     pub fn headers(self) -> impl Iterator<Item = (String, Vec<u8>)> {
         let key = KeyStanding {
             standing: self.standing,

@@ -1,4 +1,5 @@
-//! Decompresses what others have sent, up to a limit. A few bytes could otherwise fill the gateway's memory.
+//! Decompresses what others have sent, up to a limit. A few bytes could otherwise fill the
+//! gateway's memory.
 
 use std::io::Read;
 

@@ -1,4 +1,5 @@
-//! Reads HTTP messages, classifies responses, and writes Latchkey's own responses. None of this code needs a rule.
+//! Reads HTTP messages, classifies responses, and writes Latchkey's own responses. None of this
+//! code needs a rule.
 
 pub(crate) mod body_fields;
 pub mod classify;

@@ -1,8 +1,9 @@
-//! The table of Latchkey's own headers, in lower case. The filter never passes on a client's or a service's value for
-//! a header in this table, apart from the key. Headers that never leave Latchkey begin with `x-latchkey-`, and need no row.
+//! The table of Latchkey's own headers, in lower case. The filter never passes on a client's or a
+//! service's value for a header in this table, apart from the key. Headers that never leave
+//! Latchkey begin with `x-latchkey-`, and need no row.
 
-/// Defines a constant for each of Latchkey's headers, and [`is_ours`] for all of them, so that the check cannot
-/// miss a new header.
+/// Defines a constant for each of Latchkey's headers, and [`is_ours`] for all of them, so that the
+/// check cannot miss a new header.
 macro_rules! headers {
     ($($(#[$doc:meta])* $constant:ident = $name:literal,)*) => {
         $($(#[$doc])* pub const $constant: &str = $name;)*
@@ -16,7 +17,8 @@ macro_rules! headers {
 }
 
 headers! {
-    /// From a client: its idempotency key. To the upstream: the key that the gateway derives from the client's.
+    /// From a client: its idempotency key. To the upstream: the key that the gateway derives from
+    /// the client's.
     KEY = "idempotency-key",
     /// To the upstream: the derived key, if [`KEY`] has the client's own key or is left out.
     OPERATION = "idempotency-operation",
@@ -28,8 +30,8 @@ headers! {
     OUTCOME_HEADER = "idempotency-outcome",
     /// To a client: `true` on a replay.
     REPLAYED = "idempotent-replayed",
-    /// To a client: `unstored` if the response is not stored, or `bypassed` if the request skipped the duplicate
-    /// check.
+    /// To a client: `unstored` if the response is not stored, or `bypassed` if the request skipped
+    /// the duplicate check.
     STATUS = "idempotency-status",
     /// To a client: what its key's request has done so far, such as `succeeded`.
     STANDING_HEADER = "idempotency-key-standing",

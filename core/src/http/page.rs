@@ -2,10 +2,11 @@
 
 use super::problem::{Kind, Problem};
 
-/// Whether a browser will show the response in its window. `header` returns the value for a name in lower case.
+/// Whether a browser will show the response in its window. `header` returns the value for a name in
+/// lower case.
 ///
-/// Browsers send `Sec-Fetch-Mode` only to secure origins, and `Upgrade-Insecure-Requests` with every navigation.
-/// `Accept` does not tell, because Java's default asks for HTML too.
+/// Browsers send `Sec-Fetch-Mode` only to secure origins, and `Upgrade-Insecure-Requests` with
+/// every navigation. `Accept` does not tell, because Java's default asks for HTML too.
 #[must_use]
 pub fn is_navigation<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> bool {
     match header("sec-fetch-mode") {
@@ -21,8 +22,8 @@ pub const HEADERS: [(&str, &str); 3] = [
     ("x-content-type-options", "nosniff"),
 ];
 
-/// The HTML error page for `problem`. Its `detail` is for developers, so the page starts with text for
-/// customers.
+/// The HTML error page for `problem`. Its `detail` is for developers, so the page starts with text
+/// for customers.
 #[must_use]
 pub fn page(problem: &Problem) -> String {
     let CustomerText { heading, advice } = for_customers(problem);

@@ -25,7 +25,8 @@ const CREDENTIALS: [&str; 12] = [
     "sessiontoken",
 ];
 
-/// Name endings that mean a credential only in a header. In a body, `token` or `session_id` often names a checkout.
+/// Name endings that mean a credential only in a header. In a body, `token` or `session_id` often
+/// names a checkout.
 const CREDENTIAL_HEADERS: [&str; 4] = ["token", "jwt", "session", "sessionid"];
 
 /// Words in the names of tokens against forgery and bots.
@@ -40,7 +41,8 @@ pub enum Part {
     Cookie(String),
     /// A parameter of the query, by its name without escapes.
     Query(String),
-    /// The URL path parameter with this name in the rule's path pattern, such as `id` in `/carts/{id}`.
+    /// The URL path parameter with this name in the rule's path pattern, such as `id` in
+    /// `/carts/{id}`.
     Path(String),
     /// The body's field at this path.
     Field(Vec<String>),
@@ -55,8 +57,8 @@ impl Part {
         if let Self::Field(path) = self { Some(path) } else { None }
     }
 
-    /// Whether this request part, such as a cookie, may let somebody act as the client. Its value is then stored
-    /// only as a keyed digest.
+    /// Whether this request part, such as a cookie, may let somebody act as the client. Its value
+    /// is then stored only as a keyed digest.
     #[must_use]
     pub fn is_credential(&self) -> bool {
         match self {
@@ -69,7 +71,8 @@ impl Part {
     }
 }
 
-/// Whether `name` looks like a credential's name, be it in a header, the query, the path or the body.
+/// Whether `name` looks like a credential's name, be it in a header, the query, the path or the
+/// body.
 pub(crate) fn is_credential_name(name: &str) -> bool {
     ends_with_any(name, &CREDENTIALS)
 }
@@ -81,8 +84,8 @@ pub fn is_credential_header(name: &str) -> bool {
         || (ends_with_any(name, &CREDENTIAL_HEADERS) && !name.contains("idempoten"))
 }
 
-/// Whether the header `name` is a credential that stays the same between two clicks. Tokens against forgery and
-/// bots can change.
+/// Whether the header `name` is a credential that stays the same between two clicks. Tokens against
+/// forgery and bots can change.
 #[must_use]
 pub fn names_caller(name: &[u8]) -> bool {
     // This runs for each header of a request, so compare only the last two letters first.
@@ -115,7 +118,8 @@ pub(crate) fn is_header_name(name: &str) -> bool {
     name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
 }
 
-/// Checks that a configured name, such as a header's, has a valid length and is printable ASCII without spaces.
+/// Checks that a configured name, such as a header's, has a valid length and is printable ASCII
+/// without spaces.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     if name.is_empty() {
         Err("is empty".to_owned())
@@ -128,8 +132,8 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// Parses `KIND:NAME`, such as `header:x-id`. A bare `x-id` is an error here, because its meaning depends on
-/// which setting of the rule contains it.
+/// Parses `KIND:NAME`, such as `header:x-id`. A bare `x-id` is an error here, because its meaning
+/// depends on which setting of the rule contains it.
 impl FromStr for Part {
     type Err = String;
 
@@ -149,7 +153,8 @@ impl FromStr for Part {
             }
             "query" => Ok(Self::Query(name.to_owned())),
             "path" => Ok(Self::Path(name.to_owned())),
-            // A field can have such a name, but the user most likely wrote a JSON path or a JSON pointer.
+            // A field can have such a name, but the user most likely wrote a JSON path or a JSON
+            // pointer.
             "body" if name.starts_with("$.") || name.starts_with('/') || name.contains("].") => {
                 Err("write names and indexes with dots between them, such as `body:events.0.id`")
             }

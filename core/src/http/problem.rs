@@ -1,4 +1,5 @@
-//! The type, title and body of each error that clients get. The filter chooses the status and the detail.
+//! The type, title and body of each error that clients get. The filter chooses the status and the
+//! detail.
 //!
 //! Errors are problem details (RFC 9457). Clients check `type`. `detail` is for people.
 

@@ -30,24 +30,27 @@ macro_rules! shapes {
 /// What languages print for an object, or for a function that was not called.
 const OBJECTS: [Shape; 2] = shapes!["[object "..."]", "<function "...">"];
 
-/// The syntaxes of string templates. A key in one can have an unfilled variable or a unique value inside.
+/// The syntaxes of string templates. A key in one can have an unfilled variable or a unique value
+/// inside.
 const TEMPLATES: [Shape; 4] = shapes!["{{"..."}}", "${"..."}", "$("...")", "#{"..."}"];
 
-/// Substrings that show that a key's template holds a function call or a shell command, as in `$randomInt 1 9`,
-/// `ids[0]`, `openssl rand -hex 16` and `date +%s%3N`.
+/// Substrings that show that a key's template holds a function call or a shell command, as in
+/// `$randomInt 1 9`, `ids[0]`, `openssl rand -hex 16` and `date +%s%3N`.
 const CODE: [&str; 5] = ["$", "(", "[", " -", " +"];
 
-/// Functions that generate keys. The digit in their names must not make an unfilled template look like a value.
+/// Functions that generate keys. The digit in their names must not make an unfilled template look
+/// like a value.
 const GENERATORS: [&str; 4] = ["uuid4", "uuidv4", "uuid7", "uuidv7"];
 
 /// Typical endings of the name of a variable that holds a key, as in `{{orderId}}`.
 const NAME_ENDS: [&str; 7] = ["id", "key", "token", "nonce", "number", "reference", "timestamp"];
 
-/// The shortest `k` for which `k,k` counts as a repeated header. Shorter parts can be equal by chance, as in `7,7` for
-/// a customer and an order.
+/// The shortest `k` for which `k,k` counts as a repeated header. Shorter parts can be equal by
+/// chance, as in `7,7` for a customer and an order.
 const JOINED_MIN_BYTES: usize = 8;
 
-/// The placeholder that `key` matches, such as `undefined`. All operations of its client would share such a key.
+/// The placeholder that `key` matches, such as `undefined`. All operations of its client would
+/// share such a key.
 pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
     if let Some(word) = WORDS.into_iter().find(|word| key == *word) {
         return Some(word);
@@ -62,9 +65,9 @@ pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
 
 /// The template that `key` looks like, such as `{{...}}` for `{{order-17}}`.
 ///
-/// Such a key may be unique, so it is accepted. But its request never bypasses the duplicate check, even under
-/// a rule that fails open: 0.3.0 refused such keys, and an upgrade must not let a refused request run
-/// unchecked.
+/// Such a key may be unique, so it is accepted. But its request never bypasses the duplicate check,
+/// even under a rule that fails open: 0.3.0 refused such keys, and an upgrade must not let a
+/// refused request run unchecked.
 #[must_use]
 pub fn template(key: &str) -> Option<&'static str> {
     TEMPLATES.iter().find(|shape| inside(key, shape).is_some()).map(|shape| shape.shown)
@@ -77,7 +80,8 @@ fn inside<'k>(key: &'k str, shape: &Shape) -> Option<&'k str> {
     inner.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-').then_some(inner)
 }
 
-/// Whether the text inside a template is code such as `order.id`, and not a value such as `order-17`.
+/// Whether the text inside a template is code such as `order.id`, and not a value such as
+/// `order-17`.
 fn is_unfilled(inner: &str) -> bool {
     let name = inner.trim().to_ascii_lowercase().replace(['_', '.'], "");
     if CODE.iter().any(|code| name.contains(code))
@@ -89,14 +93,14 @@ fn is_unfilled(inner: &str) -> bool {
         return false;
     }
 
-    // Text in one case without `-` counts as a variable's name: random letters mix both cases, and most languages allow
-    // no `-` in a name.
+    // Text in one case without `-` counts as a variable's name: random letters mix both cases, and
+    // most languages allow no `-` in a name.
     let has_one_case = inner == inner.to_ascii_lowercase() || inner == inner.to_ascii_uppercase();
     NAME_ENDS.iter().any(|end| name.ends_with(end)) || (has_one_case && !name.contains('-'))
 }
 
-/// How many equal header lines were joined with commas into `value` (RFC 9110 §5.3). If a retry adds its header again,
-/// `k, k` must not run as a new key.
+/// How many equal header lines were joined with commas into `value` (RFC 9110 §5.3). If a retry
+/// adds its header again, `k, k` must not run as a new key.
 pub(super) fn joined_lines(value: &str) -> Option<usize> {
     let (first, rest) = value.split_once(',')?;
     let is_list = rest.starts_with(' ') || first.len() >= JOINED_MIN_BYTES;

@@ -1,8 +1,8 @@
 //! The storage name under which a key's record is kept.
 //!
-//! It is the SHA-256 of namespace, client, key and scope. If a rule builds its key from several request parts,
-//! all but the last count as the scope. An order's storage name is made of namespace, client and the order's
-//! digest.
+//! It is the SHA-256 of namespace, client, key and scope. If a rule builds its key from several
+//! request parts, all but the last count as the scope. An order's storage name is made of
+//! namespace, client and the order's digest.
 
 use sha2::{Digest, Sha256};
 
@@ -11,10 +11,9 @@ use crate::key::Key;
 
 /// The name of one client's key: SHA-256 over the length-framed namespace, client and raw key.
 ///
-/// The client is part of it, so that one client can never see another's response. Method, path
-/// and body are not: the same key on another request is a mistake to report, not a new
-/// operation, and they are in the fingerprint. A rule can make a key belong to one endpoint, as some
-/// APIs do.
+/// The client is part of it, so that one client can never see another's response. Method, path and
+/// body are not: the same key on another request is a mistake to report, not a new operation, and
+/// they are in the fingerprint. A rule can make a key belong to one endpoint, as some APIs do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity(pub [u8; 32]);
 

@@ -1,8 +1,10 @@
-//! The label index: for each label, a stored list (its *history*) of the keys that have had that label.
+//! The label index: for each label, a stored list (its *history*) of the keys that have had that
+//! label.
 //!
-//! All clients share a label's history until it is full. So a payment usually writes to one list, and a row of
-//! a payment provider's export can be compared with the keys of all clients. After that, each client gets its
-//! own history. So a thousand shops with an order 1001 do not hide each other's payments.
+//! All clients share a label's history until it is full. So a payment usually writes to one list,
+//! and a row of a payment provider's export can be compared with the keys of all clients. After
+//! that, each client gets its own history. So a thousand shops with an order 1001 do not hide each
+//! other's payments.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,20 +19,21 @@ use crate::time::StoreTime;
 pub struct LabelHistory {
     /// Up to [`KEYS_MAX`] keys that have had this label, oldest first.
     pub keys: Vec<LabelledKey>,
-    /// Set if the label has had more than [`KEYS_MAX`] keys: until when its list of keys must be retained for
-    /// the keys that did not fit, in µs.
+    /// Set if the label has had more than [`KEYS_MAX`] keys: until when its list of keys must be
+    /// retained for the keys that did not fit, in µs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overflows_until_us: Option<u64>,
     /// Whether all keys that did not fit into the label's list are unauthenticated ones, with
     /// `may_be_dropped`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overflows_by_strangers: bool,
-    /// Set if the label's shared list of keys is full: since when every key that does not fit goes to a
-    /// per-client list, in µs. That excludes unauthenticated keys, and keys from older servers, which drop this
-    /// field.
+    /// Set if the label's shared list of keys is full: since when every key that does not fit goes
+    /// to a per-client list, in µs. That excludes unauthenticated keys, and keys from older
+    /// servers, which drop this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients_complete_from_us: Option<u64>,
-    /// If the list of one client's keys with this label is full: the latest successful key that did not fit.
+    /// If the list of one client's keys with this label is full: the latest successful key that did
+    /// not fit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_success: Option<LabelledKey>,
     /// How many successful keys did not fit into the label's list of keys.
@@ -41,14 +44,16 @@ pub struct LabelHistory {
 /// The keys with one label, merged from the list for all clients and one client's own list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LabelGroup {
-    /// The keys with this label: those of the client being looked up, and those of other clients that fit
-    /// into the label's size-limited shared list.
+    /// The keys with this label: those of the client being looked up, and those of other clients
+    /// that fit into the label's size-limited shared list.
     pub keys: Vec<LabelledKey>,
-    /// Whether `keys` may lack some of this client's keys with the label, because stored lists are capped.
+    /// Whether `keys` may lack some of this client's keys with the label, because stored lists are
+    /// capped.
     pub lacks_own_keys: bool,
     /// Whether `keys` may lack other clients' keys with the label, because stored lists are capped.
     pub lacks_other_clients: bool,
-    /// A lower bound on how many of this client's successful keys did not fit into the label's list of keys.
+    /// A lower bound on how many of this client's successful keys did not fit into the label's list
+    /// of keys.
     pub successes_left_out: u64,
 }
 
@@ -57,7 +62,8 @@ const fn is_zero(count: &u64) -> bool {
 }
 
 impl LabelGroup {
-    /// Merges a label's `shared` list of keys with the client's `own`, which is empty unless `shared` is full.
+    /// Merges a label's `shared` list of keys with the client's `own`, which is empty unless
+    /// `shared` is full.
     #[must_use]
     pub fn new(mut shared: LabelHistory, own: &LabelHistory, now: StoreTime) -> Self {
         let lacks_other_clients = shared.overflows_until_us.is_some();
@@ -78,7 +84,8 @@ impl LabelGroup {
         }
     }
 
-    /// Adds the history under one of the names of `subject`. The keys of its client get the name that `subject` has.
+    /// Adds the history under one of the names of `subject`. The keys of its client get the name
+    /// that `subject` has.
     pub fn merge(&mut self, other: Self, subject: &Subject) {
         for mut key in other.keys {
             if subject.clients().any(|name| key.has_client(name)) {
@@ -101,16 +108,16 @@ impl LabelHistory {
     /// Adds `key` to its label's list of all clients' keys, unless the list has a newer state of
     /// that key. Returns whether the list has changed.
     ///
-    /// Keys that do not fit into a full list change it at most once a day. So a label that all payments share, such
-    /// as a shop's name, causes no write contention.
+    /// Keys that do not fit into a full list change it at most once a day. So a label that all
+    /// payments share, such as a shop's name, causes no write contention.
     pub fn add(&mut self, key: &LabelledKey) -> bool {
         if let Some(has_changed) = self.update(key) {
             return has_changed;
         }
 
         let is_full = self.overflows_until_us.is_some();
-        // Do not index this unauthenticated key again. Its claim would have indexed it, so its absence means that the
-        // key was evicted while this update was queued.
+        // Do not index this unauthenticated key again. Its claim would have indexed it, so its
+        // absence means that the key was evicted while this update was queued.
         if key.may_be_dropped && key.standing != Standing::Running && !is_full {
             return false;
         }
@@ -134,8 +141,9 @@ impl LabelHistory {
         is_extended || before != (self.overflows_by_strangers, self.clients_complete_from_us)
     }
 
-    /// The keys to copy to the label's per-client list after [`Self::add`]. Empty unless the label's list for
-    /// all clients is full. Includes the client's earlier keys, so that the per-client list outlives them all.
+    /// The keys to copy to the label's per-client list after [`Self::add`]. Empty unless the
+    /// label's list for all clients is full. Includes the client's earlier keys, so that the
+    /// per-client list outlives them all.
     #[must_use]
     pub fn for_client(&self, key: &LabelledKey) -> Vec<LabelledKey> {
         if self.overflows_until_us.is_none() || key.may_be_dropped {
@@ -146,9 +154,9 @@ impl LabelHistory {
         earlier.chain([key]).cloned().collect()
     }
 
-    /// Adds `key` to its label's per-client list of keys, and returns whether the list has
-    /// changed. A full list evicts a declined key if it has one. Otherwise it counts the successful keys that do
-    /// not fit, and keeps only the latest of them.
+    /// Adds `key` to its label's per-client list of keys, and returns whether the list has changed.
+    /// A full list evicts a declined key if it has one. Otherwise it counts the successful keys
+    /// that do not fit, and keeps only the latest of them.
     pub fn add_for_client(&mut self, key: &LabelledKey) -> bool {
         if let Some(has_changed) = self.update(key) {
             return has_changed;
@@ -184,15 +192,15 @@ impl LabelHistory {
         is_extended || is_new_success
     }
 
-    /// Whether there may be a double payment: `key` may have succeeded, and so may another key with the
-    /// same label, client and rule.
+    /// Whether there may be a double payment: `key` may have succeeded, and so may another key with
+    /// the same label, client and rule.
     #[must_use]
     pub fn may_have_second_success(&self, key: &LabelledKey) -> bool {
         if !matches!(key.standing, Standing::Succeeded | Standing::Unknown) {
             return false;
         }
-        // Ignore a key that did not fit into its label's list of keys: a label with that many keys does not
-        // identify one payment.
+        // Ignore a key that did not fit into its label's list of keys: a label with that many keys
+        // does not identify one payment.
         if !self.keys.iter().any(|listed| listed.identity == key.identity) {
             return false;
         }
@@ -205,8 +213,8 @@ impl LabelHistory {
         })
     }
 
-    /// Replaces the indexed state of `key` if `key` is newer, and returns whether it did. `None` if the
-    /// key is not in its label's list yet.
+    /// Replaces the indexed state of `key` if `key` is newer, and returns whether it did. `None` if
+    /// the key is not in its label's list yet.
     fn update(&mut self, key: &LabelledKey) -> Option<bool> {
         let known = self.keys.iter_mut().find(|known| known.identity == key.identity)?;
         let is_later = key.is_later_than(known);
@@ -216,8 +224,8 @@ impl LabelHistory {
         Some(is_later)
     }
 
-    /// Extends the retention of the label's list of keys to cover a key that did not fit. Returns whether the
-    /// list has changed.
+    /// Extends the retention of the label's list of keys to cover a key that did not fit. Returns
+    /// whether the list has changed.
     fn extend_retention(&mut self, key: &LabelledKey) -> bool {
         let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < key.until_us);
         if is_too_short {
@@ -226,10 +234,11 @@ impl LabelHistory {
         is_too_short
     }
 
-    /// Removes an evicted, unauthenticated key from its label's list of keys, unless the list has a newer
-    /// version of the key than `last_seen`. Returns whether the list has changed.
+    /// Removes an evicted, unauthenticated key from its label's list of keys, unless the list has a
+    /// newer version of the key than `last_seen`. Returns whether the list has changed.
     pub fn remove_dropped(&mut self, identity: Identity, last_seen: Seen) -> bool {
-        // Keep the key if its label's list of keys has overflowed: the list may have missed the key's success.
+        // Keep the key if its label's list of keys has overflowed: the list may have missed the
+        // key's success.
         if self.overflows_until_us.is_some() && !self.overflows_by_strangers {
             return false;
         }

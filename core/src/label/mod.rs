@@ -1,8 +1,9 @@
 //! Which keys have had the same label, such as an order number, and their outcomes.
 //!
-//! A customer who gets no result may pay order 1001 again with a new key. The first key stays blocked weeks after the
-//! second one has expired. The [warnings for operators](crate::doubt) need to know that the order was paid, so a
-//! label's list of keys (its *history*) outlives each of them, and ends with the last one.
+//! A customer who gets no result may pay order 1001 again with a new key. The first key stays
+//! blocked weeks after the second one has expired. The [warnings for operators](crate::doubt) need
+//! to know that the order was paid, so a label's list of keys (its *history*) outlives each of
+//! them, and ends with the last one.
 
 mod history;
 pub mod recheck;
@@ -17,17 +18,20 @@ use crate::key::identity::{Identity, framed_digest};
 use crate::record::{Record, Subject};
 use crate::transition::stored_error::{Obstacle, obstacle};
 
-/// The most keys in one stored list for a label. A label with more keys does not identify one operation.
+/// The most keys in one stored list for a label. A label with more keys does not identify one
+/// operation.
 pub const KEYS_MAX: usize = 16;
 
-/// Extra retention in the index of keys by label, for a key without a result. A running key's outcome can
-/// become unknown some hours after its claim, and the update of the index may be lost.
+/// Extra retention in the index of keys by label, for a key without a result. A running key's
+/// outcome can become unknown some hours after its claim, and the update of the index may be lost.
 const MARGIN_US: u64 = 86_400_000_000;
 
 impl Standing {
-    /// Whether the key with this `record` has taken effect, judged before another key with its label runs again.
+    /// Whether the key with this `record` has taken effect, judged before another key with its
+    /// label runs again.
     ///
-    /// No operator reviews this check. So a stored error response that may have had an effect counts as unknown.
+    /// No operator reviews this check. So a stored error response that may have had an effect
+    /// counts as unknown.
     #[must_use]
     pub fn before_rerun(record: &Record) -> Self {
         let standing = Self::of(record);
@@ -37,14 +41,15 @@ impl Standing {
     }
 }
 
-/// The store's name for the list of keys with `subject`'s label, in any letter case. `None` without a label.
+/// The store's name for the list of keys with `subject`'s label, in any letter case. `None` without
+/// a label.
 #[must_use]
 pub fn history_name(subject: &Subject) -> Option<[u8; 32]> {
     (!subject.label.is_empty()).then(|| name_of(&subject.namespace, &subject.label))
 }
 
-/// The history and the client's name for each of the subject's [aliases](Subject::aliases). A key is entered in all
-/// of these too, so that the keys from before a new secret find it.
+/// The history and the client's name for each of the subject's [aliases](Subject::aliases). A key
+/// is entered in all of these too, so that the keys from before a new secret find it.
 pub fn alias_histories(subject: &Subject) -> impl Iterator<Item = ([u8; 32], &String)> {
     let labelled = subject.aliases().iter().filter(|alias| !alias.label.is_empty());
     labelled.map(|alias| (name_of(&subject.namespace, &alias.label), &alias.client))
@@ -54,8 +59,8 @@ fn name_of(namespace: &str, label: &str) -> [u8; 32] {
     framed_digest([namespace.as_bytes(), label.to_lowercase().as_bytes()])
 }
 
-/// The storage key for the list of `client`'s keys with one label. That list is used once the label's
-/// list for all clients, stored under `shared`, is full.
+/// The storage key for the list of `client`'s keys with one label. That list is used once the
+/// label's list for all clients, stored under `shared`, is full.
 #[must_use]
 pub fn client_history_name(shared: &[u8; 32], client: &str) -> [u8; 32] {
     framed_digest([b"client".as_slice(), shared, client.as_bytes()])
@@ -68,7 +73,8 @@ pub struct LabelledKey {
     pub identity: String,
     /// The key's client.
     pub client: String,
-    /// The client's names under the gateways' other secrets, if its name is a credential. Older servers drop them.
+    /// The client's names under the gateways' other secrets, if its name is a credential. Older
+    /// servers drop them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub client_aliases: Vec<String>,
     /// The key's rule.
@@ -77,22 +83,24 @@ pub struct LabelledKey {
     pub standing: Standing,
     /// When the key entered its current state, such as running or succeeded, in µs.
     pub at_us: u64,
-    /// The record's fencing token. Together with `revision`, it shows which of two updates of a key is newer.
+    /// The record's fencing token. Together with `revision`, it shows which of two updates of a key
+    /// is newer.
     pub fence: u64,
     /// The revision of the key's record.
     pub revision: u64,
     /// Until when the list of keys with the same label must be retained for this key, in µs.
     pub until_us: u64,
-    /// Whether the key is [unauthenticated](crate::retention::strangers), so that evicting its record also removes
-    /// it from the index of keys by label.
+    /// Whether the key is [unauthenticated](crate::retention::strangers), so that evicting its
+    /// record also removes it from the index of keys by label.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_be_dropped: bool,
-    /// Whether the record stands for a whole [order](crate::record::order) and not one idempotency key. Two such
-    /// records with the same label are different operations, such as a payment and its refund.
+    /// Whether the record stands for a whole [order](crate::record::order) and not one idempotency
+    /// key. Two such records with the same label are different operations, such as a payment and
+    /// its refund.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_order: bool,
-    /// The method and path of the key's successful request, which distinguish a payment from its capture. Empty if
-    /// an older server indexed the key.
+    /// The method and path of the key's successful request, which distinguish a payment from its
+    /// capture. Empty if an older server indexed the key.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request: String,
 }
@@ -108,8 +116,8 @@ impl LabelledKey {
             || other.client_aliases.iter().any(|alias| self.has_client(alias))
     }
 
-    /// Whether this snapshot of a key is newer than `known`. When an operator extends the key's retention, only
-    /// `until_us` rises.
+    /// Whether this snapshot of a key is newer than `known`. When an operator extends the key's
+    /// retention, only `until_us` rises.
     fn is_later_than(&self, known: &Self) -> bool {
         (self.fence, self.revision, self.until_us) > (known.fence, known.revision, known.until_us)
     }

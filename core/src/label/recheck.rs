@@ -1,8 +1,9 @@
-//! Before a key that an unknown outcome had blocked runs again, checks that no other key with its label has paid. A
-//! label is the user's own name for the operation, such as an order number.
+//! Before a key that an unknown outcome had blocked runs again, checks that no other key with its
+//! label has paid. A label is the user's own name for the operation, such as an order number.
 //!
-//! An operator releases key A of order 1001 at noon. At one, the customer pays that order with key B. At two, a
-//! forgotten tab retries A. B did not exist when the release was checked, so A's claim checks again.
+//! An operator releases key A of order 1001 at noon. At one, the customer pays that order with key
+//! B. At two, a forgotten tab retries A. B did not exist when the release was checked, so A's claim
+//! checks again.
 
 use super::{LabelledKey, Standing};
 use crate::record::Record;
@@ -18,8 +19,8 @@ pub struct LabelPeer {
     pub is_open: bool,
 }
 
-/// Whether the key with this `record` may run, given the other keys with its label. `others` is `None` if
-/// those keys could not be read.
+/// Whether the key with this `record` may run, given the other keys with its label. `others` is
+/// `None` if those keys could not be read.
 #[must_use]
 pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdict {
     let accepted_at = record.attempts.other_keys_accepted_at;

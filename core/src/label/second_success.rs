@@ -1,4 +1,5 @@
-//! Finds double payments: keys that have succeeded after another key with the same label, such as an order number.
+//! Finds double payments: keys that have succeeded after another key with the same label, such as
+//! an order number.
 
 use super::{LabelledKey, Standing};
 use crate::key::identity::Identity;
@@ -17,13 +18,13 @@ pub struct SecondSuccess<'a> {
     pub identity: Identity,
     /// The record of the key that has paid again.
     pub record: &'a Record,
-    /// The entry for the list of suspected duplicates. All servers compute the same entry, whichever of the label's
-    /// payments they have stored.
+    /// The entry for the list of suspected duplicates. All servers compute the same entry,
+    /// whichever of the label's payments they have stored.
     pub finding: Finding,
 }
 
-/// The double payments under `rule` among one client's `keys` with the same label. Rules are compared
-/// because a refund under another rule has the same label, but is not a second payment.
+/// The double payments under `rule` among one client's `keys` with the same label. Rules are
+/// compared because a refund under another rule has the same label, but is not a second payment.
 #[must_use]
 pub fn second_successes<'a>(
     rule: &str,
@@ -36,8 +37,9 @@ pub fn second_successes<'a>(
         .filter(|key| counts_as_payment(key))
         .collect();
 
-    // If the service confirms a key's payment after another with its label, that key is flagged as a suspected
-    // duplicate at once. Sort it last, so that this function flags the same key, which repairs a lost write.
+    // If the service confirms a key's payment after another with its label, that key is flagged as
+    // a suspected duplicate at once. Sort it last, so that this function flags the same key, which
+    // repairs a lost write.
     let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
         (record.is_some_and(is_suspected_by_done), key.fence, &key.identity)
@@ -58,7 +60,8 @@ pub fn second_successes<'a>(
     found
 }
 
-/// Whether the successful key `success` may duplicate the operation of one of the label's `earlier` payments.
+/// Whether the successful key `success` may duplicate the operation of one of the label's `earlier`
+/// payments.
 fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
     let (key, record) = success;
     let request = request_of(success);
@@ -87,8 +90,8 @@ fn request_of<'k>((key, record): &'k Key<'_>) -> &'k str {
     record.map_or(&key.request, |record| &record.subject.request)
 }
 
-/// Whether two orders' ids are the same UUID, ignoring letter case. Older filters send no digest of the
-/// lower-case id, so the labels are compared too.
+/// Whether two orders' ids are the same UUID, ignoring letter case. Older filters send no digest of
+/// the lower-case id, so the labels are compared too.
 fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
     let in_lower_case =
         |subject: &Subject| subject.lower_case_order.as_deref().copied().or(subject.order);
@@ -97,9 +100,9 @@ fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
     in_lower_case(one) == in_lower_case(other) || differ_in_label
 }
 
-/// Whether `request` continues what `first` has begun, as `POST /payments/7/capture` follows `POST /payments`.
-/// Both are a method and a path, or empty if unknown. A path with only one more segment, such as
-/// `/payments/wallet`, counts as another way to pay, and not as a later step.
+/// Whether `request` continues what `first` has begun, as `POST /payments/7/capture` follows
+/// `POST /payments`. Both are a method and a path, or empty if unknown. A path with only one more
+/// segment, such as `/payments/wallet`, counts as another way to pay, and not as a later step.
 fn is_later_step(first: &str, request: &str) -> bool {
     let further_segments =
         segments(request).strip_prefix(segments(first).as_slice()).map_or(0, <[_]>::len);
@@ -110,8 +113,8 @@ fn segments(request: &str) -> Vec<&str> {
     request.split('/').filter(|segment| !segment.is_empty()).collect()
 }
 
-/// Whether one request is a later step of the other, such as a payment's capture, and so cannot be its
-/// duplicate.
+/// Whether one request is a later step of the other, such as a payment's capture, and so cannot be
+/// its duplicate.
 #[must_use]
 pub fn are_two_steps(one: &str, other: &str) -> bool {
     is_later_step(one, other) || is_later_step(other, one)
@@ -123,11 +126,12 @@ fn has_other_method(one: &str, other: &str) -> bool {
     method != other_method
 }
 
-/// Whether a key counts in the search for double payments: it has succeeded, or an earlier attempt may have
-/// paid and no operator will review the key. Operators review unresolved keys and suspected duplicates.
+/// Whether a key counts in the search for double payments: it has succeeded, or an earlier attempt
+/// may have paid and no operator will review the key. Operators review unresolved keys and
+/// suspected duplicates.
 ///
-/// Example: a proxy answers attempt 1 with 503 while the service charges, and attempt 2 is refused as a
-/// duplicate.
+/// Example: a proxy answers attempt 1 with 503 while the service charges, and attempt 2 is refused
+/// as a duplicate.
 fn counts_as_payment((key, record): &Key<'_>) -> bool {
     if key.standing == Standing::Succeeded {
         return true;

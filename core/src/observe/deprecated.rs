@@ -65,9 +65,9 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
         });
 }
 
-/// Converts an older filter's `observation`, received at `now`, into observed requests and their records' ids.
-/// Such a filter does not send the client's key, so the key and its order get a record each. `execution` must
-/// be an unused id.
+/// Converts an older filter's `observation`, received at `now`, into observed requests and their
+/// records' ids. Such a filter does not send the client's key, so the key and its order get a
+/// record each. `execution` must be an unused id.
 #[must_use]
 pub fn runs(
     observation: &Observation,
@@ -90,7 +90,8 @@ pub fn runs(
         && let Ok(name) = order.identity.as_slice().try_into()
         && let Ok(digest) = order.fingerprint.as_slice().try_into()
     {
-        // Use the order's storage key as a placeholder for the digest of its id, until the first claim supplies that.
+        // Use the order's storage key as a placeholder for the digest of its id, until the first
+        // claim supplies that.
         let subject =
             Subject { label: order.label.clone(), order: Some(OrderDigest(name)), ..subject };
         runs.push((Identity(name), run_of(observation, subject, digest, execution, now)));
@@ -111,8 +112,8 @@ fn run_of(
     let at = StoreTime(now.0.saturating_sub(observation.ago_us));
     let mut run = ObservedRun::of_digest(subject, digest, status, observation.ttl_us, at);
 
-    // An older filter does not report a redirect's target, so a request with the same content counts as following
-    // the redirect, whatever its URL.
+    // An older filter does not report a redirect's target, so a request with the same content
+    // counts as following the redirect, whatever its URL.
     let content = observation.content.as_slice().try_into().unwrap_or_default();
     match &mut run.result {
         Ok(outcome) if observation.redirects => {
@@ -122,8 +123,9 @@ fn run_of(
         Ok(_) | Err(_) => {}
     }
 
-    // Assume the most permissive `on_ambiguous`, since a record keeps the strictest value that it has seen. An
-    // older filter reveals whether its rule blocks retries only when it reports an unknown outcome.
+    // Assume the most permissive `on_ambiguous`, since a record keeps the strictest value that it
+    // has seen. An older filter reveals whether its rule blocks retries only when it reports an
+    // unknown outcome.
     if observation.may_rerun || status.is_some() {
         run.claim.terms.on_ambiguous = OnAmbiguous::Reexecute;
     }

@@ -1,8 +1,8 @@
 //! What a gateway reports about a request in observe mode, besides its claim and its result.
 //!
-//! From claim and result, [`crate::transition::observed`] decides what enforce mode would have done. This
-//! module covers what no record can show: Envoy's own retries, identical requests that share no key, and why
-//! enforce mode might have got another result.
+//! From claim and result, [`crate::transition::observed`] decides what enforce mode would have
+//! done. This module covers what no record can show: Envoy's own retries, identical requests that
+//! share no key, and why enforce mode might have got another result.
 
 pub mod deprecated;
 
@@ -16,8 +16,8 @@ use crate::record::journal::{CannotTell, ObservedRun};
 use crate::time::StoreTime;
 use crate::wire::state_v1::Observation;
 
-/// Two equal requests without a common key look like a retry if they are no further apart. Clients retry
-/// within seconds, and people order the same thing again after minutes.
+/// Two equal requests without a common key look like a retry if they are no further apart. Clients
+/// retry within seconds, and people order the same thing again after minutes.
 pub const ALIKE_US: u64 = 60_000_000;
 
 /// The tolerated skew between a gateway's clock and the store's, in µs. It includes the report's
@@ -34,16 +34,17 @@ pub fn origin(response: &UpstreamResponse<'_>) -> Origin {
 
 /// Whether Envoy's own retries or hedging have sent the request to the service more than once.
 ///
-/// Envoy tells filters the number of attempts, but only the result of the last one: a retry after a 500 and a retry
-/// after a refused connection look the same. If the last attempt was not sent either, the service was most likely down
-/// for all of them.
+/// Envoy tells filters the number of attempts, but only the result of the last one: a retry after a
+/// 500 and a retry after a refused connection look the same. If the last attempt was not sent
+/// either, the service was most likely down for all of them.
 #[must_use]
 pub fn is_resent(response: &UpstreamResponse<'_>) -> bool {
     response.was_retried()
         && origin(&UpstreamResponse { attempts: Some(b"1"), ..*response }) != Origin::NeverSent
 }
 
-/// Why enforce mode might have got another result than this observe-mode `response`, which took `duration_us`.
+/// Why enforce mode might have got another result than this observe-mode `response`, which took
+/// `duration_us`.
 #[must_use]
 pub fn cannot_tell(
     response: &UpstreamResponse<'_>,
@@ -54,8 +55,8 @@ pub fn cannot_tell(
         return Some(CannotTell::EnvoyRetried);
     }
 
-    // Attached mode forwards the client's own request instead of making a separate call, so observe mode and
-    // enforce mode get the same response.
+    // Attached mode forwards the client's own request instead of making a separate call, so observe
+    // mode and enforce mode get the same response.
     let Execute::Detached { timeout_ms, .. } = rule.execute else { return None };
     let is_unanswered = origin(response) == Origin::Unknown;
     if is_unanswered && response.details.is_some_and(is_ended_by_client) {
@@ -66,11 +67,11 @@ pub fn cannot_tell(
 }
 
 impl ObservedRun {
-    /// Converts an observed request's start and end to the store's clock. The gateway's report arrived at `now`,
-    /// and says that the request ended `ago_us` earlier.
+    /// Converts an observed request's start and end to the store's clock. The gateway's report
+    /// arrived at `now`, and says that the request ended `ago_us` earlier.
     ///
-    /// The gateway's timestamps are kept unless they are clearly wrong. Otherwise the varying latency of reports
-    /// would make consecutive requests seem to overlap.
+    /// The gateway's timestamps are kept unless they are clearly wrong. Otherwise the varying
+    /// latency of reports would make consecutive requests seem to overlap.
     pub fn move_to_store_clock(&mut self, now: StoreTime, ago_us: u64) {
         let estimate = now.0.saturating_sub(ago_us);
         if estimate.abs_diff(self.ended_at.0) > CLOCKS_DIFFER_US {
@@ -95,13 +96,15 @@ impl Observation {
     }
 }
 
-/// A digest of client and fingerprint, which identifies a request regardless of its idempotency key.
+/// A digest of client and fingerprint, which identifies a request regardless of its idempotency
+/// key.
 #[must_use]
 pub fn name_by_content(client: &Identity, fingerprint: &[u8; 32]) -> [u8; 32] {
     framed_digest([&client.0[..], fingerprint])
 }
 
-/// A client's latest request with a given fingerprint. Observe mode stores it to find retries that share no key.
+/// A client's latest request with a given fingerprint. Observe mode stores it to find retries that
+/// share no key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentRequest {
     /// When the request ended.

@@ -3,8 +3,8 @@
 use super::Claim;
 
 impl Claim {
-    /// Whether an older filter version sent this claim. Such filters report some unknown outcomes as retryable, so
-    /// a different request may never reuse the key after their attempts.
+    /// Whether an older filter version sent this claim. Such filters report some unknown outcomes
+    /// as retryable, so a different request may never reuse the key after their attempts.
     pub(crate) const fn is_of_older_filter(&self) -> bool {
         self.deliveries.is_empty() && !self.omits_deliveries
     }

@@ -1,29 +1,36 @@
-//! Why a server tells a gateway to claim again, as when a changed rule gives a stored key another name.
+//! Why a server tells a gateway to claim again, as when a changed rule gives a stored key another
+//! name.
 
 use crate::record::subject::OrderDigest;
 
 /// How a gateway must change its claim to reach the key's record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Detour {
-    /// The record is stored under one of the key's earlier identities, at this index in [`super::Claim::previous`].
+    /// The record is stored under one of the key's earlier identities, at this index in
+    /// [`super::Claim::previous`].
     Name(usize),
     /// Claim again with the host spelled as in the record's [`crate::record::Subject::host`].
     Host(String),
-    /// Claim again with the fingerprint format of Latchkey's first release, which the record may have.
+    /// Claim again with the fingerprint format of Latchkey's first release, which the record may
+    /// have.
     FirstFraming,
-    /// Claim again with [`super::Claim::deliveries`], the digests that this record needs to recognise a followed redirect.
+    /// Claim again with [`super::Claim::deliveries`], the digests that this record needs to
+    /// recognise a followed redirect.
     Deliveries,
-    /// The key belongs to the order with this digest. `None` means that the key has a record of its own, from
-    /// before the rule had `once_per`.
+    /// The key belongs to the order with this digest. `None` means that the key has a record of its
+    /// own, from before the rule had `once_per`.
     Order(Option<OrderDigest>),
-    /// The order's record is stored under an identity from the rule's earlier settings. Unless the setting `orders`
-    /// names a group of rules that share orders, the record may be another rule's, which only the gateway can tell.
+    /// The order's record is stored under an identity from the rule's earlier settings. Unless the
+    /// setting `orders` names a group of rules that share orders, the record may be another rule's,
+    /// which only the gateway can tell.
     OrderName {
-        /// The index in [`super::Claim::previous`] of the earlier identity under which the order is stored.
+        /// The index in [`super::Claim::previous`] of the earlier identity under which the order is
+        /// stored.
         index: usize,
         /// The rule's name, as stored in the order's record ([`crate::record::Subject::rule`]).
         rule: String,
-        /// The request's method and path, as stored in the order's record ([`crate::record::Subject::request`]).
+        /// The request's method and path, as stored in the order's record
+        /// ([`crate::record::Subject::request`]).
         request: String,
     },
 }

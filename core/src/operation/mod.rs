@@ -1,5 +1,6 @@
-//! What a gateway or an operator can ask a server to do with a key's stored record, and the replies. A gateway *claims*
-//! the key for the right to run a request, renews that right, and reports the result.
+//! What a gateway or an operator can ask a server to do with a key's stored record, and the
+//! replies. A gateway *claims* the key for the right to run a request, renews that right, and
+//! reports the result.
 
 mod deprecated;
 mod detour;
@@ -32,8 +33,8 @@ pub struct Operation {
 pub enum Event {
     /// An operation that a gateway's filter requests, such as a claim.
     Filter {
-        /// The deadline, on the store's clock. A later operation does nothing, so that a delayed copy cannot take
-        /// effect after its sender has given up.
+        /// The deadline, on the store's clock. A later operation does nothing, so that a delayed
+        /// copy cannot take effect after its sender has given up.
         void_after: StoreTime,
         /// The filter's operation on the record, such as a claim.
         event: FilterEvent,
@@ -47,8 +48,8 @@ pub enum Event {
     },
 }
 
-/// The operations that a gateway's filter applies to a key's record. An execution can safely repeat each one. A
-/// repeat may extend its lease, but never starts another attempt.
+/// The operations that a gateway's filter applies to a key's record. An execution can safely repeat
+/// each one. A repeat may extend its lease, but never starts another attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FilterEvent {
     /// Asks for the right to send the request upstream.
@@ -82,8 +83,8 @@ pub struct Claim {
     pub gateway: String,
 
     // Duplicates that wait.
-    /// Whether this request has waited for another execution. If that execution failed, this request gets a failure
-    /// too: only a new retry from the client starts the next attempt.
+    /// Whether this request has waited for another execution. If that execution failed, this
+    /// request gets a failure too: only a new retry from the client starts the next attempt.
     pub waited: bool,
 
     // Retry budgets.
@@ -100,16 +101,18 @@ pub struct Claim {
     pub age_us: u64,
 
     // Data loss.
-    /// Whether the request must not run while the store has a data loss that no operator has acknowledged.
+    /// Whether the request must not run while the store has a data loss that no operator has
+    /// acknowledged.
     pub heeds_loss: bool,
 
     // Redirects.
-    /// Digests of the request's [method, URL and body](crate::request::redirect::Delivery), to recognise a followed
-    /// redirect. Each gateway secret gives two: without and with the URL's scheme and port. For an unauthenticated
-    /// webhook, digests of its [body](crate::request::recipient::Recipient::signed_body) are appended.
+    /// Digests of the request's [method, URL and body](crate::request::redirect::Delivery), to
+    /// recognise a followed redirect. Each gateway secret gives two: without and with the URL's
+    /// scheme and port. For an unauthenticated webhook, digests of its
+    /// [body](crate::request::recipient::Recipient::signed_body) are appended.
     pub deliveries: Vec<[u8; 32]>,
-    /// Whether the gateway has skipped computing `deliveries`, the digests that recognise a request which follows a
-    /// redirect. Few records need them.
+    /// Whether the gateway has skipped computing `deliveries`, the digests that recognise a request
+    /// which follows a redirect. Few records need them.
     pub omits_deliveries: bool,
 }
 
@@ -122,8 +125,9 @@ impl Claim {
 
     /// Whether `stored` is a fingerprint of the same request as this claim.
     ///
-    /// If the claim has fingerprints made with the same settings (`recipe`) as `stored`, only those are compared.
-    /// Otherwise settings that ignore a header could match a different request, which lacks that header.
+    /// If the claim has fingerprints made with the same settings (`recipe`) as `stored`, only those
+    /// are compared. Otherwise settings that ignore a header could match a different request, which
+    /// lacks that header.
     #[must_use]
     pub fn is_request_of(&self, stored: &Candidate) -> bool {
         let knows_recipe = self.candidates.iter().any(|own| has_same_recipe(own, stored));
@@ -133,12 +137,14 @@ impl Claim {
             .any(|own| own.fingerprint == stored.fingerprint)
     }
 
-    /// How the key is identified under its rule's current settings, and then under the rule's earlier settings.
+    /// How the key is identified under its rule's current settings, and then under the rule's
+    /// earlier settings.
     pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
         [&self.subject].into_iter().chain(&self.previous)
     }
 
-    /// What the execution sends with its renewals and its outcome, once the server has granted this claim.
+    /// What the execution sends with its renewals and its outcome, once the server has granted this
+    /// claim.
     #[must_use]
     pub fn ticket(&self, claimed: Claimed) -> Ticket {
         let Claimed { fence, attempt, sent, candidate, terms, .. } = claimed;
@@ -171,8 +177,8 @@ pub struct Ticket {
     pub fence: Fence,
     /// The execution's number, from 1.
     pub attempt: u32,
-    /// How many of the key's executions have reached the service since an operator last released the key, this one
-    /// included. Those that the service turned away do not count.
+    /// How many of the key's executions have reached the service since an operator last released
+    /// the key, this one included. Those that the service turned away do not count.
     pub sent: u32,
     /// The record's request fingerprint, and the derived idempotency key that is sent upstream.
     pub candidate: Candidate,
@@ -188,9 +194,9 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this one, and an
-    /// operator's release resets it. Attempts that the service later reported as not done count too, because the
-    /// service may still hold their locks.
+    /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this
+    /// one, and an operator's release resets it. Attempts that the service later reported as not
+    /// done count too, because the service may still hold their locks.
     #[must_use]
     pub const fn follows_unknown(&self) -> bool {
         self.sent > 1
@@ -214,8 +220,8 @@ pub struct Fail {
     pub retry_after_us: u64,
     /// How operators identify the key.
     pub subject: Subject,
-    /// Whether the execution reports a call that ended in time, a timeout, or the upstream's answer after a
-    /// timeout.
+    /// Whether the execution reports a call that ended in time, a timeout, or the upstream's answer
+    /// after a timeout.
     pub timing: Timing,
 }
 
@@ -236,7 +242,8 @@ impl Fail {
     }
 }
 
-/// An execution that times out reports twice: first the timeout, and then the upstream's late answer.
+/// An execution that times out reports twice: first the timeout, and then the upstream's late
+/// answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timing {
     /// The call to the upstream is over, so the gateway will report no late answer to the server.
@@ -246,14 +253,16 @@ pub enum Timing {
         /// How much longer the gateway waits for a late answer, in µs.
         listens_us: u64,
     },
-    /// The execution has timed out, and the gateway has hung up. It will report no late answer to the server.
+    /// The execution has timed out, and the gateway has hung up. It will report no late answer to
+    /// the server.
     HungUp,
     /// The call ended after its timeout, while the gateway waited for a late answer.
     Late,
 }
 
 impl FilterEvent {
-    /// Replaces credentials in the client's name and the key with their digests. See [`Subject::apply_mask`].
+    /// Replaces credentials in the client's name and the key with their digests. See
+    /// [`Subject::apply_mask`].
     pub(crate) fn apply_masks(&mut self) {
         match self {
             Self::Claim(claim) => claim.apply_masks(),
@@ -286,8 +295,8 @@ pub enum FailKind {
     NeedsHeader,
     /// The upstream asks for the same request again. It may have done a part of the work.
     SendAgain,
-    /// A 503 that the rule retries as if the upstream had done nothing, although a proxy may have sent it while the
-    /// service is still working.
+    /// A 503 that the rule retries as if the upstream had done nothing, although a proxy may have
+    /// sent it while the service is still working.
     Unavailable,
     /// The request may have been executed, or may still be running.
     Ambiguous,
@@ -305,17 +314,21 @@ impl FailKind {
 pub enum Reply {
     /// The claim is granted: send the request upstream.
     Claimed(Claimed),
-    /// The claim is refused: do not send the request upstream. The value says what the client gets instead.
+    /// The claim is refused: do not send the request upstream. The value says what the client gets
+    /// instead.
     NotClaimed(Verdict),
-    /// Reply to a claim: the request is a retry, and may run only after these retry budgets have granted a token. A
-    /// filter gets this reply with the budgets omitted, and repeats the claim in a server call reserved for
-    /// retries.
+    /// Reply to a claim: the request is a retry, and may run only after these retry budgets have
+    /// granted a token. A filter gets this reply with the budgets omitted, and repeats the claim in
+    /// a server call reserved for retries.
     NeedsRetryToken(Budget),
-    /// The claim is refused only because the store has lost data, so the request may have run before.
+    /// The claim is refused only because the store has lost data, so the request may have run
+    /// before.
     Suspended,
-    /// The claim of a new webhook event is refused: too many of its rule's events wait for an operator's decision.
+    /// The claim of a new webhook event is refused: too many of its rule's events wait for an
+    /// operator's decision.
     Full,
-    /// The claim is neither granted nor refused. The gateway must change it as the value says, and send it again.
+    /// The claim is neither granted nor refused. The gateway must change it as the value says, and
+    /// send it again.
     ClaimAgain(Detour),
     /// The lease is renewed. It lasts for `lease_left_us`, counted from when the renewal was sent.
     Renewed {
@@ -341,16 +354,18 @@ pub struct Claimed {
     pub fence: Fence,
     /// The execution's number, from 1.
     pub attempt: u32,
-    /// How many of the key's executions have reached the service since an operator last released the key, this one
-    /// included. Those that the service turned away do not count.
+    /// How many of the key's executions have reached the service since an operator last released
+    /// the key, this one included. Those that the service turned away do not count.
     pub sent: u32,
     /// Whether an earlier attempt may have succeeded, or may still succeed.
     pub earlier_may_have_succeeded: bool,
     /// Whether an earlier attempt may have done the work, or a part of it.
     pub earlier_may_have_acted: bool,
-    /// Whether an earlier attempt's call to the service may still be open, and no operator has accepted that risk.
+    /// Whether an earlier attempt's call to the service may still be open, and no operator has
+    /// accepted that risk.
     pub may_meet_open_call: bool,
-    /// Whether this is a repeat of a claim that was already granted. Servers use it for counting, and do not send it.
+    /// Whether this is a repeat of a claim that was already granted. Servers use it for counting,
+    /// and do not send it.
     pub repeated: bool,
     /// The remaining lease in µs, counted from when the claim was sent.
     pub lease_left_us: u64,
@@ -360,7 +375,8 @@ pub struct Claimed {
     pub terms: Terms,
 }
 
-/// What a client gets if its request does not run. `O` is the outcome, which is encrypted until a gateway decrypts it.
+/// What a client gets if its request does not run. `O` is the outcome, which is encrypted until a
+/// gateway decrypts it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict<O = Sealed> {
     /// An execution is running.
@@ -387,19 +403,22 @@ pub enum Verdict<O = Sealed> {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
     },
-    /// The outcome is unknown, and the server asks the service for it. A later retry gets the result, or runs.
+    /// The outcome is unknown, and the server asks the service for it. A later retry gets the
+    /// result, or runs.
     Asking {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
-        /// Whether a gateway also listens for a late answer. Servers up to 0.7.0 do not tell gateways.
+        /// Whether a gateway also listens for a late answer. Servers up to 0.7.0 do not tell
+        /// gateways.
         has_open_call: bool,
     },
     /// The key belongs to another request.
     Mismatch,
-    /// The key was stored under an identity, a secret or fingerprint settings that the gateway does not know.
+    /// The key was stored under an identity, a secret or fingerprint settings that the gateway does
+    /// not know.
     RuleChanged,
-    /// The request ran, but there is no response to replay: it ran in observe mode, or its result is known only
-    /// from asking the service.
+    /// The request ran, but there is no response to replay: it ran in observe mode, or its result
+    /// is known only from asking the service.
     Observed {
         /// The response's status.
         status: u16,
@@ -409,7 +428,8 @@ pub enum Verdict<O = Sealed> {
         /// The HTTP status with which the other request completed the order.
         status: u16,
     },
-    /// An earlier request of the session may have paid: its cooldown lasts, or it has changed this request's cookies.
+    /// An earlier request of the session may have paid: its cooldown lasts, or it has changed this
+    /// request's cookies.
     MayHavePaid,
     /// The claim repeats that of an execution which has already ended.
     Spent,

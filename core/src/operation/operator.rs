@@ -1,5 +1,5 @@
-//! What an operator can do to a record, such as a release, and the replies. A service's answer about a stuck key takes
-//! the same way.
+//! What an operator can do to a record, such as a release, and the replies. A service's answer
+//! about a stuck key takes the same way.
 
 use crate::record::execution::{ExecutionId, Fence};
 use crate::record::final_kind::FinalKind;
@@ -22,7 +22,8 @@ pub enum OperatorEvent {
     Release {
         /// Release even while an execution is running. The request may then run twice.
         force: bool,
-        /// Whether the retry may run even though other keys with the same label may have paid before this release.
+        /// Whether the retry may run even though other keys with the same label may have paid
+        /// before this release.
         accepts_other_keys: bool,
     },
     /// Stores the operator's outcome as the key's result.
@@ -34,9 +35,11 @@ pub enum OperatorEvent {
     },
     /// Deletes a finished record.
     Forget,
-    /// Deletes the record only if its outcome is an error response with no sign that the request took effect.
+    /// Deletes the record only if its outcome is an error response with no sign that the request
+    /// took effect.
     ForgetError {
-        /// To delete a stored redirect: the digest of the `Location` that the operator expects it to have.
+        /// To delete a stored redirect: the digest of the `Location` that the operator expects it
+        /// to have.
         location: Option<LocationDigest>,
     },
     /// Keeps a key without a result from expiring.
@@ -44,30 +47,33 @@ pub enum OperatorEvent {
         /// The key stays for at least this long from now, in µs.
         for_us: u64,
     },
-    /// The service has promised that no attempt so far takes effect, so the next retry may run. Unlike after a release,
-    /// the retry waits for a backoff, and needs a token from the rule's retry budget.
+    /// The service has promised that no attempt so far takes effect, so the next retry may run.
+    /// Unlike after a release, the retry waits for a backoff, and needs a token from the rule's
+    /// retry budget.
     Close,
     /// Stops asking the service about the key, so that an operator must decide it.
     StopAsking,
-    /// Records the service's confirmation that the attempt with the fencing token in [`Seen`] is done, and has not
-    /// failed. That stays true however the key has changed since the service was asked, so revisions are not
-    /// compared.
+    /// Records the service's confirmation that the attempt with the fencing token in [`Seen`] is
+    /// done, and has not failed. That stays true however the key has changed since the service was
+    /// asked, so revisions are not compared.
     NoteDone {
         /// The execution whose attempt the service has confirmed as done.
         execution: ExecutionId,
-        /// The HTTP status that the service has reported for the completed attempt, or 200 if it gave none.
+        /// The HTTP status that the service has reported for the completed attempt, or 200 if it
+        /// gave none.
         status: u16,
         /// Whether the service's response means paid, pending or unclear.
         kind: FinalKind,
         /// Whether another key with the same label has paid.
         is_order_paid_twice: bool,
     },
-    /// The service says that a pending payment has failed, so its order can be paid again. `derived_key` identifies
-    /// that payment, so the record's version in [`Seen`] is not compared.
+    /// The service says that a pending payment has failed, so its order can be paid again.
+    /// `derived_key` identifies that payment, so the record's version in [`Seen`] is not compared.
     Reopen {
         /// The idempotency key that the service got for the failed payment.
         derived_key: String,
-        /// The fencing token of the latest attempt that the service had received when the payment failed.
+        /// The fencing token of the latest attempt that the service had received when the payment
+        /// failed.
         fence: Option<Fence>,
     },
 }
@@ -99,7 +105,8 @@ pub enum OperatorReply {
     Live,
     /// The record's state does not allow the operation.
     WrongState,
-    /// The deletion is refused because the record has just changed. It can be deleted in a few seconds.
+    /// The deletion is refused because the record has just changed. It can be deleted in a few
+    /// seconds.
     TooSoon,
     /// The record is no longer what the operator saw.
     Changed,

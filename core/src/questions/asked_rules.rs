@@ -8,12 +8,13 @@ use crate::record::OnAmbiguous;
 pub struct AskedRule {
     /// The service's URL that says whether a request took effect.
     pub url: String,
-    /// Whether this is a dry run: operators see what the service says about unknown outcomes, but no key changes.
+    /// Whether this is a dry run: operators see what the service says about unknown outcomes, but
+    /// no key changes.
     pub is_trial: bool,
 }
 
-/// The URLs at which a server asks the service about each rule's unknown outcomes, from the settings `ask` and
-/// `ask_trial`. Empty by default.
+/// The URLs at which a server asks the service about each rule's unknown outcomes, from the
+/// settings `ask` and `ask_trial`. Empty by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AskedRules {
     entries: Vec<Entry>,
@@ -21,14 +22,15 @@ pub struct AskedRules {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Entry {
-    /// The namespace in which the rule uses this `ask` URL. `None` means every namespace without a URL of its own.
+    /// The namespace in which the rule uses this `ask` URL. `None` means every namespace without a
+    /// URL of its own.
     namespace: Option<String>,
     rule: String,
     asked: AskedRule,
 }
 
-/// Why a value of the setting `ask` or `ask_trial` is invalid. The error omits the URL, which can contain a
-/// secret.
+/// Why a value of the setting `ask` or `ask_trial` is invalid. The error omits the URL, which can
+/// contain a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AskedRuleError {
     /// The value does not begin with a rule's name and `=`.
@@ -40,7 +42,8 @@ pub enum AskedRuleError {
     /// The `RULE=URL` setting has `*` in place of a rule or a namespace.
     #[error("`*` does not stand for all rules or namespaces. Write one `RULE=URL` for each rule")]
     Wildcard,
-    /// The URL for asking the service about this rule's unknown outcomes is not an HTTP or HTTPS URL.
+    /// The URL for asking the service about this rule's unknown outcomes is not an HTTP or HTTPS
+    /// URL.
     #[error(
         "the address for `{0}` is invalid. Write a URL that begins with `https://` or `http://`"
     )]
@@ -69,8 +72,9 @@ impl AskedRules {
         Ok(rules)
     }
 
-    /// Adds one `RULE=URL` or `NAMESPACE/RULE=URL` setting. The first `/` ends the namespace, so the rule `v1/pay`
-    /// is written `default/v1/pay=URL`. A rule whose name begins with `/`, as a path does, needs no namespace.
+    /// Adds one `RULE=URL` or `NAMESPACE/RULE=URL` setting. The first `/` ends the namespace, so
+    /// the rule `v1/pay` is written `default/v1/pay=URL`. A rule whose name begins with `/`, as a
+    /// path does, needs no namespace.
     ///
     /// # Errors
     /// If `value` has another form, or its rule already has a URL.
@@ -106,7 +110,8 @@ impl AskedRules {
         Ok(())
     }
 
-    /// Where to ask the service about keys of `rule` in `namespace`. A URL for that namespace overrides a general one.
+    /// Where to ask the service about keys of `rule` in `namespace`. A URL for that namespace
+    /// overrides a general one.
     #[must_use]
     pub fn find(&self, namespace: &str, rule: &str) -> Option<&AskedRule> {
         self.entry(Some(namespace), rule).or_else(|| self.entry(None, rule))
@@ -124,20 +129,22 @@ impl AskedRules {
         self.entries.is_empty()
     }
 
-    /// All URLs for asking the service about unknown outcomes, in the order in which they were configured.
+    /// All URLs for asking the service about unknown outcomes, in the order in which they were
+    /// configured.
     pub fn addresses(&self) -> impl Iterator<Item = &AskedRule> {
         self.entries.iter().map(|entry| &entry.asked)
     }
 
-    /// Each rule's namespace if it has one, its name, and its URL for asking the service about unknown outcomes.
+    /// Each rule's namespace if it has one, its name, and its URL for asking the service about
+    /// unknown outcomes.
     pub fn rules(&self) -> impl Iterator<Item = (Option<&str>, &str, &AskedRule)> {
         self.entries
             .iter()
             .map(|entry| (entry.namespace.as_deref(), entry.rule.as_str(), &entry.asked))
     }
 
-    /// The names of the rules whose unknown outcomes are resolved by asking the service, in at least one namespace.
-    /// A name can repeat.
+    /// The names of the rules whose unknown outcomes are resolved by asking the service, in at
+    /// least one namespace. A name can repeat.
     pub fn deciding_rules(&self) -> impl Iterator<Item = &str> {
         self.entries.iter().filter(|entry| !entry.asked.is_trial).map(|entry| entry.rule.as_str())
     }
@@ -151,11 +158,12 @@ impl AskedRules {
 }
 
 impl Reply {
-    /// Changes this reply from `ask` (the service resolves an unknown outcome) to `hold` (an operator does), for a
-    /// server that does not let the service [decide](AskedRules::decides) the rule's keys. Otherwise the client
-    /// would keep retrying for an outcome that nobody looks up.
+    /// Changes this reply from `ask` (the service resolves an unknown outcome) to `hold` (an
+    /// operator does), for a server that does not let the service [decide](AskedRules::decides) the
+    /// rule's keys. Otherwise the client would keep retrying for an outcome that nobody looks up.
     ///
-    /// The record keeps its stored settings, so the server asks the service once the rule has a URL for that.
+    /// The record keeps its stored settings, so the server asks the service once the rule has a URL
+    /// for that.
     pub fn hold_instead_of_asking(&mut self) {
         if let Self::NotClaimed(verdict) | Self::Fenced(verdict) = self
             && let Verdict::Asking { last_status, has_open_call } = *verdict
@@ -167,8 +175,8 @@ impl Reply {
             };
         }
 
-        // Change a granted claim's `on_ambiguous` too: the gateway uses it for its first response to an unknown
-        // outcome.
+        // Change a granted claim's `on_ambiguous` too: the gateway uses it for its first response
+        // to an unknown outcome.
         if let Self::Claimed(claimed) = self
             && claimed.terms.on_ambiguous == OnAmbiguous::Ask
         {

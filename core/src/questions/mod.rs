@@ -1,11 +1,13 @@
 //! When a server asks the service what became of a request, under `on_ambiguous: ask`.
 //!
-//! The key `order-7` gets a 503 at 12:00, so its outcome is unknown. The server asks at once, then with growing
-//! pauses. Meanwhile retries are told to come back. If no answer has decided the key by 12:30, the key is
-//! overdue: the server tells a person, and retries hear that the outcome is unknown. But it goes on asking, once a
-//! minute, for as long as the unknown outcome blocks the key.
+//! The key `order-7` gets a 503 at 12:00, so its outcome is unknown. The server asks at once, then
+//! with growing pauses. Meanwhile retries are told to come back. If no answer has decided the key
+//! by 12:30, the key is overdue: the server tells a person, and retries hear that the outcome is
+//! unknown. But it goes on asking, once a minute, for as long as the unknown outcome blocks the
+//! key.
 //!
-//! The service is never asked about an observe-mode request, which had no derived key and no fencing token.
+//! The service is never asked about an observe-mode request, which had no derived key and no
+//! fencing token.
 
 mod asked_rules;
 
@@ -17,16 +19,18 @@ use crate::record::attempts::Attempt;
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
-/// How long a server asks the service about one attempt's outcome before it notifies an operator, in µs.
+/// How long a server asks the service about one attempt's outcome before it notifies an operator,
+/// in µs.
 pub const PATIENCE_US: u64 = 30 * 60 * 1_000_000;
 
 const FIRST_PAUSE_US: u64 = 1_000_000;
 
-/// The longest backoff when polling the service about an unknown outcome, so that clients have their result
-/// within a minute after the service is back.
+/// The longest backoff when polling the service about an unknown outcome, so that clients have
+/// their result within a minute after the service is back.
 const LONGEST_PAUSE_US: u64 = 20_000_000;
 
-/// The interval for polling the service about a key whose outcome is still unknown after `PATIENCE_US`.
+/// The interval for polling the service about a key whose outcome is still unknown after
+/// `PATIENCE_US`.
 const OVERDUE_PAUSE_US: u64 = 60_000_000;
 
 /// Why the outcome of a key is unknown.
@@ -52,7 +56,8 @@ pub struct UnknownOutcome {
     pub last_status: Option<u16>,
     /// Since when the outcome is unknown.
     pub since: StoreTime,
-    /// The service is not asked before this time, because a gateway still waits for a response after the timeout.
+    /// The service is not asked before this time, because a gateway still waits for a response
+    /// after the timeout.
     pub ask_from: StoreTime,
 }
 
@@ -63,38 +68,40 @@ impl UnknownOutcome {
         now >= self.ask_from
     }
 
-    /// Whether the key's outcome has been unknown for so long at `now` that an operator should look at it.
+    /// Whether the key's outcome has been unknown for so long at `now` that an operator should look
+    /// at it.
     #[must_use]
     pub fn is_overdue(&self, now: StoreTime) -> bool {
         now >= self.ask_from.plus(PATIENCE_US)
     }
 
-    /// The pause before the service is polled again, if the outcome is unknown after `count` polls at `now`, in µs.
+    /// The pause before the service is polled again, if the outcome is unknown after `count` polls
+    /// at `now`, in µs.
     #[must_use]
     pub fn pause_after_question_us(&self, count: u32, now: StoreTime) -> u64 {
         if self.is_overdue(now) { OVERDUE_PAUSE_US } else { pause_us(count) }
     }
 }
 
-/// The backoff after `count` polls of the service have left an outcome unknown, in µs: 1 s, 2 s, 4 s, at most
-/// 20 s.
+/// The backoff after `count` polls of the service have left an outcome unknown, in µs: 1 s, 2 s,
+/// 4 s, at most 20 s.
 #[must_use]
 pub fn pause_us(count: u32) -> u64 {
     let factor = 2_u64.saturating_pow(count.saturating_sub(1));
     FIRST_PAUSE_US.saturating_mul(factor).min(LONGEST_PAUSE_US)
 }
 
-/// The pause before a retry after the service has reported `count` attempts in a row as not done, in µs: none,
-/// 1 s, 2 s, and at most 20 s. The number of such attempts is unlimited, so even a long outage needs no
-/// operator.
+/// The pause before a retry after the service has reported `count` attempts in a row as not done,
+/// in µs: none, 1 s, 2 s, and at most 20 s. The number of such attempts is unlimited, so even a
+/// long outage needs no operator.
 #[must_use]
 pub fn pause_after_close_us(count: u32) -> u64 {
     if count <= 1 { 0 } else { pause_us(count - 1) }
 }
 
 impl Record {
-    /// Why and since when the key's outcome is unknown. `None` unless the key [needs a decision](Self::needs_decision),
-    /// whatever its rule says about asking the service.
+    /// Why and since when the key's outcome is unknown. `None` unless the key [needs a
+    /// decision](Self::needs_decision), whatever its rule says about asking the service.
     #[must_use]
     pub fn unknown_outcome(&self, now: StoreTime, resumed_at: StoreTime) -> Option<UnknownOutcome> {
         if !self.needs_decision(now, resumed_at) {
@@ -122,8 +129,9 @@ impl Record {
         Some(UnknownOutcome { reason, last_status, since, ask_from })
     }
 
-    /// Whether the key waits for the service, and not an operator, to resolve its unknown outcome. The wait times
-    /// out even if no server asks the service. A server without an `ask` URL for the rule must not rely on this.
+    /// Whether the key waits for the service, and not an operator, to resolve its unknown outcome.
+    /// The wait times out even if no server asks the service. A server without an `ask` URL for the
+    /// rule must not rely on this.
     #[must_use]
     pub fn is_being_asked_about(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         self.terms.on_ambiguous == OnAmbiguous::Ask

@@ -1,5 +1,5 @@
-//! What is known about each attempt of a key. From that, [`crate::standing`] decides whether the key took
-//! effect.
+//! What is known about each attempt of a key. From that, [`crate::standing`] decides whether the
+//! key took effect.
 
 use crate::record::{Fence, HISTORY_MAX};
 use crate::time::StoreTime;
@@ -10,14 +10,15 @@ pub const SERVICE_WORKS_US: u64 = 300_000_000;
 /// Whether one attempt has taken effect at the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
-    /// The attempt may still be running. After [`Attempt::may_run_until`], this means the same as `Unknown`.
+    /// The attempt may still be running. After [`Attempt::may_run_until`], this means the same as
+    /// `Unknown`.
     MayRun,
     /// The attempt was never sent, or the service has turned it away before any work.
     NoEffect,
     /// The service has refused the attempt for good.
     Declined,
-    /// The attempt may have done a part of the work, and the service has asked for another request with the same
-    /// key.
+    /// The attempt may have done a part of the work, and the service has asked for another request
+    /// with the same key.
     Partial,
     /// The attempt has ended, and may have had an effect.
     Unknown,
@@ -28,7 +29,8 @@ pub enum Fate {
 /// What its gateway has reported about an attempt's call to the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Call {
-    /// The gateway has not reported how the call ended: it lost its lease, or the key changed state first.
+    /// The gateway has not reported how the call ended: it lost its lease, or the key changed state
+    /// first.
     Unreported,
     /// The call has timed out, and the gateway listens for a late answer.
     Open {
@@ -46,7 +48,8 @@ pub enum Call {
 pub enum ClearedBy {
     /// An operator, who has released the key or resolved it as failed.
     Operator,
-    /// The service has declared that the attempt had no effect, and has promised that it never will.
+    /// The service has declared that the attempt had no effect, and has promised that it never
+    /// will.
     Service,
 }
 
@@ -57,7 +60,8 @@ pub struct Attempt {
     pub fence: Fence,
     /// The attempt's number, from 1. 0 if that is not known.
     pub number: u32,
-    /// Whether the attempt has taken effect, according to its gateway, or to the service when it was asked.
+    /// Whether the attempt has taken effect, according to its gateway, or to the service when it
+    /// was asked.
     pub fate: Fate,
     /// The status of the response that the attempt's gateway has got.
     pub status: Option<u16>,
@@ -65,26 +69,27 @@ pub struct Attempt {
     pub call: Call,
     /// When the attempt's gateway last reported or lost its lease, or when the service said "done".
     pub at: StoreTime,
-    /// Who has declared that the attempt had no effect. That overrides the effect recorded in `fate`. A later
-    /// success unsets this field.
+    /// Who has declared that the attempt had no effect. That overrides the effect recorded in
+    /// `fate`. A later success unsets this field.
     pub cleared_by: Option<ClearedBy>,
-    /// The HTTP status that the service reported when it confirmed this attempt as done. `None` if the service
-    /// reported that it had refused the request.
+    /// The HTTP status that the service reported when it confirmed this attempt as done. `None` if
+    /// the service reported that it had refused the request.
     pub said_done: Option<u16>,
-    /// Whether the attempt's response contradicted the key's result at that time, or the service's "not done".
+    /// Whether the attempt's response contradicted the key's result at that time, or the service's
+    /// "not done".
     pub contradicts_result: bool,
 }
 
-/// The attempts of a key that are not currently in progress, oldest first. A first attempt that completes its key needs
-/// no entry, because the record's state already describes it.
+/// The attempts of a key that are not currently in progress, oldest first. A first attempt that
+/// completes its key needs no entry, because the record's state already describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attempts {
     list: Vec<Attempt>,
-    /// Whether the key's retries were ever blocked. If so, each further attempt first checks whether another key
-    /// with its label has paid.
+    /// Whether the key's retries were ever blocked. If so, each further attempt first checks
+    /// whether another key with its label has paid.
     pub was_held: bool,
-    /// When an operator released the key although other keys with its label may have paid. Only what they do after
-    /// this time can block the key's retry.
+    /// When an operator released the key although other keys with its label may have paid. Only
+    /// what they do after this time can block the key's retry.
     pub other_keys_accepted_at: StoreTime,
 }
 
@@ -103,8 +108,8 @@ impl Fate {
 }
 
 impl Call {
-    /// Ranks how far the call to the service has progressed. A gateway's updates can be repeated and reordered, so
-    /// an update applies only if it ranks higher than the stored state.
+    /// Ranks how far the call to the service has progressed. A gateway's updates can be repeated
+    /// and reordered, so an update applies only if it ranks higher than the stored state.
     pub(crate) const fn progress(self) -> u8 {
         match self {
             Self::Unreported => 0,
@@ -115,7 +120,8 @@ impl Call {
 }
 
 impl Attempt {
-    /// An attempt whose gateway has not reported its end. `at` is the last contact with that gateway.
+    /// An attempt whose gateway has not reported its end. `at` is the last contact with that
+    /// gateway.
     #[must_use]
     pub const fn unreported(fence: Fence, number: u32, at: StoreTime) -> Self {
         Self {
@@ -131,13 +137,15 @@ impl Attempt {
         }
     }
 
-    /// Whether the service has answered "not done", and so promised that this attempt never takes effect.
+    /// Whether the service has answered "not done", and so promised that this attempt never takes
+    /// effect.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.cleared_by == Some(ClearedBy::Service)
     }
 
-    /// Until when the attempt's gateway waits for a response after the timeout, if that response can still matter.
+    /// Until when the attempt's gateway waits for a response after the timeout, if that response
+    /// can still matter.
     #[must_use]
     pub fn listens_until(&self) -> Option<StoreTime> {
         match self.call {
@@ -146,7 +154,8 @@ impl Attempt {
         }
     }
 
-    /// Until when the service may still be working on this attempt. An operator's release does not shorten this time.
+    /// Until when the service may still be working on this attempt. An operator's release does not
+    /// shorten this time.
     #[must_use]
     pub fn may_run_until(&self) -> Option<StoreTime> {
         if self.fate != Fate::MayRun || self.is_closed() {
@@ -156,8 +165,9 @@ impl Attempt {
         Some(last_contact.plus(SERVICE_WORKS_US))
     }
 
-    /// Whether the gateway's call may still be open, even after the service has reported the attempt as not done.
-    /// False if an operator has accepted that risk, by declaring that an attempt which may still run had no effect.
+    /// Whether the gateway's call may still be open, even after the service has reported the
+    /// attempt as not done. False if an operator has accepted that risk, by declaring that an
+    /// attempt which may still run had no effect.
     #[must_use]
     pub fn may_be_open(&self, now: StoreTime) -> bool {
         let is_accepted = self.cleared_by == Some(ClearedBy::Operator)
@@ -165,7 +175,8 @@ impl Attempt {
         matches!(self.call, Call::Unreported | Call::Open { .. }) && !is_accepted
     }
 
-    /// Whether the gateway has stopped waiting for the service, or a proxy behind the gateway has said so.
+    /// Whether the gateway has stopped waiting for the service, or a proxy behind the gateway has
+    /// said so.
     #[must_use]
     pub const fn has_timed_out(&self) -> bool {
         // Cloudflare's 524 means the same as 504.
@@ -173,7 +184,8 @@ impl Attempt {
             || matches!(self.status, Some(504 | 524))
     }
 
-    /// The attempt's effect, or `NoEffect` if an operator or the service has declared that it had none.
+    /// The attempt's effect, or `NoEffect` if an operator or the service has declared that it had
+    /// none.
     #[must_use]
     pub const fn counted_fate(&self) -> Fate {
         if self.cleared_by.is_some() { Fate::NoEffect } else { self.fate }
@@ -202,8 +214,8 @@ impl Attempts {
         self.list.iter().find(|attempt| attempt.fence == fence)
     }
 
-    /// Adds `attempt` to the key's history, or replaces the attempt with the same fencing token. At [`HISTORY_MAX`]
-    /// attempts, evicts the least important one, oldest first.
+    /// Adds `attempt` to the key's history, or replaces the attempt with the same fencing token. At
+    /// [`HISTORY_MAX`] attempts, evicts the least important one, oldest first.
     pub fn put(&mut self, attempt: Attempt) {
         self.remove(attempt.fence);
 

@@ -1,4 +1,5 @@
-//! Counters of rare events, such as suspected duplicates, which the store updates atomically with the record.
+//! Counters of rare events, such as suspected duplicates, which the store updates atomically with
+//! the record.
 
 /// Rare events that a store counts in the same atomic step that causes them, so that the count
 /// survives restarts and adds up over a fleet.
@@ -6,8 +7,9 @@
 pub enum Counter {
     /// The store lost a record, and its execution restored it.
     Restored,
-    /// An execution may have been a duplicate: another execution started while its outcome was unknown and unchecked,
-    /// or it reported an outcome after it had lost the key. Counted once per execution.
+    /// An execution may have been a duplicate: another execution started while its outcome was
+    /// unknown and unchecked, or it reported an outcome after it had lost the key. Counted once per
+    /// execution.
     SuspectedDuplicates,
     /// A retry took over from an execution whose lease was lost.
     TakeOvers,
@@ -47,7 +49,8 @@ pub struct Counts {
     pub restored: u64,
     /// How many executions may have been duplicates: [`Counter::SuspectedDuplicates`].
     pub suspected_duplicates: u64,
-    /// How often a retry took over from an execution that had lost its lease: [`Counter::TakeOvers`].
+    /// How often a retry took over from an execution that had lost its lease:
+    /// [`Counter::TakeOvers`].
     pub take_overs: u64,
     /// How often an unknown outcome has blocked a key's retries: [`Counter::Holds`].
     pub holds: u64,

@@ -1,9 +1,10 @@
-//! A key's past executions. A record remembers them, so that a late copy of an old claim cannot run the request again.
+//! A key's past executions. A record remembers them, so that a late copy of an old claim cannot run
+//! the request again.
 
 use super::execution::{ExecutionId, Fence};
 
-/// How many past executions a record remembers. Each is needed for one timeout of a call to the server, because copies
-/// of its messages can arrive for that long.
+/// How many past executions a record remembers. Each is needed for one timeout of a call to the
+/// server, because copies of its messages can arrive for that long.
 pub const HISTORY_MAX: usize = 16;
 
 /// An execution that is no longer its key's latest, or that is a suspected duplicate.

@@ -1,5 +1,6 @@
-//! Whether a key's request has taken effect: running, succeeded, declined and so on. [`crate::standing`]
-//! derives this value. Clients get it, and the index of keys by label stores it.
+//! Whether a key's request has taken effect: running, succeeded, declined and so on.
+//! [`crate::standing`] derives this value. Clients get it, and the index of keys by label stores
+//! it.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,9 +26,11 @@ pub enum Standing {
 /// What a client learns about its key: whether the request has taken effect, and its HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyStanding {
-    /// Whether the request has taken effect. Only after [`Standing::Declined`] is it safe to use a new key.
+    /// Whether the request has taken effect. Only after [`Standing::Declined`] is it safe to use a
+    /// new key.
     pub standing: Standing,
-    /// The status of the key's result, or else of its last attempt. A pending result always has 202.
+    /// The status of the key's result, or else of its last attempt. A pending result always
+    /// has 202.
     pub status: Option<u16>,
 }
 

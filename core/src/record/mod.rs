@@ -49,8 +49,8 @@ use attempts::Attempts;
 use journal::Journal;
 use order::Try;
 
-/// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the key's next
-/// fencing token, which comes from the clock, is above the last one.
+/// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the
+/// key's next fencing token, which comes from the clock, is above the last one.
 pub const REST_US: u64 = 5_000_000;
 
 /// Who completed a record.
@@ -69,7 +69,8 @@ pub struct Record {
     pub subject: Subject,
     /// The key's state.
     pub state: State,
-    /// The fingerprint of the request that owns the key, and the upstream's idempotency key from the first claim.
+    /// The fingerprint of the request that owns the key, and the upstream's idempotency key from
+    /// the first claim.
     pub candidate: Candidate,
     /// The rule's settings that apply to this key.
     pub terms: Terms,
@@ -81,16 +82,17 @@ pub struct Record {
     pub fence: Fence,
     /// The latest execution's number, from 1.
     pub attempt: u32,
-    /// How many executions have reached the service since an operator last released the key, apart from those that
-    /// the service turned away.
+    /// How many executions have reached the service since an operator last released the key, apart
+    /// from those that the service turned away.
     pub sent: u32,
     /// What the key's attempts have done.
     pub attempts: Attempts,
     /// Earlier executions, oldest first, and the present one if it is a suspected duplicate.
     pub history: History,
-    /// Starts at 1, and rises with every transition except an extension of the lease or of the retention. An
-    /// operator's change must match both fencing token and revision. That pair never repeats: a new record has a
-    /// higher token, and a record restored after data loss takes its revision from the clock.
+    /// Starts at 1, and rises with every transition except an extension of the lease or of the
+    /// retention. An operator's change must match both fencing token and revision. That pair never
+    /// repeats: a new record has a higher token, and a record restored after data loss takes its
+    /// revision from the clock.
     pub revision: u64,
     /// When the key was first claimed.
     pub created_at: StoreTime,
@@ -98,15 +100,16 @@ pub struct Record {
     pub changed_at: StoreTime,
 
     // Redirects and sessions.
-    /// The key's redirects, and whether other requests are barred from taking the key. `None` if the record was
-    /// restored after data loss, or an older version wrote it. Then no other request can take the key.
+    /// The key's redirects, and whether other requests are barred from taking the key. `None` if
+    /// the record was restored after data loss, or an older version wrote it. Then no other request
+    /// can take the key.
     pub trail: Option<Trail>,
 
     // Operators' decisions, and questions to the service.
     /// The time until which an operator has asked to keep the key. 0 if nobody has.
     pub kept_until: StoreTime,
-    /// How many of the `sent` attempts the service has closed: it has promised that they never take effect.
-    /// They do not count towards `attempts_max`.
+    /// How many of the `sent` attempts the service has closed: it has promised that they never take
+    /// effect. They do not count towards `attempts_max`.
     pub closed: u32,
 
     // Orders.
@@ -146,11 +149,13 @@ pub enum State {
         /// Whether an operator released the key.
         released: bool,
     },
-    /// The outcome is unknown, and the rule forbids a retry until an operator or the service decides.
+    /// The outcome is unknown, and the rule forbids a retry until an operator or the service
+    /// decides.
     Held {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
-        /// Whether retries are blocked because the lease expired. If so, the gateway may still report the outcome.
+        /// Whether retries are blocked because the lease expired. If so, the gateway may still
+        /// report the outcome.
         lost_lease: bool,
     },
 }
@@ -168,8 +173,9 @@ impl Record {
 
     /// When the current lease ends. `None` without a lease.
     ///
-    /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one whole lease to come
-    /// back. No request takes over a login session's lock, so that lease lasts until the session ends.
+    /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one
+    /// whole lease to come back. No request takes over a login session's lock, so that lease lasts
+    /// until the session ends.
     #[must_use]
     pub fn lease_until(&self, resumed_at: StoreTime) -> Option<StoreTime> {
         match &self.state {
@@ -194,7 +200,8 @@ impl Record {
         self.lease_until(StoreTime(0)).map_or(0, |until| until.since(now))
     }
 
-    /// Whether an unknown outcome blocks retries: the key is held, or its lease has expired under `hold` or `ask`.
+    /// Whether an unknown outcome blocks retries: the key is held, or its lease has expired under
+    /// `hold` or `ask`.
     #[must_use]
     pub fn needs_decision(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         let is_lost = self.lease_until(resumed_at).is_some_and(|until| until <= now);

@@ -12,7 +12,8 @@ pub struct Response {
     pub headers: Vec<(String, Vec<u8>)>,
     /// The whole body.
     pub body: Vec<u8>,
-    /// [Identifies the request](crate::request::recipient) that the service has answered. Clients never get this value.
+    /// [Identifies the request](crate::request::recipient) that the service has answered. Clients
+    /// never get this value.
     pub made_for: Option<Vec<u8>>,
 }
 
@@ -90,19 +91,21 @@ pub struct Sealed {
     pub text: Vec<u8>,
     /// Set if the outcome is a redirect that the same request may follow.
     pub redirect: Option<Box<Redirect>>,
-    /// The digest of a 3xx response's `Location`. Older gateways send none, and older servers drop this field.
+    /// The digest of a 3xx response's `Location`. Older gateways send none, and older servers drop
+    /// this field.
     pub location: Option<Box<LocationDigest>>,
-    /// For an error or a redirect: whether the gateway has seen no sign that the service did any work first. Only
-    /// the [deletion of stored errors](crate::transition::stored_error) needs this. Older gateways did not check.
+    /// For an error or a redirect: whether the gateway has seen no sign that the service did any
+    /// work first. Only the [deletion of stored errors](crate::transition::stored_error) needs
+    /// this. Older gateways did not check.
     pub shows_no_work: bool,
-    /// Whether an operator has recorded this failure while another key with the label had paid, or may have.
-    /// Older servers drop this field.
+    /// Whether an operator has recorded this failure while another key with the label had paid, or
+    /// may have. Older servers drop this field.
     pub yields_to_other_key: bool,
-    /// If the service has refused a webhook that may be forged: the keyed digest of its body. Only that body gets the
-    /// refusal as a replay. Older servers drop this field.
+    /// If the service has refused a webhook that may be forged: the keyed digest of its body. Only
+    /// that body gets the refusal as a replay. Older servers drop this field.
     pub only_for: Option<Box<[u8; 32]>>,
-    /// If only the host in `Location` kept a condition of `outcomes` from fitting: that condition with the host, as
-    /// JSON. Older servers drop this field.
+    /// If only the host in `Location` kept a condition of `outcomes` from fitting: that condition
+    /// with the host, as JSON. Older servers drop this field.
     pub missing_condition: Option<Box<str>>,
 }
 

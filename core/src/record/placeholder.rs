@@ -1,12 +1,14 @@
-//! A *placeholder* is what the store has under a key's name instead of a record, such as a pointer to where the record
-//! is. It keeps a gateway that looks under that name from taking the key for new, and running its request.
+//! A *placeholder* is what the store has under a key's name instead of a record, such as a pointer
+//! to where the record is. It keeps a gateway that looks under that name from taking the key for
+//! new, and running its request.
 
 use crate::key::identity::Identity;
 use crate::record::Record;
 use crate::record::order::OrderDigest;
 use crate::time::StoreTime;
 
-/// The value under a key's storage name: a record, or a placeholder such as a pointer to the record.
+/// The value under a key's storage name: a record, or a placeholder such as a pointer to the
+/// record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are records")]
 pub enum Stored {
@@ -40,8 +42,8 @@ pub enum PlaceholderKind {
     /// Latchkey 0.5.0 or older has let the key's request pass in observe mode. See
     /// [`crate::transition::observed::deprecated`].
     Observed {
-        /// The gateway's namespace. The gateway sent only the key's digest, so a server cannot check that the key is in
-        /// this namespace.
+        /// The gateway's namespace. The gateway sent only the key's digest, so a server cannot
+        /// check that the key is in this namespace.
         namespace: String,
         /// The keyed digest of the request.
         fingerprint: Vec<u8>,
@@ -51,7 +53,8 @@ pub enum PlaceholderKind {
 }
 
 impl Placeholder {
-    /// Whether this placeholder for a key's record has not expired, and applies to a key in `namespace`.
+    /// Whether this placeholder for a key's record has not expired, and applies to a key in
+    /// `namespace`.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime) -> bool {
         if let PlaceholderKind::Observed { namespace: observed_in, .. } = &self.kind
@@ -64,7 +67,8 @@ impl Placeholder {
 }
 
 impl Stored {
-    /// The stored record, or `None` if the store holds only a placeholder, such as a pointer to the record.
+    /// The stored record, or `None` if the store holds only a placeholder, such as a pointer to the
+    /// record.
     #[must_use]
     pub fn record(self) -> Option<Record> {
         if let Self::Record(record) = self { Some(record) } else { None }

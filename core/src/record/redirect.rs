@@ -3,8 +3,8 @@
 use crate::fingerprint::Secret;
 use crate::key::identity::framed_digest;
 
-/// A redirect, as two keyed digests of the [request](crate::request::redirect::Delivery): one with its original
-/// URL, and one with the URL in `Location`.
+/// A redirect, as two keyed digests of the [request](crate::request::redirect::Delivery): one with
+/// its original URL, and one with the URL in `Location`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Redirect {
     /// The keyed digest of the request that was redirected.
@@ -18,7 +18,8 @@ pub struct Redirect {
 pub struct LocationDigest(pub [u8; 32]);
 
 impl LocationDigest {
-    /// Hashes a redirect's `location`. The outcome's `salt` hides from the store which keys share a `location`.
+    /// Hashes a redirect's `location`. The outcome's `salt` hides from the store which keys share a
+    /// `location`.
     #[must_use]
     pub fn new(secret: &Secret, salt: &[u8; 16], location: &[u8]) -> Self {
         let parts = [salt.as_slice(), location.trim_ascii()];

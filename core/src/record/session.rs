@@ -1,4 +1,5 @@
-//! What is stored for a login session, under a rule with `one_at_a_time`. `transition::session` has the rules.
+//! What is stored for a login session, under a rule with `one_at_a_time`. `transition::session` has
+//! the rules.
 
 use super::attempts::SERVICE_WORKS_US;
 pub use super::deprecated::Unseen;
@@ -14,10 +15,12 @@ pub const KEPT_US: u64 = 60_000_000;
 /// A success within this time after an unseen end may be a second payment.
 const UNSEEN_KEPT_US: u64 = HOUR_US;
 
-/// A customer who has seen an error tries again soon. A success counts as that try until this long after the cooldown.
+/// A customer who has seen an error tries again soon. A success counts as that try until this long
+/// after the cooldown.
 const NEXT_TRY_US: u64 = 5 * MINUTE_US;
 
-/// The response to an earlier request of a login session, kept for a double click that may still be waiting.
+/// The response to an earlier request of a login session, kept for a double click that may still be
+/// waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answered {
     /// The request's fingerprint.
@@ -52,7 +55,8 @@ pub struct Ended {
 pub struct Unknown {
     /// The request's id in the gateway's log.
     pub request_id: String,
-    /// Until when the session's next request waits. `None` after a response, because the service's work has ended.
+    /// Until when the session's next request waits. `None` after a response, because the service's
+    /// work has ended.
     pub locked_until: Option<StoreTime>,
     /// The fencing token of the session's next success, which may have paid a second time.
     pub repeated_by: Option<Fence>,
@@ -78,7 +82,8 @@ impl Ended {
         self.unknown.as_ref().is_some_and(|unknown| unknown.locked_until.is_some())
     }
 
-    /// Whether `later` can be from the same customer. Only guests with different cookies are surely not.
+    /// Whether `later` can be from the same customer. Only guests with different cookies are surely
+    /// not.
     pub(crate) fn concerns(&self, later: &SessionRequest) -> bool {
         self.guest.is_empty()
             || later.guest.is_empty()
@@ -138,12 +143,14 @@ impl Record {
         self.trail.as_ref().map_or(&[], |trail| &trail.ended)
     }
 
-    /// When a session is done with its latest request. That also unlocks it if nobody has seen the request's end.
+    /// When a session is done with its latest request. That also unlocks it if nobody has seen the
+    /// request's end.
     #[must_use]
     pub fn session_ends_at(&self) -> StoreTime {
         match self.state {
             State::InProgress { lease_until, .. } => lease_until.plus(SERVICE_WORKS_US),
-            // A request in observe mode has an unknown outcome. Under enforcement it would still block the session.
+            // A request in observe mode has an unknown outcome. Under enforcement it would still
+            // block the session.
             State::Retryable { unknown: true, .. } => self.changed_at.plus(SERVICE_WORKS_US),
             State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
                 self.changed_at.plus(KEPT_US.max(self.subject.session_request().cooldown_us))
@@ -162,14 +169,16 @@ impl Record {
     pub(crate) fn session_expires_at(&self) -> StoreTime {
         let mut end = self.session_ends_at();
         if let State::InProgress { lease_until, .. } = self.state {
-            // A lost gateway reports nothing, so only the state says that nobody saw this request's end.
+            // A lost gateway reports nothing, so only the state says that nobody saw this request's
+            // end.
             let cooldown_us = self.subject.session_request().cooldown_us;
             end = lease_until.plus(UNSEEN_KEPT_US.max(cooldown_us.saturating_add(NEXT_TRY_US)));
         }
         self.ended().iter().map(Ended::kept_until).fold(end, StoreTime::max)
     }
 
-    /// Whether this is a session that has ended, and is only kept for its earlier requests. Operators do not see it.
+    /// Whether this is a session that has ended, and is only kept for its earlier requests.
+    /// Operators do not see it.
     #[must_use]
     pub fn is_past_session(&self, now: StoreTime) -> bool {
         self.subject.is_session && now > self.session_ends_at()

@@ -1,4 +1,5 @@
-//! The settings of a rule that are stored with each key, so that a server needs no configuration to decide.
+//! The settings of a rule that are stored with each key, so that a server needs no configuration to
+//! decide.
 
 use super::strangers::Strangers;
 

@@ -1,5 +1,5 @@
-//! The earlier requests that have used a record: redirects that a client has followed with its key, or the last requests
-//! of a login session.
+//! The earlier requests that have used a record: redirects that a client has followed with its key,
+//! or the last requests of a login session.
 
 use super::{Record, Sealed, session};
 use crate::fingerprint::Candidate;
@@ -7,8 +7,8 @@ use crate::fingerprint::Candidate;
 /// The most redirects that a client can follow with one key.
 pub const HOPS_MAX: usize = 5;
 
-/// The key's redirects, and whether other requests are barred from taking the key. Unlike `sent` and the list
-/// of past executions, this never shrinks.
+/// The key's redirects, and whether other requests are barred from taking the key. Unlike `sent`
+/// and the list of past executions, this never shrinks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trail {
     /// Whether the service may have stored the key for this request. If so, no other request gets
@@ -22,7 +22,8 @@ pub struct Trail {
     pub ended: Vec<session::Ended>,
 }
 
-/// An earlier request with this key that got a redirect, which the client then followed with the same key.
+/// An earlier request with this key that got a redirect, which the client then followed with the
+/// same key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hop {
     /// The request's fingerprint.
@@ -32,13 +33,14 @@ pub struct Hop {
 }
 
 impl Record {
-    /// The key's earlier requests whose redirects the client has followed with the same key, oldest first.
+    /// The key's earlier requests whose redirects the client has followed with the same key, oldest
+    /// first.
     pub(crate) fn hops(&self) -> &[Hop] {
         self.trail.as_ref().map_or(&[], |trail| &trail.hops)
     }
 
-    /// Whether the service may have stored the key for this request, so that no different request may reuse the
-    /// key.
+    /// Whether the service may have stored the key for this request, so that no different request
+    /// may reuse the key.
     pub(crate) fn is_bound_to_request(&self) -> bool {
         self.trail.as_ref().is_none_or(|trail| trail.is_bound)
             || self.history.iter().any(|past| past.suspected)

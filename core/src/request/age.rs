@@ -1,12 +1,14 @@
 //! How old a replay is.
 //!
-//! Times in a response, such as `max-age` or the life of a link, count from when the service made it. So a
-//! replay keeps its `Date` and has an `Age`, like a response from a cache (RFC 9111 §4 and §5.1). The service's
-//! clock may be wrong, so the gateway stores the time by its own clock with the response.
+//! Times in a response, such as `max-age` or the life of a link, count from when the service made
+//! it. So a replay keeps its `Date` and has an `Age`, like a response from a cache (RFC 9111 §4 and
+//! §5.1). The service's clock may be wrong, so the gateway stores the time by its own clock with
+//! the response.
 
 use std::num::IntErrorKind;
 
-/// When the response was made, in s since the Unix epoch. It is stored, and a replay has `Age` instead.
+/// When the response was made, in s since the Unix epoch. It is stored, and a replay has `Age`
+/// instead.
 pub const MADE_AT_HEADER: &str = "x-latchkey-made-at";
 
 /// The header with a replay's age.
@@ -15,9 +17,11 @@ pub const AGE: &str = "age";
 /// Greater ages are capped at this value (RFC 9111 §1.2.2).
 const AGE_MAX_S: i128 = 1 << 31;
 
-/// Adds a header with the time when the response was made: its arrival at `now_s`, minus any `Age` from a cache.
+/// Adds a header with the time when the response was made: its arrival at `now_s`, minus any `Age`
+/// from a cache.
 pub fn note_arrival(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
-    // Use a signed integer, because a very large `Age` puts the response's creation before the Unix epoch.
+    // Use a signed integer, because a very large `Age` puts the response's creation before the Unix
+    // epoch.
     let made_at_s = i128::from(now_s) - seconds(headers, AGE).unwrap_or(0).clamp(0, AGE_MAX_S);
     headers.retain(|(name, _)| name != MADE_AT_HEADER);
     headers.push((MADE_AT_HEADER.to_owned(), made_at_s.to_string().into_bytes()));

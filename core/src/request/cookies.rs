@@ -34,7 +34,8 @@ pub fn carried(header: &[u8], secrets: &[Secret]) -> Vec<CookieDigest> {
     cookies
 }
 
-/// The cookies that a response with these `headers` sets or deletes. Of two lines for one name, the last counts.
+/// The cookies that a response with these `headers` sets or deletes. Of two lines for one name, the
+/// last counts.
 #[must_use]
 pub fn set_by(headers: &[(String, Vec<u8>)], secret: &Secret, now: StoreTime) -> Vec<CookieDigest> {
     let mut cookies = Vec::<CookieDigest>::new();

@@ -23,8 +23,8 @@ pub fn fit_replay(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
     headers.retain(|header| fits || !is_permission(header));
 }
 
-/// Lets a page read an error of the gateway if its `request` has passed a preflight. The service or Envoy
-/// has then allowed this origin for this URL, with cookies if the request has any.
+/// Lets a page read an error of the gateway if its `request` has passed a preflight. The service or
+/// Envoy has then allowed this origin for this URL, with cookies if the request has any.
 pub fn allow_error(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
     if let Some(origin) = first_header(request, "origin")
         && is_preflighted(request)
@@ -34,7 +34,8 @@ pub fn allow_error(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
     }
 }
 
-/// Whether the browser must have sent a preflight for this request (Fetch, "CORS-safelisted request-header").
+/// Whether the browser must have sent a preflight for this request (Fetch, "CORS-safelisted
+/// request-header").
 fn is_preflighted(request: &Request) -> bool {
     let is_json = |value| is_media_type(value, "application/json");
     first_header(request, "sec-fetch-mode") == Some(b"cors")

@@ -50,8 +50,9 @@ pub const RETRY_CONTROLS: [&str; 6] = [
     "x-envoy-upstream-rq-per-try-timeout-ms",
 ];
 
-/// If a reused connection fails, Go's `net/http` sends a request again that has one of these headers
-/// and no body (`isReplayable` in its `request.go`). So do Caddy, Traefik and `httputil.ReverseProxy`.
+/// If a reused connection fails, Go's `net/http` sends a request again that has one of these
+/// headers and no body (`isReplayable` in its `request.go`). So do Caddy, Traefik and
+/// `httputil.ReverseProxy`.
 ///
 /// No way to send the headers anyway is safe for all services. Go does not repeat an empty body in
 /// chunks, but `FastCGI` gateways answer it with 411 or hang (caddyserver/caddy#6637), and Python's
@@ -62,11 +63,13 @@ pub const REPEATED_BY_GO: [&str; 2] = [ours::KEY, "x-idempotency-key"];
 /// Makes Envoy's router send a request once. It overrides the policies of routes and clusters.
 pub const SENT_ONCE: (&str, &str) = ("x-envoy-max-retries", "0");
 
-/// Turns off the per-try timeout, after which Envoy hedges. [`SENT_ONCE`] is not enough: Envoy ignores it for a request
-/// that a policy's `retriable_request_headers` exclude, and still hedges that request (`RetryStateImpl`).
+/// Turns off the per-try timeout, after which Envoy hedges. [`SENT_ONCE`] is not enough: Envoy
+/// ignores it for a request that a policy's `retriable_request_headers` exclude, and still hedges
+/// that request (`RetryStateImpl`).
 pub const NO_PER_TRY_TIMEOUT: (&str, &str) = ("x-envoy-upstream-rq-per-try-timeout-ms", "0");
 
-/// Asks for an uncompressed response, whose replay every client can read. Without this header, any encoding is allowed.
+/// Asks for an uncompressed response, whose replay every client can read. Without this header, any
+/// encoding is allowed.
 pub const NOT_ENCODED: (&str, &str) = ("accept-encoding", "identity");
 
 /// Fields that belong to one connection (RFC 9110 §7.6.1).
@@ -84,7 +87,8 @@ const HOP_BY_HOP: [&str; 9] = [
 
 /// Response headers that are not stored, in addition to [`HOP_BY_HOP`].
 const NOT_STORED: [&str; 28] = [
-    // Credentials and authentication challenges, which are only for the sender of the original request.
+    // Credentials and authentication challenges, which are only for the sender of the original
+    // request.
     "proxy-authenticate",
     "proxy-authentication-info",
     "www-authenticate",
@@ -99,8 +103,8 @@ const NOT_STORED: [&str; 28] = [
     "x-csrf-token",
     "x-xsrf-token",
     "x-amz-security-token",
-    // These headers are valid only at the time of the response. A replay gets its own `Age`, and Envoy sets its
-    // own `Server`.
+    // These headers are valid only at the time of the response. A replay gets its own `Age`, and
+    // Envoy sets its own `Server`.
     "age",
     "server",
     "via",
@@ -159,14 +163,15 @@ pub fn is_clients_lookalike(name: &str, rules: &[Rule]) -> bool {
     rules.iter().any(|rule| is_client(&name, rule))
 }
 
-/// Whether the header `name` [is forged](is_forged) or [looks like a client's name](is_clients_lookalike).
+/// Whether the header `name` [is forged](is_forged) or [looks like a client's
+/// name](is_clients_lookalike).
 #[must_use]
 pub fn is_spoofed(name: &str, rules: &[Rule]) -> bool {
     may_be_reserved(name.as_bytes()) && (is_forged(name) || is_clients_lookalike(name, rules))
 }
 
-/// Whether a header's name can be one of ours, or a lookalike. Every header of every request comes here, so this
-/// spares the ordinary names all further work.
+/// Whether a header's name can be one of ours, or a lookalike. Every header of every request comes
+/// here, so this spares the ordinary names all further work.
 #[must_use]
 pub fn may_be_reserved(name: &[u8]) -> bool {
     !name.starts_with(b":")
@@ -180,15 +185,17 @@ fn is_client(name: &str, rule: &Rule) -> bool {
         .any(|client| matches!(&client.name, ClientName::Header(header) if header == name))
 }
 
-/// Whether the gateway's own call to the upstream (detached mode) forwards the request header `name`, in lower case.
-/// Envoy's control headers never pass: a client could cause retries with them. The call sets `content-length`, pseudo
-/// headers and [`NOT_ENCODED`] itself. The derived key replaces the client's, unless the rule says otherwise.
+/// Whether the gateway's own call to the upstream (detached mode) forwards the request header
+/// `name`, in lower case. Envoy's control headers never pass: a client could cause retries with
+/// them. The call sets `content-length`, pseudo headers and [`NOT_ENCODED`] itself. The derived key
+/// replaces the client's, unless the rule says otherwise.
 #[must_use]
 pub fn forwarded(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
         return keeps_key(key);
     }
-    // Drop the client's deadline headers: the gateway's call outlives its client, and must not be cancelled by them.
+    // Drop the client's deadline headers: the gateway's call outlives its client, and must not be
+    // cancelled by them.
     is_end_to_end(name) && !DEADLINES.contains(&name)
 }
 
@@ -205,8 +212,9 @@ pub fn is_end_to_end(name: &str) -> bool {
         || is_ours(name))
 }
 
-/// Whether a request that Envoy's router forwards (attached mode) keeps the header `name`, in lower case. The router
-/// handles connection headers itself, and other filters may need harmless `x-envoy-` headers.
+/// Whether a request that Envoy's router forwards (attached mode) keeps the header `name`, in lower
+/// case. The router handles connection headers itself, and other filters may need harmless
+/// `x-envoy-` headers.
 #[must_use]
 pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
@@ -226,15 +234,17 @@ fn is_key(name: &str, key: &KeyRule) -> bool {
     name == ours::KEY || key.headers.iter().any(|header| header == name) || is_withheld(name, key)
 }
 
-/// Whether the rule keeps the header `name` from the upstream, so that no proxy repeats the request.
+/// Whether the rule keeps the header `name` from the upstream, so that no proxy repeats the
+/// request.
 fn is_withheld(name: &str, key: &KeyRule) -> bool {
     key.upstream == UpstreamKey::Operation && REPEATED_BY_GO.contains(&name)
 }
 
-/// The headers that give the upstream the `derived` key. `client_key` has the client's own key headers.
+/// The headers that give the upstream the `derived` key. `client_key` has the client's own key
+/// headers.
 ///
-/// A service that removes duplicates by `PayPal-Request-Id` needs the key there too. The id of an event
-/// stays as it is: it means something to the service, and its sender signs it.
+/// A service that removes duplicates by `PayPal-Request-Id` needs the key there too. The id of an
+/// event stays as it is: it means something to the service, and its sender signs it.
 #[must_use]
 pub fn with_derived_key(
     rule: &Rule,
@@ -244,7 +254,8 @@ pub fn with_derived_key(
     let standard: &[&str] = match rule.key.upstream {
         UpstreamKey::Derived => &[ours::KEY],
         UpstreamKey::Operation => &[ours::OPERATION],
-        // Send the derived key in both headers. The first attempt ran before the rule changed, and used one of them.
+        // Send the derived key in both headers. The first attempt ran before the rule changed, and
+        // used one of them.
         UpstreamKey::Client => &[ours::KEY, ours::OPERATION],
     };
     let mut headers: Vec<_> =
@@ -261,8 +272,8 @@ pub fn with_derived_key(
         add_key_header(&mut headers, preferred, derived, &rule.key);
     }
     for (name, _) in client_key {
-        // Also set the key header of a previous version of the rule: an earlier attempt may have sent the derived
-        // key there.
+        // Also set the key header of a previous version of the rule: an earlier attempt may have
+        // sent the derived key there.
         let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
         if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
             add_key_header(&mut headers, name, derived, &rule.key);
@@ -288,24 +299,24 @@ fn keeps_key(key: &KeyRule) -> bool {
 
 /// Whether the client that caused the execution gets the response header `name`, in lower case.
 ///
-/// The service's headers pass as without this filter, where Envoy removes only a few hop-by-hop headers
-/// (`mutateResponseHeaders` in its `conn_manager_utility.cc`). A signature may cover `Date`, and the
-/// listener's `server_header_transformation` decides about `Server`.
+/// The service's headers pass as without this filter, where Envoy removes only a few hop-by-hop
+/// headers (`mutateResponseHeaders` in its `conn_manager_utility.cc`). A signature may cover
+/// `Date`, and the listener's `server_header_transformation` decides about `Server`.
 #[must_use]
 pub fn answered(name: &str) -> bool {
     const REMOVED_BY_ENVOY: [&str; 5] =
         ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
     !(name.starts_with(':')
         || name == "content-length"
-        // Drop `x-envoy-upstream-service-time`: the gateway's own upstream call adds this header, even if the
-        // listener's router is told not to.
+        // Drop `x-envoy-upstream-service-time`: the gateway's own upstream call adds this header,
+        // even if the listener's router is told not to.
         || name == crate::http::classify::SERVICE_TIME_HEADER
         || REMOVED_BY_ENVOY.contains(&name)
         || is_ours_in_responses(name))
 }
 
-/// Whether the header `name`, in lower case, belongs to one connection. `connection` has the names in the
-/// `Connection` header.
+/// Whether the header `name`, in lower case, belongs to one connection. `connection` has the names
+/// in the `Connection` header.
 #[must_use]
 pub fn is_hop_by_hop(name: &str, connection: &[String]) -> bool {
     HOP_BY_HOP.contains(&name) || connection.iter().any(|named| named == name)

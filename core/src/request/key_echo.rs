@@ -1,8 +1,9 @@
-//! Restores the client's own key in response headers where the service echoes the key that the gateway derived.
+//! Restores the client's own key in response headers where the service echoes the key that the
+//! gateway derived.
 //!
-//! Some services repeat the key for clients to verify (Adyen, "API idempotency"). The service got the derived
-//! key, which the client has never seen. Only headers for keys change: in `Location`, in `X-Payment-Id` or in
-//! the body, the derived key may be the name of what the service has made.
+//! Some services repeat the key for clients to verify (Adyen, "API idempotency"). The service got
+//! the derived key, which the client has never seen. Only headers for keys change: in `Location`,
+//! in `X-Payment-Id` or in the body, the derived key may be the name of what the service has made.
 
 use latchkey_basics::sort::sort;
 
@@ -20,7 +21,8 @@ pub struct KeyEcho {
 }
 
 impl KeyEcho {
-    /// Puts the client's key into the headers of a response. Returns the names of those that have changed.
+    /// Puts the client's key into the headers of a response. Returns the names of those that have
+    /// changed.
     pub fn restore(&self, headers: &mut Vec<(String, Vec<u8>)>) -> Vec<String> {
         let mut changed = Vec::new();
         headers.retain_mut(|(name, value)| {
@@ -34,7 +36,8 @@ impl KeyEcho {
 
             changed.push(name.clone());
             value.clone_from(&self.sent);
-            // Drop the header if the client's key is not a valid header value, which can happen to a key from a body.
+            // Drop the header if the client's key is not a valid header value, which can happen to
+            // a key from a body.
             is_valid(name, value)
         });
 
@@ -43,7 +46,8 @@ impl KeyEcho {
         changed
     }
 
-    /// Whether the header `name` is for idempotency keys. Services also use `X-Idempotency-Key` or `Idempotent-Key`.
+    /// Whether the header `name` is for idempotency keys. Services also use `X-Idempotency-Key` or
+    /// `Idempotent-Key`.
     fn is_for_keys(&self, name: &str) -> bool {
         name.contains("idempoten") || self.headers.iter().any(|header| header == name)
     }
@@ -56,7 +60,8 @@ impl KeyEcho {
         words.any(|word| !word.is_empty() && word.eq_ignore_ascii_case(key))
     }
 
-    /// Serializes both keys and the header names, so that Envoy can keep them with a request through its redirects.
+    /// Serializes both keys and the header names, so that Envoy can keep them with a request
+    /// through its redirects.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         [self.derived.as_bytes(), self.headers.join(",").as_bytes(), &self.sent].join(&b'\n')

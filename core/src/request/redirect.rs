@@ -1,18 +1,21 @@
 //! Recognises the request that follows a 307 or 308 (RFC 9110 §15.4.8 and §15.4.9).
 //!
 //! Such a response does not prove that nothing was done: it is the default of Starlette's
-//! `RedirectResponse` (`FastAPI`, "Custom Response"), which handlers return after their work. So it is
-//! stored like any outcome, and lets only one more request run: the same one, at its `Location`.
+//! `RedirectResponse` (`FastAPI`, "Custom Response"), which handlers return after their work. So it
+//! is stored like any outcome, and lets only one more request run: the same one, at its `Location`.
 //!
-//! A redirect that changes only the scheme or the port is about the transport, as from `http` to `https`:
+//! A redirect that changes only the scheme or the port is about the transport, as from `http` to
+//! `https`:
 //!
-//! * With 301, 307 or 308, it is not a result. No handler sends it after its work: a 301 says that the
-//!   address itself is wrong (§15.4.2), and after the other two the client would repeat the work forever.
-//! * A 302 is also how a form shows its result, often at its own address, and a service behind a proxy can
-//!   get the scheme wrong. So it is stored, and only a request that arrives by the new transport runs.
+//! * With 301, 307 or 308, it is not a result. No handler sends it after its work: a 301 says that
+//!   the address itself is wrong (§15.4.2), and after the other two the client would repeat the
+//!   work forever.
+//! * A 302 is also how a form shows its result, often at its own address, and a service behind a
+//!   proxy can get the scheme wrong. So it is stored, and only a request that arrives by the new
+//!   transport runs.
 //! * A 303 always points to a result (§15.4.4).
-//! * From `https` down to `http`, every status is a result. That is how a service behind a proxy gets its
-//!   own address wrong, often after its work.
+//! * From `https` down to `http`, every status is a result. That is how a service behind a proxy
+//!   gets its own address wrong, often after its work.
 
 use crate::config::plain_host;
 use crate::fingerprint::{Parts, Secret, decoded};
@@ -28,7 +31,8 @@ const BODY_BYTES_MAX: usize = 16 * 1024;
 /// hash the address later.
 const BASE_BYTES_MAX: usize = 1024;
 
-/// A request's method, body and address, by which the request that follows a redirect is recognised.
+/// A request's method, body and address, by which the request that follows a redirect is
+/// recognised.
 #[derive(Clone, Debug, Default)]
 pub struct Delivery {
     content: [u8; 32],
@@ -51,7 +55,8 @@ struct Transport {
 /// Where a `Location` leads a request.
 struct Destination {
     digest: [u8; 32],
-    /// The redirected request's digest if a trailing slash is added to its path, or removed from it.
+    /// The redirected request's digest if a trailing slash is added to its path, or removed from
+    /// it.
     with_other_slash: [u8; 32],
     transport: Transport,
 }
@@ -98,8 +103,9 @@ impl Delivery {
         self.digest.unwrap_or_else(|| digest(&self.content, &self.host, &self.path, &self.query))
     }
 
-    /// The keyed digests by which the server recognises that this request follows a stored redirect. The first half
-    /// has one digest per secret. So does the second half, whose digests also cover the scheme and port, for a 302.
+    /// The keyed digests by which the server recognises that this request follows a stored
+    /// redirect. The first half has one digest per secret. So does the second half, whose digests
+    /// also cover the scheme and port, for a 302.
     #[must_use]
     pub fn signed(&self, secrets: &[Secret]) -> Vec<[u8; 32]> {
         let digest = self.digest();
@@ -132,8 +138,9 @@ impl Delivery {
         Some(Redirect { from: secret.keyed(b"delivery", &self.digest()), to })
     }
 
-    /// What a redirect corrects in the request's URL: the scheme or port, or a trailing slash. `None` for any other
-    /// response. A 302 is never a correction, because `POST /orders` can end with a 302 to the list `/orders/`.
+    /// What a redirect corrects in the request's URL: the scheme or port, or a trailing slash.
+    /// `None` for any other response. A 302 is never a correction, because `POST /orders` can end
+    /// with a 302 to the list `/orders/`.
     #[must_use]
     pub fn correction(&self, status: u16, location: &[u8]) -> Option<AddressCorrection> {
         if !matches!(status, 301 | 307 | 308) {
@@ -196,7 +203,8 @@ impl Delivery {
     }
 }
 
-/// Hashes a request's `content` and decoded address. Clients differ in which characters of a `Location` they encode.
+/// Hashes a request's `content` and decoded address. Clients differ in which characters of a
+/// `Location` they encode.
 fn digest(content: &[u8; 32], authority: &[u8], path: &[u8], query: &[u8]) -> [u8; 32] {
     framed_digest([content.as_slice(), &plain_host(authority), &decoded(path), &decoded(query)])
 }

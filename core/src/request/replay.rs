@@ -1,7 +1,8 @@
 //! Detects headers that Envoy has added to a replay a second time.
 //!
-//! In attached mode, a response is stored after the route and later filters have added their headers.
-//! Envoy adds these again to every response of a filter, so a replay would have `x-frame-options` twice.
+//! In attached mode, a response is stored after the route and later filters have added their
+//! headers. Envoy adds these again to every response of a filter, so a replay would have
+//! `x-frame-options` twice.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> 
 
     let mut doubled = Vec::new();
     for (name, value) in sent {
-        // The gateway's own `Access-Control-Expose-Headers` was never stored, and must not replace the route's.
+        // The gateway's own `Access-Control-Expose-Headers` was never stored, and must not replace
+        // the route's.
         let is_stored = name != EXPOSE.0 || value != EXPOSE.1.as_bytes();
         if is_stored && counts_now.get(name.as_str()) > sent_counts.get(name.as_str()) {
             doubled.push(name.as_str());
@@ -31,7 +33,8 @@ pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> 
     doubled
 }
 
-/// Counts each header's comma-separated values, because Envoy joins the lines of some headers, such as `cache-control`.
+/// Counts each header's comma-separated values, because Envoy joins the lines of some headers, such
+/// as `cache-control`.
 fn count_values(headers: &[(String, Vec<u8>)]) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
     for (name, line) in headers {

@@ -1,15 +1,19 @@
-//! When a record expires, given its rule's `ttl_s` and `held_ttl_s`. Then the key's next request runs as a new one.
+//! When a record expires, given its rule's `ttl_s` and `held_ttl_s`. Then the key's next request
+//! runs as a new one.
 //!
-//! Most clients have their answer, so their keys stay for the rule's `ttl_s`. A client whose key is stuck has
-//! no answer, and may retry days later. So a key stays for `held_ttl_s`
+//! Most clients have their answer, so their keys stay for the rule's `ttl_s`. A client whose key is
+//! stuck has no answer, and may retry days later. So a key stays for `held_ttl_s`
 //!
-//! * while it blocks retries until an operator decides: it is held or out of attempts, or will be if its gateway is lost,
-//! * and after it has got its result from an operator, or from an answer that came when it was stuck already.
+//! * while it blocks retries until an operator decides: it is held or out of attempts, or will be
+//!   if its gateway is lost,
+//! * and after it has got its result from an operator, or from an answer that came when it was
+//!   stuck already.
 //!
 //! An operator can also keep a key until a given time, whatever happens to the key meanwhile.
 //!
-//! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So transitions
-//! also raise the record's [`Terms`](crate::record::Terms), which every version honours.
+//! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So
+//! transitions also raise the record's [`Terms`](crate::record::Terms), which every version
+//! honours.
 
 mod deprecated;
 pub mod strangers;
@@ -21,14 +25,16 @@ use crate::time::StoreTime;
 /// A key whose next retry runs, so that it needs no operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// One of the key's attempts may have had an effect, so its payment can appear in a payment provider's export.
+    /// One of the key's attempts may have had an effect, so its payment can appear in a payment
+    /// provider's export.
     Unconfirmed,
     /// None of the key's attempts did anything, as after a 401 or a 429.
     WithoutEffect,
 }
 
 impl Record {
-    /// When retention ends and the key is absent again. An order stays as long as any key that has tried to pay it.
+    /// When retention ends and the key is absent again. An order stays as long as any key that has
+    /// tried to pay it.
     #[must_use]
     pub fn expires_at(&self) -> StoreTime {
         self.tries().map(Self::try_expires_at).max().unwrap_or_default()
@@ -60,8 +66,8 @@ impl Record {
 
     /// Whether the key's retention is over at `now`.
     ///
-    /// If the store's clock may be wrong, keys that matter to operators stay. The store's clock could say
-    /// 2028 for a minute, and a retry in that minute must not pay again.
+    /// If the store's clock may be wrong, keys that matter to operators stay. The store's clock
+    /// could say 2028 for a minute, and a retry in that minute must not pay again.
     #[must_use]
     pub fn has_expired(&self, now: StoreTime, is_clock_in_doubt: bool) -> bool {
         let is_resolved = matches!(self.state, State::Completed { by: CompletedBy::Operator, .. });
@@ -84,7 +90,8 @@ impl Record {
         if self.is_only_observed() || self.subject.is_session {
             return false;
         }
-        // Do not report this unauthenticated key's expiry, or anyone could fill the audit log with forged webhooks.
+        // Do not report this unauthenticated key's expiry, or anyone could fill the audit log with
+        // forged webhooks.
         if self.leftover().is_some() && !self.is_missed_if_dropped() {
             return false;
         }
@@ -92,27 +99,29 @@ impl Record {
         match self.state {
             State::InProgress { .. } | State::Held { .. } => true,
             State::Completed { .. } | State::Retryable { released: true, .. } => false,
-            // Check earlier attempts too: if attempt 1 timed out and attempt 2 got 429, `sent` still counts attempt 1
-            // as one that may have had an effect.
+            // Check earlier attempts too: if attempt 1 timed out and attempt 2 got 429, `sent`
+            // still counts attempt 1 as one that may have had an effect.
             State::Retryable { unknown, .. } => unknown || self.sent > self.closed,
         }
     }
 
-    /// Whether the key ran in observe mode without a result, and has blocked no request since. It needs no operator.
+    /// Whether the key ran in observe mode without a result, and has blocked no request since. It
+    /// needs no operator.
     #[must_use]
     pub fn is_only_observed(&self) -> bool {
         self.is_observed() && matches!(self.state, State::Retryable { released: false, .. })
     }
 
-    /// Whether retries are rejected because no attempt is left. That includes a key whose gateway was lost
-    /// during the last attempt, unless it [needs a decision](Self::needs_decision) anyway.
+    /// Whether retries are rejected because no attempt is left. That includes a key whose gateway
+    /// was lost during the last attempt, unless it [needs a decision](Self::needs_decision) anyway.
     #[must_use]
     pub fn is_out_of_attempts(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         let is_running = self.lease_until(resumed_at).is_some_and(|until| now < until);
         self.has_used_all_attempts() && !self.is_held_or_would_be() && !is_running
     }
 
-    /// Whether a key that merely waits for a retry may have had an effect. `None` for any other key.
+    /// Whether a key that merely waits for a retry may have had an effect. `None` for any other
+    /// key.
     #[must_use]
     pub fn waiting(&self) -> Option<Waiting> {
         let State::Retryable { unknown, .. } = self.state else { return None };
@@ -125,7 +134,8 @@ impl Record {
         }
     }
 
-    /// Extends the retention of a stuck or resolved key's result. Call this before the record becomes completed.
+    /// Extends the retention of a stuck or resolved key's result. Call this before the record
+    /// becomes completed.
     pub(crate) fn protect_result(&mut self, by: CompletedBy) {
         let is_held = matches!(self.state, State::Held { .. });
         if by == CompletedBy::Operator || is_held || self.has_ended_last_attempt() {
@@ -142,8 +152,8 @@ impl Record {
         }
     }
 
-    /// Whether the key is held for an operator, or would be if its lease expired. A running key's retention begins
-    /// only when its lease expires.
+    /// Whether the key is held for an operator, or would be if its lease expired. A running key's
+    /// retention begins only when its lease expires.
     fn is_held_or_would_be(&self) -> bool {
         match self.state {
             State::Held { .. } => true,
@@ -158,9 +168,9 @@ impl Record {
 }
 
 impl Record {
-    /// Whether a claim in `namespace` must respect this record. A request from observe mode is ignored if it had no
-    /// effect, or is from another namespace: older filters report only a key's digest, which a server cannot
-    /// verify.
+    /// Whether a claim in `namespace` must respect this record. A request from observe mode is
+    /// ignored if it had no effect, or is from another namespace: older filters report only a key's
+    /// digest, which a server cannot verify.
     pub(crate) fn counts_in(&self, namespace: &str) -> bool {
         self.tries().any(|tried| tried.try_counts_in(namespace))
     }
@@ -176,8 +186,8 @@ impl Record {
 }
 
 impl Stored {
-    /// Whether this record or placeholder is unexpired and applies to a key in `namespace`. If not, it counts as
-    /// absent.
+    /// Whether this record or placeholder is unexpired and applies to a key in `namespace`. If not,
+    /// it counts as absent.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
         match self {

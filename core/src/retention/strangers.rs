@@ -1,12 +1,12 @@
 //! What requests without authentication may leave in the store.
 //!
-//! Anyone can post to a webhook's path, and only the service can tell a forged event from a real one.
-//! So Latchkey passes them on, and limits what stays if the service does not confirm them.
+//! Anyone can post to a webhook's path, and only the service can tell a forged event from a real
+//! one. So Latchkey passes them on, and limits what stays if the service does not confirm them.
 //! Each such key is a [`Leftover`] of one kind. A rule keeps the latest [`Strangers::keys_max`] of
 //! each kind, so a flood of refused requests cannot push out a key that may have had an effect.
 //!
-//! A held event is never dropped, because its next delivery would run again. While a rule has `keys_max` of them,
-//! it refuses new events instead.
+//! A held event is never dropped, because its next delivery would run again. While a rule has
+//! `keys_max` of them, it refuses new events instead.
 //!
 //! A success, and whatever an operator has decided or kept, is never a leftover.
 
@@ -16,14 +16,16 @@ use crate::operation::FailKind;
 use crate::record::{CompletedBy, FinalKind, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
 
-/// The default of `stranger_keys_max`, which limits a rule's unauthenticated keys. With the longest keys, each
-/// kind (refused, failed, held for an operator) then takes about 15 MB.
+/// The default of `stranger_keys_max`, which limits a rule's unauthenticated keys. With the longest
+/// keys, each kind (refused, failed, held for an operator) then takes about 15 MB.
 pub const KEYS_MAX_DEFAULT: u32 = 10_000;
 
-/// The highest `stranger_keys_max`. A server reads a list of that many unauthenticated keys to find the oldest.
+/// The highest `stranger_keys_max`. A server reads a list of that many unauthenticated keys to find
+/// the oldest.
 pub const KEYS_MAX_LIMIT: u32 = 100_000;
 
-/// How long an unauthenticated request that did nothing is kept: long enough for an operator who is testing a webhook.
+/// How long an unauthenticated request that did nothing is kept: long enough for an operator who is
+/// testing a webhook.
 pub const REFUSED_KEPT_US: u64 = 10 * 60 * 1_000_000;
 
 /// The key of an unauthenticated request that the service has not confirmed.
@@ -33,13 +35,14 @@ pub enum Leftover {
     Refused,
     /// The request may have had an effect, but a retry runs anyway.
     Failed,
-    /// The request may have had an effect, and its key blocks retries. Evicting the key would let a retry run.
+    /// The request may have had an effect, and its key blocks retries. Evicting the key would let a
+    /// retry run.
     Held,
 }
 
 impl Strangers {
-    /// Whether the number of unauthenticated keys of this kind is limited. A key that may have paid is never dropped if
-    /// its rule may have authentication.
+    /// Whether the number of unauthenticated keys of this kind is limited. A key that may have paid
+    /// is never dropped if its rule may have authentication.
     pub(crate) const fn limits(self, leftover: Leftover) -> bool {
         match leftover {
             Leftover::Refused => true,
@@ -48,7 +51,8 @@ impl Strangers {
         }
     }
 
-    /// Whether the limit for this kind of unauthenticated key refuses new keys, instead of dropping old ones.
+    /// Whether the limit for this kind of unauthenticated key refuses new keys, instead of dropping
+    /// old ones.
     #[must_use]
     pub const fn refuses_when_full(self, leftover: Leftover) -> bool {
         self.are_events && self.is_certain && matches!(leftover, Leftover::Held)
@@ -67,11 +71,12 @@ impl Leftover {
     }
 }
 
-/// Whether a final response says that the service has refused a webhook event. A timeout such as 408 does not.
+/// Whether a final response says that the service has refused a webhook event. A timeout such as
+/// 408 does not.
 #[must_use]
 pub fn is_event_refusal(status: u16, is_success: bool) -> bool {
-    // A 303 may lead to a login page, so it does not confirm the webhook. Any other 3xx or 4xx counts as a success
-    // only if it was explicitly declared one.
+    // A 303 may lead to a login page, so it does not confirm the webhook. Any other 3xx or 4xx
+    // counts as a success only if it was explicitly declared one.
     let is_confirmed = is_success && status != 303;
     (300..500).contains(&status) && !may_hide_success(status) && !is_confirmed
 }
@@ -89,9 +94,9 @@ impl Terms {
         self.allows_forged_events() && is_event_refusal(status, kind.is_success())
     }
 
-    /// Classifies a response with `status` under the key's settings. A webhook that the service has refused may be
-    /// forged, so the refusal is final only if the rule says so (`is_stated`). Even then, it is replayed only for
-    /// the same body.
+    /// Classifies a response with `status` under the key's settings. A webhook that the service has
+    /// refused may be forged, so the refusal is final only if the rule says so (`is_stated`). Even
+    /// then, it is replayed only for the same body.
     #[must_use]
     pub fn meaning(&self, meaning: Meaning, status: Option<u16>, is_stated: bool) -> Meaning {
         if let Meaning::Final(kind) = meaning
@@ -106,8 +111,8 @@ impl Terms {
 }
 
 impl Record {
-    /// Which limit for unauthenticated keys this key counts towards. `None` if it cannot be evicted in its present
-    /// state.
+    /// Which limit for unauthenticated keys this key counts towards. `None` if it cannot be evicted
+    /// in its present state.
     #[must_use]
     pub fn leftover(&self) -> Option<Leftover> {
         let strangers = self.terms.strangers?;
@@ -129,8 +134,9 @@ impl Record {
             State::Completed { outcome, .. } if outcome.kind == FinalKind::Refused => {
                 Leftover::Refused
             }
-            // Count a decline or a conflict towards the same limit as keys that are held for an operator. If its key
-            // were evicted, the same request could succeed later, when its customer has paid in another way.
+            // Count a decline or a conflict towards the same limit as keys that are held for an
+            // operator. If its key were evicted, the same request could succeed later, when its
+            // customer has paid in another way.
             State::Completed { .. } => Leftover::Held,
             State::Retryable { unknown, .. } => {
                 let would_be_held = self.terms.on_ambiguous.holds() && !self.is_observed();
@@ -147,15 +153,16 @@ impl Record {
         strangers.limits(leftover).then_some(leftover)
     }
 
-    /// Whether this is a webhook event whose retries are blocked. It counts towards the limit on unauthenticated
-    /// keys (`stranger_keys_max`), but is never evicted.
+    /// Whether this is a webhook event whose retries are blocked. It counts towards the limit on
+    /// unauthenticated keys (`stranger_keys_max`), but is never evicted.
     #[must_use]
     pub fn is_held_event(&self) -> bool {
         let Some(strangers) = self.terms.strangers else { return false };
         self.leftover().is_some_and(|leftover| strangers.refuses_when_full(leftover))
     }
 
-    /// Whether the key counts towards a limit for unauthenticated requests, or is running and will count if it fails.
+    /// Whether the key counts towards a limit for unauthenticated requests, or is running and will
+    /// count if it fails.
     #[must_use]
     pub fn may_be_dropped(&self) -> bool {
         let is_running = matches!(self.state, State::InProgress { .. });
@@ -164,7 +171,8 @@ impl Record {
         (is_running && limits_failures) || self.leftover().is_some()
     }
 
-    /// When an unauthenticated request that did nothing expires, unless its rule's retention ends earlier.
+    /// When an unauthenticated request that did nothing expires, unless its rule's retention ends
+    /// earlier.
     pub(crate) fn refusal_expires_at(&self) -> Option<StoreTime> {
         if self.leftover() != Some(Leftover::Refused) {
             return None;
@@ -173,24 +181,26 @@ impl Record {
         let from = match &self.state {
             State::Retryable { not_before, .. } => self.changed_at.max(*not_before),
             State::Completed { outcome, .. } if outcome.only_for.is_some() => return None,
-            // Expire a stored error early only if the rule surely has no authentication. Otherwise its client may be a
-            // customer, who relies on the replay.
+            // Expire a stored error early only if the rule surely has no authentication. Otherwise
+            // its client may be a customer, who relies on the replay.
             State::Completed { .. } if self.terms.strangers?.is_certain => self.changed_at,
             State::Completed { .. } | State::InProgress { .. } | State::Held { .. } => return None,
         };
         Some(from.plus(REFUSED_KEPT_US))
     }
 
-    /// The earliest time at which an unconfirmed, unauthenticated key can be evicted: [`REST_US`] after its last
-    /// change, so that its fencing token never decreases, and once no gateway waits for a late response.
+    /// The earliest time at which an unconfirmed, unauthenticated key can be evicted: [`REST_US`]
+    /// after its last change, so that its fencing token never decreases, and once no gateway waits
+    /// for a late response.
     #[must_use]
     pub fn droppable_from(&self) -> StoreTime {
         let deletable_at = self.changed_at.plus(REST_US);
         self.listening_at(deletable_at).unwrap_or(deletable_at)
     }
 
-    /// Whether operators must hear that this unauthenticated key was evicted, as when a key expires with an unknown
-    /// outcome. A failed webhook event is no loss, because its next delivery runs either way.
+    /// Whether operators must hear that this unauthenticated key was evicted, as when a key expires
+    /// with an unknown outcome. A failed webhook event is no loss, because its next delivery runs
+    /// either way.
     #[must_use]
     pub fn is_missed_if_dropped(&self) -> bool {
         match self.leftover() {

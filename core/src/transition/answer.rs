@@ -1,7 +1,7 @@
 //! Updates a record with what a gateway has reported about one attempt.
 //!
-//! It does not matter here whether the attempt is the latest one, or why its answer comes late. The caller then
-//! decides what the key's state becomes.
+//! It does not matter here whether the attempt is the latest one, or why its answer comes late. The
+//! caller then decides what the key's state becomes.
 
 use super::{Env, Safeguard};
 use crate::operation::{Fail, Timing};
@@ -54,8 +54,8 @@ impl Answer {
 }
 
 impl Record {
-    /// The attempt with the fencing token `fence`. If the record lacks it, returns an attempt with no reported
-    /// result.
+    /// The attempt with the fencing token `fence`. If the record lacks it, returns an attempt with
+    /// no reported result.
     pub(super) fn attempt_with(&self, fence: Fence, env: &Env) -> Attempt {
         if let Some(attempt) = self.attempts.get(fence) {
             return *attempt;
@@ -67,15 +67,16 @@ impl Record {
         Attempt::unreported(fence, self.attempt, last_contact)
     }
 
-    /// Adds the latest attempt, which may still be running, to `attempts`. Call before the key leaves `InProgress`.
+    /// Adds the latest attempt, which may still be running, to `attempts`. Call before the key
+    /// leaves `InProgress`.
     pub(super) fn note_unreported_attempt(&mut self, env: &Env) {
         if matches!(self.state, State::InProgress { .. }) {
             self.attempts.put(self.attempt_with(self.fence, env));
         }
     }
 
-    /// Records the `answer` to the attempt with the fencing token `fence`. Returns false if it was already
-    /// recorded.
+    /// Records the `answer` to the attempt with the fencing token `fence`. Returns false if it was
+    /// already recorded.
     pub(super) fn note_answer(&mut self, fence: Fence, answer: Answer, env: &Env) -> bool {
         let mut attempt = self.attempt_with(fence, env);
         if !answer.adds_to(&attempt) {
@@ -97,7 +98,8 @@ impl Record {
         }
         self.attempts.put(attempt);
 
-        // Raise the record's revision here only if its state stays the same: a state transition raises it anyway.
+        // Raise the record's revision here only if its state stays the same: a state transition
+        // raises it anyway.
         let keeps_state = fence != self.fence || !self.unresolved();
         if keeps_state && (attempt.contradicts_result || Standing::of(self) != standing_before) {
             self.revision = self.revision.saturating_add(1);
@@ -105,10 +107,11 @@ impl Record {
         true
     }
 
-    /// Whether the key's result, or the service's "not done", cannot be true if `attempt` has this `answer`.
+    /// Whether the key's result, or the service's "not done", cannot be true if `attempt` has this
+    /// `answer`.
     ///
-    /// A decline of attempt 2 does not contradict the success of attempt 1. But it contradicts an operator's
-    /// "paid" if no other attempt can have paid.
+    /// A decline of attempt 2 does not contradict the success of attempt 1. But it contradicts an
+    /// operator's "paid" if no other attempt can have paid.
     fn is_contradicted(&self, attempt: &Attempt, answer: Answer) -> bool {
         if answer.may_be_receipt {
             let is_completed_without_receipt =

@@ -1,4 +1,5 @@
-//! Says why a request may have run twice. The transitions count these requests, and auditors need the cause.
+//! Says why a request may have run twice. The transitions count these requests, and auditors need
+//! the cause.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,8 +9,8 @@ use crate::record::{Fence, Record, State};
 use crate::retention::strangers::{KEYS_MAX_DEFAULT, Leftover};
 use crate::time::StoreTime;
 
-/// An entry in the list of duplicates is kept much longer than a key. So the daily limit of entries for unauthenticated
-/// requests is their limit of keys, divided by this number.
+/// An entry in the list of duplicates is kept much longer than a key. So the daily limit of entries
+/// for unauthenticated requests is their limit of keys, divided by this number.
 const KEYS_PER_DAILY_ENTRY: u32 = 10;
 
 /// Why a request may have run twice. The variants' names are stored.
@@ -22,35 +23,39 @@ pub enum Cause {
     GatewayLost,
     /// An attempt reported its response after it had lost the key.
     LateResponse,
-    /// The service answered "done" after the key had run again, was deleted, or was resolved as failed.
+    /// The service answered "done" after the key had run again, was deleted, or was resolved as
+    /// failed.
     LateDone,
-    /// Another key with the same label or order has paid. If the service has confirmed this key's payment with "done",
-    /// it is enough that the other key is running.
+    /// Another key with the same label or order has paid. If the service has confirmed this key's
+    /// payment with "done", it is enough that the other key is running.
     OrderPaidTwice,
-    /// The service's answer contradicts the key's result, or the service's earlier "not done". Not counted as a
-    /// duplicate, because nothing ran twice.
+    /// The service's answer contradicts the key's result, or the service's earlier "not done". Not
+    /// counted as a duplicate, because nothing ran twice.
     Contradiction,
     /// The request ran again because the store had lost its key.
     DataLoss,
-    /// A retry ran after an operator's release. Not counted as a duplicate, because the operator said it was safe.
+    /// A retry ran after an operator's release. Not counted as a duplicate, because the operator
+    /// said it was safe.
     Release,
-    /// A retry ran after the service said that the earlier attempt was "not done". Not counted as a duplicate, but
-    /// added to the list of duplicates in case that answer was wrong.
+    /// A retry ran after the service said that the earlier attempt was "not done". Not counted as a
+    /// duplicate, but added to the list of duplicates in case that answer was wrong.
     NotDone,
-    /// A retry ran, and its rule has used up [`Finding::daily_limit`]. That day's further retries are left out of
-    /// the list of duplicates.
+    /// A retry ran, and its rule has used up [`Finding::daily_limit`]. That day's further retries
+    /// are left out of the list of duplicates.
     DailyLimit,
-    /// A session's request may have paid, and no success has followed. This cause and the next two raise no alarm.
+    /// A session's request may have paid, and no success has followed. This cause and the next two
+    /// raise no alarm.
     SessionUnknown,
-    /// A session has succeeded soon after a response that may have paid, such as a 500, or after a release.
+    /// A session has succeeded soon after a response that may have paid, such as a 500, or after a
+    /// release.
     SessionRetried,
     /// Like [`Self::DailyLimit`], for the two causes above.
     SessionLimit,
 }
 
 impl Cause {
-    /// Whether an operator or the service had said that the retry was safe. Such a retry appears in the list of
-    /// duplicates, but raises no alarm.
+    /// Whether an operator or the service had said that the retry was safe. Such a retry appears in
+    /// the list of duplicates, but raises no alarm.
     #[must_use]
     pub const fn is_release(self) -> bool {
         matches!(self, Self::Release | Self::NotDone)
@@ -69,13 +74,14 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Lists the latest attempt of `record` as a possible duplicate. The entry has the time of the attempt's claim, so
-    /// all servers make the same entry.
+    /// Lists the latest attempt of `record` as a possible duplicate. The entry has the time of the
+    /// attempt's claim, so all servers make the same entry.
     #[must_use]
     pub fn of_latest_attempt(record: &Record, cause: Cause, now: StoreTime) -> Self {
         let at = match record.state {
             State::InProgress { claimed_at, .. } => claimed_at,
-            // The fencing token equals the time of the claim, unless the clock has stood still or gone back.
+            // The fencing token equals the time of the claim, unless the clock has stood still or
+            // gone back.
             State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
                 StoreTime(record.fence.0).min(now)
             }
@@ -83,8 +89,8 @@ impl Finding {
         Self { cause, fence: record.fence, at }
     }
 
-    /// The suspected duplicate, if any, that `event` has caused in the transition `step`. `release` is the result
-    /// of [`release_of`] for the record before that transition.
+    /// The suspected duplicate, if any, that `event` has caused in the transition `step`. `release`
+    /// is the result of [`release_of`] for the record before that transition.
     #[must_use]
     pub fn in_step(
         event: &Event,
@@ -126,8 +132,9 @@ impl Finding {
         })
     }
 
-    /// The possible double payment if one key has paid an order, and another may have too. That happens only after
-    /// a wrong decision or a loss of data. Each operation on the order reports the same double payment.
+    /// The possible double payment if one key has paid an order, and another may have too. That
+    /// happens only after a wrong decision or a loss of data. Each operation on the order reports
+    /// the same double payment.
     #[must_use]
     pub fn of_order(order: &Record, now: StoreTime) -> Option<Self> {
         let earlier_tries = &order.of_order.as_ref()?.earlier;
@@ -136,14 +143,16 @@ impl Finding {
         }
 
         let paid = order.paid_try()?;
-        // Skip requests from observe mode: they enter the list of duplicates when their gateway reports them.
+        // Skip requests from observe mode: they enter the list of duplicates when their gateway
+        // reports them.
         let mut guarded = order.tries().filter(|tried| !tried.is_observed());
         let other = guarded.find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
         Some(Self::of_second_payment(paid.fence.max(other.fence), now))
     }
 
-    /// The entry in the list of suspected duplicates for an attempt whose response contradicts the key's result. A
-    /// repeated report of that response gives the same entry, so a crash before the write loses nothing.
+    /// The entry in the list of suspected duplicates for an attempt whose response contradicts the
+    /// key's result. A repeated report of that response gives the same entry, so a crash before the
+    /// write loses nothing.
     fn of_contradiction(event: &Event, record: &Record) -> Option<Self> {
         let fence = match event {
             Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => ticket.fence,
@@ -161,11 +170,11 @@ impl Finding {
         Some(Self { cause: Cause::Contradiction, fence, at: attempt.at })
     }
 
-    /// The entry in the list of suspected duplicates for the retry that ran after the key's last attempt that was
-    /// flagged as a suspected duplicate.
+    /// The entry in the list of suspected duplicates for the retry that ran after the key's last
+    /// attempt that was flagged as a suspected duplicate.
     ///
-    /// The store can commit a claim while the server crashes or times out, and then no entry is written. So each
-    /// later claim of the key makes the same entry again.
+    /// The store can commit a claim while the server crashes or times out, and then no entry is
+    /// written. So each later claim of the key makes the same entry again.
     fn of_earlier_retry(record: &Record, now: StoreTime) -> Option<Self> {
         let suspect = record.history.iter().filter(|past| past.suspected).last()?;
         let cause = Cause::UnknownOutcome;
@@ -177,8 +186,9 @@ impl Finding {
         })
     }
 
-    /// The possible duplicate if the service has said "done" about the attempt with `fence`, but the record could not
-    /// store that. The key was deleted while the service was being asked, so its next retry runs, or has run.
+    /// The possible duplicate if the service has said "done" about the attempt with `fence`, but
+    /// the record could not store that. The key was deleted while the service was being asked, so
+    /// its next retry runs, or has run.
     #[must_use]
     pub fn of_unnoted_done(
         reply: &Reply,
@@ -192,8 +202,8 @@ impl Finding {
         Some(Self::of_done(fence, is_order_paid_twice, now))
     }
 
-    /// The entry in the list of suspected duplicates when the service confirms that the attempt with this fencing
-    /// token took effect, and so reveals a second run.
+    /// The entry in the list of suspected duplicates when the service confirms that the attempt
+    /// with this fencing token took effect, and so reveals a second run.
     fn of_done(fence: Fence, is_order_paid_twice: bool, now: StoreTime) -> Self {
         if is_order_paid_twice {
             Self::of_second_payment(fence, now)
@@ -202,15 +212,17 @@ impl Finding {
         }
     }
 
-    /// The entry in the list of duplicates for an attempt that has paid, as has another key of its label or order. It
-    /// has the time of the attempt's claim, taken from `fence`, so every server computes the same entry.
+    /// The entry in the list of duplicates for an attempt that has paid, as has another key of its
+    /// label or order. It has the time of the attempt's claim, taken from `fence`, so every server
+    /// computes the same entry.
     #[must_use]
     pub fn of_second_payment(fence: Fence, now: StoreTime) -> Self {
         Self { cause: Cause::OrderPaidTwice, fence, at: StoreTime(fence.0).min(now) }
     }
 
-    /// How many suspected duplicates like this one the key's rule may list per day. The limit covers only those
-    /// that an unauthenticated sender can cause alone: a forged webhook that makes the service fail, and its retry.
+    /// How many suspected duplicates like this one the key's rule may list per day. The limit
+    /// covers only those that an unauthenticated sender can cause alone: a forged webhook that
+    /// makes the service fail, and its retry.
     #[must_use]
     pub fn daily_limit(&self, record: &Record) -> Option<u32> {
         if record.subject.is_session {
@@ -236,7 +248,8 @@ pub(super) const fn is_released(record: &Record) -> bool {
     matches!(record.state, State::Retryable { released: true, .. })
 }
 
-/// The cause to record for the key's next retry, if an operator's release or the service's "not done" has allowed it.
+/// The cause to record for the key's next retry, if an operator's release or the service's "not
+/// done" has allowed it.
 #[must_use]
 pub fn release_of(record: &Record) -> Option<Cause> {
     if is_released(record) {
@@ -248,7 +261,8 @@ pub fn release_of(record: &Record) -> Option<Cause> {
 
 /// Why the attempt that this claim starts may be a duplicate. `None` if it cannot be one.
 fn cause_of_retry(claimed: &Claimed, release: Option<Cause>, step: &Step) -> Option<Cause> {
-    // A key's first attempt can be a duplicate too, if an operator has released its order after another key ran.
+    // A key's first attempt can be a duplicate too, if an operator has released its order after
+    // another key ran.
     let is_order = step.record.as_ref().is_some_and(Record::is_order);
     if (claimed.attempt == 1 && !is_order) || claimed.repeated {
         return None;

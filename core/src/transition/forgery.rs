@@ -1,4 +1,5 @@
-//! Deliveries of a webhook that the service has not confirmed may be forged, so they must not keep the real event out.
+//! Deliveries of a webhook that the service has not confirmed may be forged, so they must not keep
+//! the real event out.
 //!
 //! An attacker can send the id `evt_1` with another content type. The record then has the
 //! attacker's fingerprint, and the real `evt_1` would be a mismatch. Instead, the real event takes
@@ -24,7 +25,8 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
     }
 }
 
-/// If the stored result refuses a webhook with another body than that of `claim`, returns a retryable copy of `record`.
+/// If the stored result refuses a webhook with another body than that of `claim`, returns a
+/// retryable copy of `record`.
 pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
     let State::Completed { outcome, .. } = &record.state else { return None };
     let refused_body = outcome.only_for.as_deref()?;
@@ -52,7 +54,8 @@ pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Opti
     Some(freed)
 }
 
-/// A success proves which webhook delivery was real. That delivery gets the key back from a forgery that has taken it.
+/// A success proves which webhook delivery was real. That delivery gets the key back from a forgery
+/// that has taken it.
 pub(super) fn give_back(record: &mut Record, ticket: &Ticket) {
     if record.unresolved() && record.terms.allows_forged_events() {
         record.candidate = ticket.candidate.clone();

@@ -1,9 +1,9 @@
 //! When a key passes to a different request: it is free, or the request follows its redirect.
 //!
-//! * `POST /payments` with the key `order-7` gets 401, which had no effect. The key is *free*, so the
-//!   client may correct its request and send it with `order-7` again.
-//! * `POST /payments` gets a 307 to `/v2/payments`. The first request becomes a [`Hop`] of the record,
-//!   and the key passes to `POST /v2/payments`.
+//! * `POST /payments` with the key `order-7` gets 401, which had no effect. The key is *free*, so
+//!   the client may correct its request and send it with `order-7` again.
+//! * `POST /payments` gets a 307 to `/v2/payments`. The first request becomes a [`Hop`] of the
+//!   record, and the key passes to `POST /v2/payments`.
 
 use super::{Env, Safeguard, forgery};
 use crate::fingerprint::{Candidate, Fingerprint};
@@ -11,13 +11,15 @@ use crate::operation::{Claim, Event, FilterEvent, Verdict};
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{HOPS_MAX, Hop, Record, Sealed, State, Trail};
 
-/// The size limit of a redirect response that a record keeps, since every lease renewal rewrites that response.
+/// The size limit of a redirect response that a record keeps, since every lease renewal rewrites
+/// that response.
 const HOP_BYTES_MAX: usize = 32 * 1024;
 
-/// A retryable copy of `record` that belongs to the request in `claim`. `None` if the key stays with its request.
+/// A retryable copy of `record` that belongs to the request in `claim`. `None` if the key stays
+/// with its request.
 pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
-    // Only `trail` says whether an earlier attempt had an effect. Records that were restored after data loss, or
-    // written by an older version, lack it.
+    // Only `trail` says whether an earlier attempt had an effect. Records that were restored after
+    // data loss, or written by an older version, lack it.
     let trail = record.trail.as_ref()?;
     if !may_pass_on(record, trail, claim, env) || !may_take_key(record, claim) {
         return None;
@@ -36,7 +38,8 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     let hop = Hop { candidate: record.candidate.clone(), outcome: redirect.clone() };
     handed_over.trail.as_mut()?.hops.push(hop);
 
-    // A redirect that the client follows is not a success. Correct every attempt that got this redirect.
+    // A redirect that the client follows is not a success. Correct every attempt that got this
+    // redirect.
     let fate = fate_once_followed(redirect);
     let status = Some(redirect.status);
     if record.attempts.get(record.fence).is_none() {
@@ -57,8 +60,8 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     Some(handed_over)
 }
 
-/// The effect of an attempt whose redirect the client has followed. A handler may do its work before it redirects. A
-/// 302 is safe: it is followed only to another scheme or port.
+/// The effect of an attempt whose redirect the client has followed. A handler may do its work
+/// before it redirects. A 302 is safe: it is followed only to another scheme or port.
 const fn fate_once_followed(redirect: &Sealed) -> Fate {
     let may_have_acted = Fate::of_result(redirect.kind).may_have_acted() && redirect.status != 302;
     if may_have_acted { Fate::Partial } else { Fate::NoEffect }
@@ -84,8 +87,8 @@ fn may_take_key(record: &Record, claim: &Claim) -> bool {
     !has_claimed_before && !claim.waited && !claim.is_of_older_filter()
 }
 
-/// The claim's fingerprint under the record's secret. The upstream must see the same derived key as before, and the
-/// derived key depends on the secret.
+/// The claim's fingerprint under the record's secret. The upstream must see the same derived key as
+/// before, and the derived key depends on the secret.
 fn candidate_with_same_secret<'a>(record: &Record, claim: &'a Claim) -> Option<&'a Candidate> {
     let stored = &record.candidate;
     claim.candidates.iter().find(|candidate| {
@@ -115,7 +118,8 @@ fn has_delivery_digest(state: &State) -> bool {
 }
 
 impl Record {
-    /// Whether a claim on this record needs `deliveries`: the digests of its request's method, address and body.
+    /// Whether a claim on this record needs `deliveries`: the digests of its request's method,
+    /// address and body.
     pub(super) fn needs_deliveries(&self) -> bool {
         self.tries().any(|tried| {
             tried.is_observed()
@@ -125,14 +129,15 @@ impl Record {
         })
     }
 
-    /// The stored redirect to replay to the request with `fingerprint`, after the request that followed the
-    /// redirect has taken over the key.
+    /// The stored redirect to replay to the request with `fingerprint`, after the request that
+    /// followed the redirect has taken over the key.
     pub(super) fn redirect_of(&self, fingerprint: &Fingerprint) -> Option<Verdict> {
         let hop = self.hops().iter().rfind(|hop| hop.candidate.fingerprint == *fingerprint)?;
         Some(Verdict::Completed(hop.outcome.clone()))
     }
 
-    /// Whether `claim` follows the stored redirect, and has the same fingerprint as the redirected request.
+    /// Whether `claim` follows the stored redirect, and has the same fingerprint as the redirected
+    /// request.
     pub(super) fn leads_to(&self, claim: &Claim) -> bool {
         let (State::Completed { outcome, .. }, Some(trail)) = (&self.state, &self.trail) else {
             return false;
@@ -142,15 +147,18 @@ impl Record {
 
     /// Whether `claim` is another request than the record's, although it has the same fingerprint.
     ///
-    /// Say that the fingerprint ignores the host, and `a.example/pay` redirects to `b.example/pay`. Both requests then
-    /// have one fingerprint, and only their redirect digests (`deliveries`) tell them apart.
+    /// Say that the fingerprint ignores the host, and `a.example/pay` redirects to `b.example/pay`.
+    /// Both requests then have one fingerprint, and only their redirect digests (`deliveries`) tell
+    /// them apart.
     pub(super) fn is_at_other_hop(&self, claim: &Claim) -> bool {
-        // The claim follows the stored redirect, but the key still belongs to the request that was redirected.
+        // The claim follows the stored redirect, but the key still belongs to the request that was
+        // redirected.
         let is_ahead = self.leads_to(claim) && !claim.waited;
         is_ahead || self.has_moved_past(claim)
     }
 
-    /// Whether the key has followed a redirect, and `claim` retries a request from before it with the same fingerprint.
+    /// Whether the key has followed a redirect, and `claim` retries a request from before it with
+    /// the same fingerprint.
     fn has_moved_past(&self, claim: &Claim) -> bool {
         let Some(last_hop) = self.hops().last() else { return false };
         let Some(last_redirect) = &last_hop.outcome.redirect else { return false };
@@ -161,9 +169,10 @@ impl Record {
             && !claim.deliveries.contains(&last_redirect.to)
     }
 
-    /// Whether the last response asked the client for another request: a redirect, or 402 Payment Required. That
-    /// request is exempt from retry budgets. The attempt limit stops a client that never pays after a 402. The
-    /// record has only the status, so other responses that ask for another request look like failures here.
+    /// Whether the last response asked the client for another request: a redirect, or 402 Payment
+    /// Required. That request is exempt from retry budgets. The attempt limit stops a client that
+    /// never pays after a 402. The record has only the status, so other responses that ask for
+    /// another request look like failures here.
     pub(super) fn invites_next_request(&self) -> bool {
         let State::Retryable { last_status: Some(status), unknown: false, .. } = self.state else {
             return false;
@@ -179,7 +188,8 @@ impl Record {
     }
 }
 
-/// Whether `event` is a claim that has left out its redirect digests, although `record` needs them to decide.
+/// Whether `event` is a claim that has left out its redirect digests, although `record` needs them
+/// to decide.
 pub(super) fn lacks_redirect_digests(record: Option<&Record>, event: &Event) -> bool {
     let Event::Filter { event: FilterEvent::Claim(claim), .. } = event else { return false };
     claim.omits_deliveries && record.is_some_and(Record::needs_deliveries)

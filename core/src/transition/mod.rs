@@ -1,7 +1,8 @@
 //! Everything that can happen to a record, as one pure function.
 //!
-//! A server calls [`apply`] on the record that it expects, and writes the result with compare-and-swap. If the store
-//! has a different record, the server calls [`apply`] again with that record. [`swap`] says when the server may reply.
+//! A server calls [`apply`] on the record that it expects, and writes the result with
+//! compare-and-swap. If the store has a different record, the server calls [`apply`] again with
+//! that record. [`swap`] says when the server may reply.
 //!
 //! | file | decides |
 //! |---|---|
@@ -18,8 +19,9 @@
 //!
 //! # What each operation does
 //!
-//! The columns are the [states of a record](crate::record). If a lease is lost, the next claim takes over under
-//! `reexecute`, or holds the key under `hold`, which here includes `ask`. "Own" is the execution that has the claim.
+//! The columns are the [states of a record](crate::record). If a lease is lost, the next claim
+//! takes over under `reexecute`, or holds the key under `hold`, which here includes `ask`. "Own" is
+//! the execution that has the claim.
 //!
 //! | operation | absent | in progress, live | lost | completed | retryable | held |
 //! |---|---|---|---|---|---|---|
@@ -35,8 +37,9 @@
 //! | Close | not found | live | retryable | already completed | wrong state | retryable |
 //! | Stop asking | not found | `ask` becomes `hold` | as live | already completed | as live | as live |
 //!
-//! Three operations do not depend on these columns alone. Keep only extends the retention of a key without a result.
-//! Note done records in any state that the service has confirmed an attempt. Reopen makes a payment of an order declined.
+//! Three operations do not depend on these columns alone. Keep only extends the retention of a key
+//! without a result. Note done records in any state that the service has confirmed an attempt.
+//! Reopen makes a payment of an order declined.
 //!
 //! No transition checks an operation's `void_after`. The store does.
 
@@ -83,17 +86,20 @@ pub struct Env {
     pub is_clock_in_doubt: bool,
     /// Whether the store has lost data, and no operator has acknowledged that.
     pub has_loss: bool,
-    /// Whether the claim's rule has reached its limit of unauthenticated webhook events with blocked retries.
+    /// Whether the claim's rule has reached its limit of unauthenticated webhook events with
+    /// blocked retries.
     pub is_full: bool,
     /// The target of a "moved to" pointer that the claim ignores, to break a cycle.
     ///
-    /// Say that a key has two names in the store: `old` has "moved to `new`", and `new` has "moved to `old`".
-    /// No claim could ever run. So [`names::locate`] chooses one name, say `old`, and the claim
-    /// under `old` gets `Some(new)` here.
+    /// Say that a key has two names in the store: `old` has "moved to `new`", and `new` has "moved
+    /// to `old`". No claim could ever run. So [`names::locate`] chooses one name, say `old`, and
+    /// the claim under `old` gets `Some(new)` here.
     pub void_mark: Option<Identity>,
-    /// Whether a key that was held for an operator may run again, given the other keys with its label.
+    /// Whether a key that was held for an operator may run again, given the other keys with its
+    /// label.
     pub other_keys: OtherKeysVerdict,
-    /// The safeguard that the model checker or the simulation test disables. A server never sets this.
+    /// The safeguard that the model checker or the simulation test disables. A server never sets
+    /// this.
     pub without: Option<Safeguard>,
 }
 
@@ -164,8 +170,9 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
     }
 }
 
-/// What the client of `event` learns about its key after `step`. `None` unless the step has a record, and its reply
-/// refuses the claim or the report. A reported timeout also gets "running" if retries now wait for its late answer.
+/// What the client of `event` learns about its key after `step`. `None` unless the step has a
+/// record, and its reply refuses the claim or the report. A reported timeout also gets "running" if
+/// retries now wait for its late answer.
 #[must_use]
 pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
     let record = step.record.as_ref()?;
@@ -195,7 +202,8 @@ pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
     }
 }
 
-/// What a request gets from this record if it does not own the key, such as a replay or "in progress". Changes nothing.
+/// What a request gets from this record if it does not own the key, such as a replay or "in
+/// progress". Changes nothing.
 #[must_use]
 pub fn verdict(record: &Record, env: &Env) -> Verdict {
     match &record.state {
@@ -204,7 +212,8 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
             lease_left_us: lease_left_us(record, env),
         },
         State::Completed { outcome, .. } => match record.known_success() {
-            // The service has said "done" after a failure was stored. That failure is no longer replayed.
+            // The service has said "done" after a failure was stored. That failure is no longer
+            // replayed.
             Some(success) if !outcome.may_be_receipt() => {
                 Verdict::Observed { status: success.said_done.unwrap_or(200) }
             }
@@ -231,8 +240,8 @@ fn verdict_of_open_call(record: &Record, env: &Env) -> Option<Verdict> {
     Some(Verdict::InProgress { age_us, lease_left_us: until.since(env.now) })
 }
 
-/// The counter increments for the record's expiry, or `None` if it has not expired. An expired record is
-/// treated as absent.
+/// The counter increments for the record's expiry, or `None` if it has not expired. An expired
+/// record is treated as absent.
 #[must_use]
 pub fn expired(record: &Record, env: &Env) -> Option<Counts> {
     if !record.has_expired(env.now, env.is_clock_in_doubt) {
@@ -243,8 +252,8 @@ pub fn expired(record: &Record, env: &Env) -> Option<Counts> {
     Some(counts)
 }
 
-/// The remaining lease as competing claims and operators see it, in µs. This includes the extension after an outage of
-/// the store. 0 if the lease is lost or missing.
+/// The remaining lease as competing claims and operators see it, in µs. This includes the extension
+/// after an outage of the store. 0 if the lease is lost or missing.
 fn lease_left_us(record: &Record, env: &Env) -> u64 {
     let resumed_at = if env.is_enabled(Safeguard::OutageIsNotALostLease) {
         env.resumed_at
@@ -257,7 +266,8 @@ fn lease_left_us(record: &Record, env: &Env) -> u64 {
 // === impl Env ===
 
 impl Env {
-    /// The environment at `now`, for a store whose last outage ended at `resumed_at` (0 if it had none).
+    /// The environment at `now`, for a store whose last outage ended at `resumed_at` (0 if it had
+    /// none).
     #[must_use]
     pub fn new(now: StoreTime, resumed_at: StoreTime) -> Self {
         Self { now, resumed_at, ..Self::default() }
@@ -272,7 +282,8 @@ impl Env {
 // === impl Step ===
 
 impl Step {
-    /// The result of an operation that has left the record unchanged, and so needs no write to the store.
+    /// The result of an operation that has left the record unchanged, and so needs no write to the
+    /// store.
     fn unchanged(record: Option<Record>, reply: Reply) -> Self {
         Self { record, changed: false, reply, counts: Counts::default() }
     }
@@ -299,7 +310,8 @@ impl Record {
         self.enter_as_is(state, env);
     }
 
-    /// Changes the record to `state`, without adding the attempt that was in progress to `attempts`.
+    /// Changes the record to `state`, without adding the attempt that was in progress to
+    /// `attempts`.
     fn enter_as_is(&mut self, state: State, env: &Env) {
         if let State::Completed { by, outcome } = &state {
             self.protect_result(*by);
@@ -310,8 +322,8 @@ impl Record {
                 *outcomes = Box::default();
             }
 
-            // Erase the client's key, because it decrypts the outcome. An order's payment from observe mode keeps the
-            // key, which still identifies that payment.
+            // Erase the client's key, because it decrypts the outcome. An order's payment from
+            // observe mode keeps the key, which still identifies that payment.
             if !(self.is_order() && self.is_observed()) {
                 self.subject.key = String::new();
             }

@@ -1,18 +1,22 @@
-//! What a decision about a stuck key does to its record. An operator can let a retry run (release), record the result
-//! (resolve), delete the key, or delay its expiry (keep). The upstream service can say whether the request took effect.
+//! What a decision about a stuck key does to its record. An operator can let a retry run (release),
+//! record the result (resolve), delete the key, or delay its expiry (keep). The upstream service
+//! can say whether the request took effect.
 //!
-//! Operators have Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
-//! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
+//! Operators have Release, Resolve, Forget and Keep. A server that [asks the
+//! service](crate::questions) is an operator too, and also has Close, `NoteDone` and `StopAsking`.
 //!
-//! The service's answer applies if no attempt has begun since the server asked, and the key still needs a decision:
+//! The service's answer applies if no attempt has begun since the server asked, and the key still
+//! needs a decision:
 //!
-//! * **Done** is a Resolve. If it names a success, `NoteDone` first writes that into the record, whatever has happened
-//!   to the key. That blocks a released key again, or counts a suspected duplicate.
-//! * **Not done** is a Close: the service promises that no attempt so far takes effect, so a retry may run. If the
-//!   closed attempt then reports an error as its outcome, that is rejected. Its success still counts.
+//! * **Done** is a Resolve. If it names a success, `NoteDone` first writes that into the record,
+//!   whatever has happened to the key. That blocks a released key again, or counts a suspected
+//!   duplicate.
+//! * **Not done** is a Close: the service promises that no attempt so far takes effect, so a retry
+//!   may run. If the closed attempt then reports an error as its outcome, that is rejected. Its
+//!   success still counts.
 //!
-//! `StopAsking` leaves the key to a person, also for later attempts. Like Keep, it changes neither state nor revision.
-//! What operators call *delete* is Forget.
+//! `StopAsking` leaves the key to a person, also for later attempts. Like Keep, it changes neither
+//! state nor revision. What operators call *delete* is Forget.
 
 use super::{Env, Safeguard, Step, lease_left_us, session, stored_error};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
@@ -74,8 +78,8 @@ fn release(
         State::Held { last_status, .. } => (*last_status, true),
     };
 
-    // If the retry would run even without this release, the operator got no warning. Then an attempt that may
-    // still run must not be marked as having had no effect.
+    // If the retry would run even without this release, the operator got no warning. Then an
+    // attempt that may still run must not be marked as having had no effect.
     let was_blocked = !record.lets_retry_run(env.now);
     record.note_unreported_attempt(env);
     record.attempts.clear(ClearedBy::Operator, |attempt| {
@@ -93,8 +97,8 @@ fn release(
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
 }
 
-/// Applies the service's "not done": the next retry may run, as if the attempts so far had never reached the
-/// service. Backoff slows down a payment that always fails.
+/// Applies the service's "not done": the next retry may run, as if the attempts so far had never
+/// reached the service. Backoff slows down a payment that always fails.
 fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     let is_as_seen = is_as_seen(&record, seen, env);
     match &record.state {
@@ -112,10 +116,12 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     if env.is_enabled(Safeguard::ClosedAttemptsAreFree) {
         record.closed = record.sent;
     }
-    // The service has recorded the key for this request, so a different request must not reuse the key.
+    // The service has recorded the key for this request, so a different request must not reuse the
+    // key.
     record.bind_to_request();
 
-    // Older servers recognize by `not_before == 0` that the service has said "not done" about a key.
+    // Older servers recognize by `not_before == 0` that the service has said "not done" about a
+    // key.
     let not_before = match pause_after_close_us(record.closed) {
         0 => StoreTime(0),
         pause_us => env.now.plus(pause_us),
@@ -128,9 +134,9 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
 
 /// Remembers a success that only the service knows of, and undoes what was decided without it.
 ///
-/// An operator releases `order-7` while the server is asking the service about it, and then the service says
-/// "done". If no retry has come yet, retries are blocked again. Otherwise the order may have been paid twice,
-/// which counts as a suspected duplicate.
+/// An operator releases `order-7` while the server is asking the service about it, and then the
+/// service says "done". If no retry has come yet, retries are blocked again. Otherwise the order
+/// may have been paid twice, which counts as a suspected duplicate.
 fn note_done(
     mut record: Record,
     execution: ExecutionId,
@@ -146,8 +152,8 @@ fn note_done(
         return unchanged(record, OperatorReply::Changed);
     }
 
-    // Only the service's first "done" answer can undo an operator's decision. An operator who decided after that
-    // answer already knew of it.
+    // Only the service's first "done" answer can undo an operator's decision. An operator who
+    // decided after that answer already knew of it.
     let is_first_done = !record.is_said_done();
     // A client that got a failure may pay again with a new key.
     let has_failed = !record.unresolved() && !record.may_have_stored_receipt();
@@ -175,7 +181,8 @@ fn note_done(
         record.closed = 0;
         record.enter(State::Held { last_status, lost_lease: false }, env);
     } else {
-        // Raise the revision, so that an operator's decision based on a stale view of the record is rejected.
+        // Raise the revision, so that an operator's decision based on a stale view of the record is
+        // rejected.
         record.revision = record.revision.saturating_add(1);
     }
 
@@ -183,8 +190,8 @@ fn note_done(
     if is_newly_suspected { step.counting(Counter::SuspectedDuplicates) } else { step }
 }
 
-/// Stops asking the service whether the key's request took effect. The record's revision stays, so that a
-/// decision that the server has proposed for approval remains valid.
+/// Stops asking the service whether the key's request took effect. The record's revision stays, so
+/// that a decision that the server has proposed for approval remains valid.
 fn stop_asking(mut record: Record, seen: Seen, env: &Env) -> Step {
     if !record.unresolved() {
         return unchanged(record, OperatorReply::AlreadyCompleted);
@@ -213,7 +220,8 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
     }
 
     if Fate::of_result(outcome.kind) == Fate::Unknown && record.is_order() {
-        // Stop asking the service. It would give the same unclear answer, so only a person can free the order.
+        // Stop asking the service. It would give the same unclear answer, so only a person can free
+        // the order.
         record.leave_to_person();
     }
     if outcome.kind.is_failure() {
@@ -247,8 +255,8 @@ fn forget(record: Record, seen: Seen, env: &Env) -> Step {
     }
 }
 
-/// Extends the retention of a key without a result. The record's revision stays, so that changes that operators
-/// have proposed or previewed remain valid.
+/// Extends the retention of a key without a result. The record's revision stays, so that changes
+/// that operators have proposed or previewed remain valid.
 fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
     if !record.unresolved() {
         return unchanged(record, OperatorReply::AlreadyCompleted);

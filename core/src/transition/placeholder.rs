@@ -1,12 +1,13 @@
-//! What an operation does if the store has no record under the key's name, but a [`Placeholder`]: a pointer to where
-//! the record is, or an older version's note that the request has run in observe mode.
+//! What an operation does if the store has no record under the key's name, but a [`Placeholder`]: a
+//! pointer to where the record is, or an older version's note that the request has run in observe
+//! mode.
 
 use super::{Env, Step, apply, claim};
 use crate::operation::{Detour, Event, FilterEvent, Reply};
 use crate::record::placeholder::{Placeholder, PlaceholderKind};
 
-/// Applies `event` to a key for which the store has a `placeholder` instead of a record. The placeholder
-/// is replaced only if the returned step has `changed` set.
+/// Applies `event` to a key for which the store has a `placeholder` instead of a record. The
+/// placeholder is replaced only if the returned step has `changed` set.
 #[must_use]
 pub fn apply_to_placeholder(placeholder: &Placeholder, event: &Event, env: &Env) -> Step {
     let Event::Filter { event: FilterEvent::Claim(claim), .. } = event else {

@@ -1,8 +1,10 @@
-//! Applies a gateway's report on a request: it still runs (Renew), has a final response (Complete), or has none (Fail).
+//! Applies a gateway's report on a request: it still runs (Renew), has a final response (Complete),
+//! or has none (Fail).
 //!
-//! A report is first recorded on its attempt, even if it comes after a timeout or a lost lease. Then a success
-//! completes the key, whichever attempt has it. A failure changes the key's state only for the latest attempt:
-//! "declined" for attempt 1 says nothing about attempt 2, but "paid" is true in any case.
+//! A report is first recorded on its attempt, even if it comes after a timeout or a lost lease.
+//! Then a success completes the key, whichever attempt has it. A failure changes the key's state
+//! only for the latest attempt: "declined" for attempt 1 says nothing about attempt 2, but "paid"
+//! is true in any case.
 
 use super::answer::Answer;
 use super::{Env, Safeguard, Step, forgery, verdict};
@@ -35,7 +37,8 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
     match &mut record.state {
         State::InProgress { lease_until, .. } => *lease_until = renewed_until,
         State::Held { lost_lease: true, .. } if env.is_enabled(Safeguard::OwnerReturns) => {
-            // Treat the attempt as running again, unless the service has meanwhile said that it is done.
+            // Treat the attempt as running again, unless the service has meanwhile said that it is
+            // done.
             if record.attempt_with(record.fence, env).said_done.is_none() {
                 record.attempts.remove(record.fence);
             }
@@ -60,7 +63,8 @@ pub(super) fn complete(
     let completed = || State::Completed { outcome: outcome.clone(), by };
     let Some(mut record) = record else {
         let mut record = restored(ticket, completed(), env);
-        // Erase the client's key, as in every completed record, because that key decrypts the outcome.
+        // Erase the client's key, as in every completed record, because that key decrypts the
+        // outcome.
         record.subject.key = String::new();
         return Step::changed(Some(record), Reply::Reported).counting(Counter::Restored);
     };
@@ -92,13 +96,15 @@ pub(super) fn complete(
     let is_owner = owns(&record, ticket.execution, Some(ticket.fence));
     let is_running = matches!(record.state, State::InProgress { .. });
     if is_owner && is_running && record.attempts == Attempts::default() {
-        // The usual case: the key's only attempt ends. The state has its result, so `attempts` can stay empty.
+        // The usual case: the key's only attempt ends. The state has its result, so `attempts` can
+        // stay empty.
         record.enter_as_is(completed(), env);
         return Step::changed(Some(record), Reply::Reported);
     }
 
-    // If an execution that has lost the key may have succeeded, the request may have run twice. The exception is an
-    // error for an attempt that the service has declared "not done", and so has promised to reject.
+    // If an execution that has lost the key may have succeeded, the request may have run twice. The
+    // exception is an error for an attempt that the service has declared "not done", and so has
+    // promised to reject.
     let may_be_receipt = outcome.may_be_receipt();
     let is_rejected_as_closed =
         !may_be_receipt && record.attempt_with(ticket.fence, env).is_closed();
@@ -113,7 +119,8 @@ pub(super) fn complete(
     let becomes_result = if is_success {
         !is_ignored && !record.has_stored_success()
     } else if may_be_receipt {
-        // This redirect may lead to a successful payment's receipt page, so store it, and let no further attempt run.
+        // This redirect may lead to a successful payment's receipt page, so store it, and let no
+        // further attempt run.
         !record.may_have_stored_receipt()
     } else {
         let is_latest =
@@ -138,8 +145,8 @@ pub(super) fn complete(
     step
 }
 
-/// Whether the record accepts a success that a gateway reports. Always true, unless a test disables a
-/// safeguard.
+/// Whether the record accepts a success that a gateway reports. Always true, unless a test disables
+/// a safeguard.
 fn takes_success(record: &Record, is_owner: bool, env: &Env) -> bool {
     match record.state {
         State::Completed { .. } => env.is_enabled(Safeguard::SuccessOutranks),
@@ -150,8 +157,9 @@ fn takes_success(record: &Record, is_owner: bool, env: &Env) -> bool {
     }
 }
 
-/// Blocks the retries of a key that is known to have succeeded, but has no response to replay. The service's
-/// next answer or an operator supplies the response. Returns false if the key was in `State::Held` already.
+/// Blocks the retries of a key that is known to have succeeded, but has no response to replay. The
+/// service's next answer or an operator supplies the response. Returns false if the key was in
+/// `State::Held` already.
 pub(super) fn hold_for_known_success(
     record: &mut Record,
     last_status: Option<u16>,
@@ -173,10 +181,12 @@ fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
         && outcome.text.len() > stored.text.len()
 }
 
-/// The execution has ended without a final outcome, or has timed out and still waits for a late answer.
+/// The execution has ended without a final outcome, or has timed out and still waits for a late
+/// answer.
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
-    // An execution without a fencing token never got the reply to its claim, so it cannot have sent anything.
+    // An execution without a fencing token never got the reply to its claim, so it cannot have sent
+    // anything.
     if fail.fence.is_none() && fail.kind != FailKind::NeverSent {
         return fenced(record, fail.fingerprint.as_ref(), env);
     }
@@ -217,7 +227,8 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     Step { changed: is_newly_noted, ..Step::unchanged(Some(record), Reply::Reported) }
 }
 
-/// Notes the failure of an attempt that is no longer the latest. Returns whether the record has changed.
+/// Notes the failure of an attempt that is no longer the latest. Returns whether the record has
+/// changed.
 fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &Env) -> bool {
     let reporter = record.history.iter().find(|past| {
         past.execution == fail.execution && fail.fence.is_none_or(|fence| fence == past.fence)
@@ -229,8 +240,8 @@ fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &
         return false;
     }
 
-    // Skip attempts from before an operator's release: they are not suspected duplicates, and no longer count
-    // towards the attempt limit.
+    // Skip attempts from before an operator's release: they are not suspected duplicates, and no
+    // longer count towards the attempt limit.
     let was_counted = suspected && before.counted_fate() == Fate::MayRun;
     if was_counted && !answer.fate.may_be_success() {
         // The attempt counted towards `attempts_max` while its outcome was unknown. Undo that.
@@ -239,7 +250,8 @@ fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &
     true
 }
 
-/// Keeps the latest attempt's outcome unknown, but stores the newly reported status for operators to see.
+/// Keeps the latest attempt's outcome unknown, but stores the newly reported status for operators
+/// to see.
 fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     let is_listening =
         matches!(record.attempts.get(record.fence), Some(Attempt { call: Call::Open { .. }, .. }));
@@ -258,7 +270,8 @@ fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     record.enter(state, env);
 }
 
-/// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held for an operator.
+/// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held for an
+/// operator.
 fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     let last_status = fail.status;
     let unknown = fail.kind == FailKind::Ambiguous;
@@ -287,7 +300,8 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     Step::changed(Some(record), Reply::Reported)
 }
 
-/// Whether `execution` made the key's latest claim. If it knows its fencing token, that must match too.
+/// Whether `execution` made the key's latest claim. If it knows its fencing token, that must match
+/// too.
 fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
     record.execution == execution && fence.is_none_or(|fence| fence == record.fence)
 }
@@ -303,10 +317,11 @@ fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &Env) -> Step 
     Step::unchanged(Some(record), Reply::Fenced(verdict))
 }
 
-/// Restores a record that the store has lost, from its execution's ticket. The revision comes from the clock, so an
-/// operator's view from before the loss does not match.
+/// Restores a record that the store has lost, from its execution's ticket. The revision comes from
+/// the clock, so an operator's view from before the loss does not match.
 fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
-    // Under `hold` or `ask`, the service has said "not done" about the earlier attempts. Otherwise they are unknown.
+    // Under `hold` or `ask`, the service has said "not done" about the earlier attempts. Otherwise
+    // they are unknown.
     let mut attempts = Attempts::default();
     if ticket.follows_unknown() && !ticket.terms.on_ambiguous.holds() {
         let earlier_fence = Fence(ticket.fence.0.saturating_sub(1));

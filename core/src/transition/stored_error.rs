@@ -1,8 +1,8 @@
 //! Which keys with a stored error response an operator may delete, so that their retries run again.
 //!
-//! A bad deploy answers `order-7` with 404. That is a final outcome, so each retry gets the 404 again, also
-//! after the repair. An operator can delete such keys by rule, status and time. Nobody looks at each of
-//! them, so only a key that shows no sign of an effect qualifies.
+//! A bad deploy answers `order-7` with 404. That is a final outcome, so each retry gets the 404
+//! again, also after the repair. An operator can delete such keys by rule, status and time. Nobody
+//! looks at each of them, so only a key that shows no sign of an effect qualifies.
 
 use crate::http::classify::status::{may_follow_work, may_hide_success};
 use crate::record::{CompletedBy, FinalKind, LocationDigest, Record, Sealed, State};
@@ -39,7 +39,8 @@ pub enum Obstacle {
 }
 
 impl Selection {
-    /// Whether the key has a stored response that the operator asks for. It may still have an [`obstacle`].
+    /// Whether the key has a stored response that the operator asks for. It may still have an
+    /// [`obstacle`].
     #[must_use]
     pub fn has(&self, record: &Record) -> bool {
         let subject = &record.subject;
@@ -56,15 +57,15 @@ pub const fn is_error_or_redirect(status: u16) -> bool {
     status >= 300
 }
 
-/// Whether `outcome` is an error that is no decline of a payment. A run of these points to a fault in front of the
-/// service, such as a proxy that answers 405 during maintenance.
+/// Whether `outcome` is an error that is no decline of a payment. A run of these points to a fault
+/// in front of the service, such as a proxy that answers 405 during maintenance.
 #[must_use]
 pub const fn is_other_error(outcome: &Sealed) -> bool {
     outcome.status >= 400 && matches!(outcome.kind, FinalKind::Refused | FinalKind::Unclear)
 }
 
-/// Whether keys with `status` can be deleted as stored errors only if the operator names their `Location`. Services
-/// answer successes with a redirect too.
+/// Whether keys with `status` can be deleted as stored errors only if the operator names their
+/// `Location`. Services answer successes with a redirect too.
 #[must_use]
 pub const fn needs_location(status: u16) -> bool {
     matches!(status, 301 | 302 | 303 | 307 | 308)
@@ -85,8 +86,8 @@ pub fn status_of(record: &Record) -> Option<u16> {
     can_qualify(outcome.status).then_some(outcome.status)
 }
 
-/// Why the key's stored error must not be deleted, if there is a reason. `named` is the digest, with this key's
-/// salt, of the redirect `Location` by which the operator selects keys.
+/// Why the key's stored error must not be deleted, if there is a reason. `named` is the digest,
+/// with this key's salt, of the redirect `Location` by which the operator selects keys.
 #[must_use]
 pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstacle> {
     let State::Completed { outcome, by } = &record.state else {
@@ -96,12 +97,14 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
         return Some(Obstacle::Resolved);
     }
 
-    // A 303 may lead to a login page, so the check of `Location` below decides. No other success may run again.
+    // A 303 may lead to a login page, so the check of `Location` below decides. No other success
+    // may run again.
     if !can_qualify(outcome.status) || (outcome.is_success() && outcome.status != 303) {
         return Some(Obstacle::NoRejection);
     }
 
-    // An error can follow work: a payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
+    // An error can follow work: a payment redirects to its receipt, Envoy follows, and the
+    // receipt's page answers 404.
     let mut earlier_attempts =
         record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
     let earlier_may_have_acted =

@@ -1,5 +1,6 @@
-//! A server decides on a guess of a key's record, and then tries a compare-and-swap. This file says when the server may
-//! send its reply, and for how long that reply lets the gateway own the key (the *lease*).
+//! A server decides on a guess of a key's record, and then tries a compare-and-swap. This file says
+//! when the server may send its reply, and for how long that reply lets the gateway own the key
+//! (the *lease*).
 //!
 //! The server and the model checker both call this code.
 
@@ -27,7 +28,8 @@ pub enum Next {
     Reply,
 }
 
-/// Whether to write, read or reply next. A server never replies from memory: another one may have changed the record.
+/// Whether to write, read or reply next. A server never replies from memory: another one may have
+/// changed the record.
 #[must_use]
 pub fn next(changed: bool, certainty: Certainty, env: &Env) -> Next {
     if changed {

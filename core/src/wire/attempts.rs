@@ -7,7 +7,8 @@ use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
 use crate::record::{Fence, Record};
 use crate::time::StoreTime;
 
-/// Encodes a record's attempts. `None` for the usual record, whose only attempt is running or has completed it.
+/// Encodes a record's attempts. `None` for the usual record, whose only attempt is running or has
+/// completed it.
 pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
     let attempts = &record.attempts;
     let is_usual = *attempts == Attempts::default()
@@ -27,8 +28,8 @@ pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
 fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
     let fate = match attempt.fate {
         Fate::MayRun => wire::Fate::MayRun,
-        // Store an attempt that did part of its work as "unknown", so that an older server does not let the order be
-        // paid again.
+        // Store an attempt that did part of its work as "unknown", so that an older server does not
+        // let the order be paid again.
         Fate::Partial if is_of_order => wire::Fate::Unknown,
         Fate::NoEffect | Fate::Partial => wire::Fate::NoEffect,
         Fate::Declined => wire::Fate::Declined,

@@ -43,7 +43,8 @@ pub(super) fn long_text(text: Option<String>, field: &'static str) -> Decoded<Op
     }
 }
 
-/// The largest time in µs, in the year 2255. Store scripts that compute with doubles are exact up to this value.
+/// The largest time in µs, in the year 2255. Store scripts that compute with doubles are exact up
+/// to this value.
 const MICROS_MAX: u64 = 1 << 53;
 
 pub(super) fn micros(us: u64, field: &'static str) -> Decoded<u64> {

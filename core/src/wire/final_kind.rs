@@ -1,5 +1,5 @@
-//! Encodes and decodes a final result's kind, such as succeeded or declined. Versions up to 0.5.0 stored no kind, so it
-//! is derived when their results are read.
+//! Encodes and decodes a final result's kind, such as succeeded or declined. Versions up to 0.5.0
+//! stored no kind, so it is derived when their results are read.
 
 use super::state_v1 as wire;
 use crate::http::classify::Word;

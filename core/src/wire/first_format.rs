@@ -19,7 +19,8 @@ pub struct FirstRecord {
     outcome: Option<Outcome>,
 }
 
-/// Only the protobuf fields with the unencrypted outcome, in a record written by Latchkey's first version.
+/// Only the protobuf fields with the unencrypted outcome, in a record written by Latchkey's first
+/// version.
 #[derive(PartialEq, Message)]
 struct PlaintextFields {
     #[prost(message, optional, tag = "13")]
@@ -40,8 +41,8 @@ impl FirstRecord {
         Self::new(record_v1::Record::decode(bytes).ok()?, &outcome)
     }
 
-    /// Combines a record from Latchkey's first version with its encoded, unencrypted `outcome`. `None` if either is
-    /// corrupt.
+    /// Combines a record from Latchkey's first version with its encoded, unencrypted `outcome`.
+    /// `None` if either is corrupt.
     #[must_use]
     pub fn new(mut record: record_v1::Record, outcome: &[u8]) -> Option<Self> {
         let Some(record_v1::record::State::Completed(completed)) = &mut record.state else {

@@ -1,4 +1,5 @@
-//! Encodes and decodes a key's standing, such as running, succeeded or declined, in the server's replies.
+//! Encodes and decodes a key's standing, such as running, succeeded or declined, in the server's
+//! replies.
 
 use super::checks::optional_status;
 use super::state_v1 as wire;

@@ -1,5 +1,5 @@
-//! Encodes and decodes the keyed digests that are stored in place of a client name or key that contains a
-//! credential.
+//! Encodes and decodes the keyed digests that are stored in place of a client name or key that
+//! contains a credential.
 
 use prost::Message as _;
 
@@ -20,8 +20,8 @@ pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
     }
     let mask: wire::Mask = decode_message(bytes)?;
 
-    // Each pair is a storage name computed with credentials masked, and the real storage name. There are at most
-    // two pairs: one for the record, and in an order one for the client's key.
+    // Each pair is a storage name computed with credentials masked, and the real storage name.
+    // There are at most two pairs: one for the record, and in an order one for the client's key.
     let (digests, _) = mask.identities.as_chunks::<32>();
     let (pairs, _) = digests.as_chunks::<2>();
     let identities = pairs.iter().take(2).map(|pair| pair.map(Identity)).collect();

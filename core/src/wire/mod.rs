@@ -51,8 +51,9 @@ pub use crate::bounds::{CANDIDATES_MAX, CLAIM_CANDIDATES_MAX, PREVIOUS_MAX};
 use crate::operation::Reply;
 use crate::record::key_standing::KeyStanding;
 
-/// The version of the protocol that this server understands. Raise it if an older server must not ignore a new
-/// field, and let [`encode_operation`] ask for it in the operations that have this field.
+/// The version of the protocol that this server understands. Raise it if an older server must not
+/// ignore a new field, and let [`encode_operation`] ask for it in the operations that have this
+/// field.
 pub const PROTOCOL: u32 = 1;
 
 /// The server's batch endpoint.
@@ -61,20 +62,23 @@ pub const BATCH_PATH: &str = "/state/v2/batch";
 /// A server's 503 has this header if none of the batch's operations has reached the store.
 pub const NOT_APPLIED_HEADER: &str = "x-latchkey-not-applied";
 
-/// The endpoint at which filters report requests in observe mode (not enforced), and webhooks that they refuse.
+/// The endpoint at which filters report requests in observe mode (not enforced), and webhooks that
+/// they refuse.
 pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
 
 /// How often a worker calls [`OBSERVATIONS_PATH`] if it has nothing to report, in s.
 pub const SIGN_OF_LIFE_EVERY_S: u64 = 15;
 
-/// For how long after its last request a worker does that, in s. So idle gateways cost the store nothing.
+/// For how long after its last request a worker does that, in s. So idle gateways cost the store
+/// nothing.
 pub const SIGNS_OF_LIFE_FOR_S: u64 = 15 * 60;
 
-/// The size limit of text fields in messages, such as a key, a secret's id or a gateway's name, in bytes. Keys are the
-/// longest of them.
+/// The size limit of text fields in messages, such as a key, a secret's id or a gateway's name, in
+/// bytes. Keys are the longest of them.
 pub const TEXT_BYTES_MAX: usize = crate::key::KEY_LENGTH_MAX_BYTES;
 
-/// The largest reply that a filter accepts, in bytes: the server's own limit, plus one large stored response.
+/// The largest reply that a filter accepts, in bytes: the server's own limit, plus one large stored
+/// response.
 const REPLY_BYTES_MAX: usize = 8 << 20;
 
 /// A `BatchReply` whose results are not decoded yet. That bounds memory: an empty result of two
@@ -87,11 +91,13 @@ pub struct RawReply {
     /// The encoded result of each operation, which [`read_result`] decodes.
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub results: Vec<Vec<u8>>,
-    /// The store's id and the time of its last write, which the gateway remembers to detect a loss of data.
+    /// The store's id and the time of its last write, which the gateway remembers to detect a loss
+    /// of data.
     #[prost(message, optional, tag = "3")]
     pub sighting: Option<state_v1::Sighting>,
-    /// Whether claims may [omit](crate::operation::Claim::omits_deliveries) the digests that recognise a request as
-    /// following a redirect, because the server asks for them when it needs them.
+    /// Whether claims may [omit](crate::operation::Claim::omits_deliveries) the digests that
+    /// recognise a request as following a redirect, because the server asks for them when it needs
+    /// them.
     #[prost(bool, tag = "4")]
     pub asks_for_deliveries: bool,
 }
@@ -107,7 +113,8 @@ pub fn read_reply(body: &[u8]) -> Result<RawReply, WireError> {
     checks::decode_message(body)
 }
 
-/// Decodes one operation's result, and the key's standing (such as running or succeeded) if the server has sent it.
+/// Decodes one operation's result, and the key's standing (such as running or succeeded) if the
+/// server has sent it.
 ///
 /// # Errors
 /// If it is invalid. The operation's result is unknown then.

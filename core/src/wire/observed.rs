@@ -1,4 +1,5 @@
-//! Encodes and decodes requests that passed in observe mode (not enforced), for gateways' reports and stored records.
+//! Encodes and decodes requests that passed in observe mode (not enforced), for gateways' reports
+//! and stored records.
 
 use super::checks::{Decoded, micros};
 use super::operations::{decode_claim, decode_fail, encode_claim, encode_fail};
@@ -19,7 +20,8 @@ const REASONS: [(CannotTell, wire::CannotTell); 8] = [
 ];
 
 impl wire::CannotTell {
-    /// The protobuf value for the `reason` why observe mode cannot tell what enforcing would have done.
+    /// The protobuf value for the `reason` why observe mode cannot tell what enforcing would have
+    /// done.
     fn of(reason: Option<CannotTell>) -> Self {
         REASONS
             .iter()

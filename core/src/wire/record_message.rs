@@ -1,7 +1,7 @@
 //! Converts a record to its protobuf message, and back.
 //!
-//! An order's record nests the whole records of the keys that tried to pay it earlier, so the conversions
-//! are recursive.
+//! An order's record nests the whole records of the keys that tried to pay it earlier, so the
+//! conversions are recursive.
 
 use prost::Message;
 
@@ -89,7 +89,8 @@ pub(super) fn from_message(record: wire::Record) -> Result<Record, WireError> {
             .map(|facts| decode_try(facts, &subject))
             .transpose()?
             .map(Box::new),
-        // Ignore a corrupt journal of observe-mode requests, because the record is complete without it.
+        // Ignore a corrupt journal of observe-mode requests, because the record is complete without
+        // it.
         journal: record.journal.and_then(|journal| decode_journal(journal).ok()).map(Box::new),
         subject,
     };
@@ -250,8 +251,8 @@ fn encode_try(facts: Try) -> wire::Try {
         wire::record::State::InProgress(state) => Some(wire::r#try::OwnState::InProgress(state)),
         wire::record::State::Completed(state) => Some(wire::r#try::OwnState::Completed(state)),
         wire::record::State::Retryable(state) => Some(wire::r#try::OwnState::Retryable(state)),
-        // `Held` (blocked by an unknown outcome) is stored only in the order's `state`, never in the `own_state` of one
-        // of its keys.
+        // `Held` (blocked by an unknown outcome) is stored only in the order's `state`, never in
+        // the `own_state` of one of its keys.
         wire::record::State::Held(_) => None,
     });
 
@@ -293,7 +294,8 @@ fn decode_earlier(bytes: &[u8]) -> Decoded<Record> {
     from_message(message)
 }
 
-/// Decodes a record that is nested in another. Its journal of observe-mode requests is dropped, to bound the nesting.
+/// Decodes a record that is nested in another. Its journal of observe-mode requests is dropped, to
+/// bound the nesting.
 fn inner_record(bytes: &[u8]) -> Decoded<wire::Record> {
     let message = decode_message(bytes)?;
     Ok(wire::Record { journal: None, ..message })

@@ -77,7 +77,8 @@ impl From<wire::Strangers> for Strangers {
     }
 }
 
-/// Decodes the rule's settings that a filter has sent, and checks them against the configuration's limits.
+/// Decodes the rule's settings that a filter has sent, and checks them against the configuration's
+/// limits.
 pub(super) fn decode_terms_in_bounds(terms: Option<wire::Terms>) -> Decoded<Terms> {
     let terms = decode_terms(terms)?;
 

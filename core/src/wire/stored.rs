@@ -1,5 +1,5 @@
-//! The storage format of records, and of placeholders such as a pointer to a record: a format byte and a
-//! protobuf message.
+//! The storage format of records, and of placeholders such as a pointer to a record: a format byte
+//! and a protobuf message.
 
 use prost::Message;
 
@@ -15,23 +15,25 @@ use crate::time::StoreTime;
 /// The first byte of a stored record. A server leaves a record with an unknown format unchanged.
 const FORMAT: u8 = 1;
 
-/// The first byte of an order's record. Older servers refuse this format, instead of dropping the records of
-/// the keys that tried to pay the order.
+/// The first byte of an order's record. Older servers refuse this format, instead of dropping the
+/// records of the keys that tried to pay the order.
 const ORDER_FORMAT: u8 = 2;
 
-/// The first byte of the record of a login session, or of a key whose rule has a custom `outcomes` setting. A
-/// 0.5.0 server refuses this format, instead of mistaking a stored decline for a payment.
+/// The first byte of the record of a login session, or of a key whose rule has a custom `outcomes`
+/// setting. A 0.5.0 server refuses this format, instead of mistaking a stored decline for a
+/// payment.
 const NEWER_FORMAT: u8 = 3;
 
-/// The first byte of a session with a cooldown, or with the lock of an earlier guest. A 0.6.0 server refuses this
-/// format, instead of dropping these.
+/// The first byte of a session with a cooldown, or with the lock of an earlier guest. A 0.6.0
+/// server refuses this format, instead of dropping these.
 const COOLDOWN_FORMAT: u8 = 4;
 
-/// The first byte of a placeholder that reserves one of a key's storage names, such as a pointer to its record.
-/// Older servers do not know this format, so they run no request under that name.
+/// The first byte of a placeholder that reserves one of a key's storage names, such as a pointer to
+/// its record. Older servers do not know this format, so they run no request under that name.
 const PLACEHOLDER: u8 = b'm';
 
-/// Encodes a placeholder that is stored instead of a record, such as a pointer to the key's other storage name.
+/// Encodes a placeholder that is stored instead of a record, such as a pointer to the key's other
+/// storage name.
 #[must_use]
 pub fn encode_placeholder(placeholder: Placeholder) -> Vec<u8> {
     let until = wire::Mark { until_us: placeholder.until.0, ..wire::Mark::default() };
@@ -47,8 +49,8 @@ pub fn encode_placeholder(placeholder: Placeholder) -> Vec<u8> {
     [vec![PLACEHOLDER], message.encode_to_vec()].concat()
 }
 
-/// Whether `bytes` are a placeholder stored instead of a record, such as a pointer. Only the first byte is
-/// checked, so the rest may be corrupt.
+/// Whether `bytes` are a placeholder stored instead of a record, such as a pointer. Only the first
+/// byte is checked, so the rest may be corrupt.
 #[must_use]
 pub const fn is_placeholder(bytes: &[u8]) -> bool {
     matches!(bytes, [PLACEHOLDER, ..])

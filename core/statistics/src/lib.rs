@@ -1,5 +1,5 @@
-//! The table of all statistics. To add one, add a row with the next storage index that is free here and in
-//! `results.rs`.
+//! The table of all statistics. To add one, add a row with the next storage index that is free here
+//! and in `results.rs`.
 
 pub mod latency;
 mod observed;
@@ -136,7 +136,8 @@ macro_rules! statistics {
     };
 }
 
-// Stores keep each counter under a fixed index, so never change an index. The latency buckets have 14 to 35.
+// Stores keep each counter under a fixed index, so never change an index. The latency buckets have
+// 14 to 35.
 const CLAIM_TIMES: usize = 14;
 const COMPLETE_TIMES: usize = CLAIM_TIMES + BUCKETS;
 const TIMES_END: usize = COMPLETE_TIMES + BUCKETS;

@@ -15,7 +15,8 @@ impl Observed {
         self.key_reused + self.rejected
     }
 
-    /// Summarizes the last 24 hours of observe mode in sentences. `None` if no request was observed.
+    /// Summarizes the last 24 hours of observe mode in sentences. `None` if no request was
+    /// observed.
     #[must_use]
     pub fn summary(&self) -> Option<String> {
         if self.requests == 0 {

@@ -1,9 +1,11 @@
-//! What a client can get for a request. Gateways count each request once, under one of these results.
+//! What a client can get for a request. Gateways count each request once, under one of these
+//! results.
 
 /// Defines [`RequestResult`] from rows of `Variant: "name" = position`.
 macro_rules! results {
     ($($(#[$meta:meta])* $variant:ident: $name:literal = $position:literal,)*) => {
-        /// What a client got for one request, such as a replay or an error. The name of an error is its code.
+        /// What a client got for one request, such as a replay or an error. The name of an error is
+        /// its code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum RequestResult {
             $(#[doc = concat!("`", $name, "`.")] $(#[$meta])* $variant,)*
@@ -33,8 +35,8 @@ macro_rules! results {
     };
 }
 
-// Stores keep each counter under the number after its `=`, so never change a number. The statistics in `lib.rs`
-// share this number range.
+// Stores keep each counter under the number after its `=`, so never change a number. The statistics
+// in `lib.rs` share this number range.
 results! {
     /// The request ran, and its client got the service's response.
     Executed: "executed" = 56,
@@ -79,7 +81,8 @@ results! {
 }
 
 impl RequestResult {
-    /// Parses the name of a request's result. An unknown name counts as an error code of a later Latchkey version.
+    /// Parses the name of a request's result. An unknown name counts as an error code of a later
+    /// Latchkey version.
     #[must_use]
     pub fn named(name: &str) -> Self {
         Self::ALL.into_iter().find(|result| result.name() == name).unwrap_or(Self::OtherError)

@@ -14,7 +14,8 @@ use super::{CallResult, Command, Engine};
 /// The longest time without a call to the server. Then the gateway sends a heartbeat.
 const HEARTBEAT_US: u64 = 10_000_000;
 
-/// The interval between the empty calls to the server that fetch the store's time, until one succeeds, in µs.
+/// The interval between the empty calls to the server that fetch the store's time, until one
+/// succeeds, in µs.
 const CLOCK_FETCH_INTERVAL_US: u64 = 250_000;
 
 /// The most operations in one call. With a small stored response for each claim, the reply stays
@@ -58,7 +59,8 @@ impl Engine {
         u64::from(self.call_timeout_ms(lane)).saturating_mul(1_000)
     }
 
-    /// Sends an empty call to the server if one is due. The call announces this gateway and fetches the store's time.
+    /// Sends an empty call to the server if one is due. The call announces this gateway and fetches
+    /// the store's time.
     fn send_empty_call_if_due(&mut self, now_us: u64, out: &mut Vec<Command>) {
         let is_clock_known = self.clock.at(now_us).is_some();
         // A draining engine sends no heartbeats. It only fetches the store's time if requests need
@@ -76,7 +78,8 @@ impl Engine {
         }
     }
 
-    /// Takes the operations for one call from the front of the queue `lane`. Parts of a split batch are kept apart.
+    /// Takes the operations for one call from the front of the queue `lane`. Parts of a split batch
+    /// are kept apart.
     fn fill_batch(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
         let operations_max = if self.is_serial(lane, now_us) { 1 } else { OPERATIONS_MAX };
         let group = self.lanes.first_group(lane);
@@ -87,7 +90,8 @@ impl Engine {
         while operations.len() < operations_max && bytes <= BATCH_BYTES_MAX {
             let Some(id) = self.lanes.pop_if_in_group(lane, group) else { break };
             let Some(operation) = self.take_operation(id, lane, now_us) else { continue };
-            // Skip computing the size if no other operation could join the batch, which is the usual case.
+            // Skip computing the size if no other operation could join the batch, which is the
+            // usual case.
             if !self.lanes.of(lane).is_empty() {
                 bytes = bytes.saturating_add(operation.encoded_len());
             }
@@ -98,8 +102,8 @@ impl Engine {
         (batch, operations)
     }
 
-    /// Builds the operation of execution `id`, and marks it as sent. `None` if the execution no longer has anything to
-    /// send in `lane`.
+    /// Builds the operation of execution `id`, and marks it as sent. `None` if the execution no
+    /// longer has anything to send in `lane`.
     fn take_operation(&mut self, id: u64, lane: Lane, now_us: u64) -> Option<wire::Operation> {
         let timeout_us = self.call_timeout_us(lane);
         let execution = self.executions.get_mut(&id)?;
@@ -115,8 +119,9 @@ impl Engine {
             return None;
         }
 
-        // To save hashing, a new request's claim omits the digests for recognising a redirected request. A waiting
-        // duplicate sends them, because the request that it waits for may end with a redirect.
+        // To save hashing, a new request's claim omits the digests for recognising a redirected
+        // request. A waiting duplicate sends them, because the request that it waits for may end
+        // with a redirect.
         let is_new_request = matches!(execution.stage, Stage::Claiming { .. });
         if need == Need::Claim && !is_new_request {
             execution.add_deliveries(&self.secrets);
@@ -183,7 +188,8 @@ impl Engine {
             .collect()
     }
 
-    /// Whether the latest call to the server got a reply. `None` if no call has ended since this method last ran.
+    /// Whether the latest call to the server got a reply. `None` if no call has ended since this
+    /// method last ran.
     pub(crate) const fn take_server_reached(&mut self) -> Option<bool> {
         self.server_reached.take()
     }
@@ -200,7 +206,8 @@ impl Engine {
         self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now_us);
 
         let reply = read_call_result(result);
-        // Any service's empty body decodes as a reply, so check for the store's time, which only our server sends.
+        // Any service's empty body decodes as a reply, so check for the store's time, which only
+        // our server sends.
         self.server_reached = Some(reply.as_ref().is_ok_and(|reply| reply.now_us > 0));
 
         match reply {
@@ -224,8 +231,8 @@ impl Engine {
         }
 
         if batch.group.is_some() {
-            // A failed batch was split for the retry, and one part has now succeeded. So the remaining parts no
-            // longer need separate calls.
+            // A failed batch was split for the retry, and one part has now succeeded. So the
+            // remaining parts no longer need separate calls.
             self.lanes.merged_up_to = self.allocate_id();
         }
         self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
@@ -243,7 +250,8 @@ impl Engine {
     }
 }
 
-/// Encodes the body of a call. `gateway` is moved into the request and back, to avoid cloning its strings.
+/// Encodes the body of a call. `gateway` is moved into the request and back, to avoid cloning its
+/// strings.
 fn encode_request(gateway: &mut wire::Gateway, operations: Vec<wire::Operation>) -> Vec<u8> {
     let request = wire::BatchRequest { gateway: Some(std::mem::take(gateway)), operations };
     let body = request.encode_to_vec();

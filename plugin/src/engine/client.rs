@@ -1,5 +1,5 @@
-//! Answers the client of an execution, which is the filter's work on one request. Answering takes the HTTP stream's id
-//! out of the execution, so no client is answered twice.
+//! Answers the client of an execution, which is the filter's work on one request. Answering takes
+//! the HTTP stream's id out of the execution, so no client is answered twice.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::hint::Hint;
@@ -49,8 +49,9 @@ impl Execution {
         self.stage = Stage::Gone;
     }
 
-    /// Tells the client to retry, because the server says that this execution's claim was granted earlier and has
-    /// ended. The reply with that grant was lost, so the execution reports that it sent nothing upstream.
+    /// Tells the client to retry, because the server says that this execution's claim was granted
+    /// earlier and has ended. The reply with that grant was lost, so the execution reports that it
+    /// sent nothing upstream.
     pub(super) fn answer_spent(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         self.answer_with_verdict(Verdict::Spent, rule, out);
         self.stage = Stage::Abandoning;
@@ -121,7 +122,8 @@ impl Execution {
         match fresh {
             FreshResponse::FromFilter { mut response, is_body_in_outcome } => {
                 if is_body_in_outcome && let Report::Complete(Outcome::Response(outcome)) = report {
-                    // Move the body out of the outcome only once the server has stored it. Until then, copy it.
+                    // Move the body out of the outcome only once the server has stored it. Until
+                    // then, copy it.
                     response.body = if stored == Stored::Yes {
                         std::mem::take(&mut outcome.body)
                     } else {

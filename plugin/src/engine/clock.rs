@@ -1,9 +1,10 @@
-//! A lower bound of the store's clock, so that the filter can give each operation a deadline (`void_after`) on it.
+//! A lower bound of the store's clock, so that the filter can give each operation a deadline
+//! (`void_after`) on it.
 //!
 //! Each reply has the store's time. Later the clock shows at least that, plus the time since the
 //! reply arrived. `void_after` is based on this bound: when a call has timed out here, its
-//! operation can no longer take effect in the store, and no copy can act later. This assumes that clocks run at the
-//! same rate during a timeout.
+//! operation can no longer take effect in the store, and no copy can act later. This assumes that
+//! clocks run at the same rate during a timeout.
 
 /// A lower bound of the store's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,5 @@
-//! The engine, the state machine for a worker's requests, does no I/O. The filter runs these commands for it.
+//! The engine, the state machine for a worker's requests, does no I/O. The filter runs these
+//! commands for it.
 
 use std::rc::Rc;
 
@@ -79,7 +80,8 @@ pub enum Command {
         /// The response's meaning.
         meaning: Meaning,
     },
-    /// Remember that a request has found its key running, for the statistics. A repeat changes nothing.
+    /// Remember that a request has found its key running, for the statistics. A repeat changes
+    /// nothing.
     NoteConflict {
         /// The id of the request's HTTP stream.
         stream: u32,
@@ -108,8 +110,8 @@ pub struct Call {
 /// What to change of a request before Envoy's router sends it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Forward {
-    /// Restores the client's key where the response echoes the key that was sent upstream. The HTTP stream does
-    /// this, because the response does not pass through the engine.
+    /// Restores the client's key where the response echoes the key that was sent upstream. The HTTP
+    /// stream does this, because the response does not pass through the engine.
     pub key_echo: Box<KeyEcho>,
     /// Headers to take out.
     pub remove: Vec<String>,

@@ -1,5 +1,5 @@
-//! An *execution* is the filter's work on one request: claim its key at the server, send the request upstream, and
-//! report the result. This file has its stage, its claim and its memory.
+//! An *execution* is the filter's work on one request: claim its key at the server, send the
+//! request upstream, and report the result. This file has its stage, its claim and its memory.
 //!
 //! Other files of the engine add what an execution does at each stage.
 
@@ -36,7 +36,8 @@ pub(super) struct Execution {
     pub(super) bytes: u64,
     pub(super) request: RequestFacts,
     pub(super) internal_redirect: InternalRedirect,
-    /// How the upstream's final response was classified. Kept even if the response's body is not stored.
+    /// How the upstream's final response was classified. Kept even if the response's body is not
+    /// stored.
     pub(super) response: ResponseFacts,
     pub(super) earlier_attempts: EarlierAttempts,
     /// Whether the key's request has succeeded, failed or is still open, from the server's last
@@ -49,13 +50,15 @@ pub(super) struct Execution {
     pub(super) claim: Claim,
     /// When the whole request had arrived, on our clock.
     pub(super) arrived_us: u64,
-    /// The client's name in the original claim, to which memory stays charged. Set when the server asks for a
-    /// changed claim, which may identify the client by another name.
+    /// The client's name in the original claim, to which memory stays charged. Set when the server
+    /// asks for a changed claim, which may identify the client by another name.
     pub(super) first_client: Option<String>,
-    /// The granted claim, with its fencing token and attempt number. `None` until the server has granted the claim.
+    /// The granted claim, with its fencing token and attempt number. `None` until the server has
+    /// granted the claim.
     ticket: Option<Ticket>,
     pub(super) lease: Lease,
-    /// When the last operation sent to the server can no longer take effect, on the gateway's clock.
+    /// When the last operation sent to the server can no longer take effect, on the gateway's
+    /// clock.
     pub(super) void_us: u64,
     /// Whether the server has replied that a retry budget must be charged first. The claim then
     /// moves to the queue for retries.
@@ -68,13 +71,14 @@ pub(super) struct Execution {
 #[derive(Debug)]
 pub(super) struct RequestFacts {
     pub(super) delivery: Delivery,
-    /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's headers.
+    /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's
+    /// headers.
     pub(super) cross_origin: bool,
-    /// Whether the request has a payment header, as in the x402 protocol. Then a 402 response is the payment's
-    /// result, and not a request to pay.
+    /// Whether the request has a payment header, as in the x402 protocol. Then a 402 response is
+    /// the payment's result, and not a request to pay.
     pub(super) has_payment: bool,
-    /// Identifies the request in its stored response, so that a replay can be checked or adapted. Set only for an
-    /// unauthenticated webhook event, or for JSON-RPC calls with their ids.
+    /// Identifies the request in its stored response, so that a replay can be checked or adapted.
+    /// Set only for an unauthenticated webhook event, or for JSON-RPC calls with their ids.
     pub(super) recipient: Option<Recipient>,
 }
 
@@ -90,13 +94,13 @@ pub(super) struct EarlierAttempts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InternalRedirect {
     No,
-    /// Envoy has ended the HTTP stream for an internal redirect. The redirect's new stream must take over the
-    /// execution before this deadline.
+    /// Envoy has ended the HTTP stream for an internal redirect. The redirect's new stream must
+    /// take over the execution before this deadline.
     AwaitsStream {
         deadline_us: u64,
     },
-    /// The HTTP stream that Envoy creates for an internal redirect has taken over the execution, or the deadline
-    /// for that has passed.
+    /// The HTTP stream that Envoy creates for an internal redirect has taken over the execution, or
+    /// the deadline for that has passed.
     Followed,
 }
 
@@ -123,7 +127,8 @@ pub(super) enum Stage {
         until_us: u64,
         /// The request to send upstream if this duplicate gets the claim.
         request: Request,
-        /// Whether this execution is the leader, which polls the server for all waiters in its queue.
+        /// Whether this execution is the leader, which polls the server for all waiters in its
+        /// queue.
         leads: bool,
     },
     /// The upstream has the request, or the engine is about to repeat a call that did not reach it.
@@ -136,7 +141,8 @@ pub(super) enum Stage {
         /// When the client stops waiting for the server.
         answer_by_us: u64,
     },
-    /// The execution has reported its timeout, and only waits for a late response from the upstream.
+    /// The execution has reported its timeout, and only waits for a late response from the
+    /// upstream.
     Listening,
     /// The execution ended without sending its request, and has to withdraw its claim.
     Abandoning,
@@ -164,8 +170,9 @@ pub(super) enum Report {
 /// The response for the client that caused the execution.
 #[derive(Debug)]
 pub(super) enum FreshResponse {
-    /// A response that the filter sends. With `is_body_in_outcome`, only the outcome being stored holds the body
-    /// until the client is answered, and `response` has none. So the body is in memory only once.
+    /// A response that the filter sends. With `is_body_in_outcome`, only the outcome being stored
+    /// holds the body until the client is answered, and `response` has none. So the body is in
+    /// memory only once.
     FromFilter { response: HttpResponse, is_body_in_outcome: bool },
     /// The upstream's response, which is paused in Envoy until the engine releases it.
     PausedInEnvoy {
@@ -174,16 +181,19 @@ pub(super) enum FreshResponse {
     },
 }
 
-/// The state of an execution's current operation for the server. An execution has at most one at a time.
+/// The state of an execution's current operation for the server. An execution has at most one at a
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OperationState {
     /// No operation is queued or in flight.
     Idle,
-    /// The execution is queued for the next call to the server. Its operation is chosen when the batch is sent.
+    /// The execution is queued for the next call to the server. Its operation is chosen when the
+    /// batch is sent.
     Queued,
     /// The operation was sent to the server at `at_us`, and has no reply yet.
     Sent { need: Need, at_us: u64 },
-    /// Backoff until `until_us`. The operation got no reply, or it is the claim of a waiting duplicate.
+    /// Backoff until `until_us`. The operation got no reply, or it is the claim of a waiting
+    /// duplicate.
     Paused { until_us: u64, group: Option<u64> },
 }
 
@@ -203,9 +213,11 @@ pub(super) enum Need {
 /// Times are on the gateway's monotonic clock.
 #[derive(Debug)]
 pub(super) enum Listening {
-    /// No late response is expected: Envoy ends the upstream call at the rule's timeout, or it has ended in time.
+    /// No late response is expected: Envoy ends the upstream call at the rule's timeout, or it has
+    /// ended in time.
     No,
-    /// The rule's timeout has not passed yet. The upstream call may last `listen_ms` longer, for a late response.
+    /// The rule's timeout has not passed yet. The upstream call may last `listen_ms` longer, for a
+    /// late response.
     BeforeTimeout { timeout_at_us: u64, until_us: u64 },
     /// The rule's timeout has passed, and the call to the upstream stays open for a late response.
     AfterTimeout { until_us: u64 },
@@ -318,11 +330,13 @@ impl Execution {
 
     fn bytes_in_use(&self) -> u64 {
         match &self.stage {
-            // Until the request is sent upstream, it is charged the memory that was counted when it was admitted.
+            // Until the request is sent upstream, it is charged the memory that was counted when it
+            // was admitted.
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.bytes,
             Stage::Reporting { report, response, .. } => {
                 let mut bytes = report.bytes();
-                // Also count a late upstream response that has arrived while the timeout is still being reported.
+                // Also count a late upstream response that has arrived while the timeout is still
+                // being reported.
                 if let Listening::Answered { report: late_report, .. } = &self.listening {
                     bytes = bytes.saturating_add(late_report.bytes());
                 }
@@ -336,7 +350,8 @@ impl Execution {
         }
     }
 
-    /// Whether the execution is retrying a failed call to the server, and no client waits for the result.
+    /// Whether the execution is retrying a failed call to the server, and no client waits for the
+    /// result.
     pub(super) const fn is_background_retry(&self) -> bool {
         self.stream.is_none() && self.tries > 0
     }
@@ -352,15 +367,17 @@ impl Execution {
         self.ticket = Some(self.claim.ticket(claimed));
     }
 
-    /// Whether the execution has ended without sending its request upstream, and its claim was surely not granted.
+    /// Whether the execution has ended without sending its request upstream, and its claim was
+    /// surely not granted.
     pub(super) fn has_nothing_to_report(&self) -> bool {
         matches!(self.stage, Stage::Abandoning)
             && self.ticket.is_none()
             && !self.claim_may_have_landed
     }
 
-    /// Whether the claim's lease is still valid, so that the request may go upstream. If not, the execution claims
-    /// again instead of renewing: a renewal could restore a deleted record with an outdated fencing token.
+    /// Whether the claim's lease is still valid, so that the request may go upstream. If not, the
+    /// execution claims again instead of renewing: a renewal could restore a deleted record with an
+    /// outdated fencing token.
     pub(super) fn may_send(&mut self, now_us: u64) -> bool {
         let has_claim = self.lease.is_valid(now_us);
         if !has_claim {
@@ -391,7 +408,8 @@ impl Execution {
         self.ticket.as_ref()
     }
 
-    /// Ends the execution without sending its request upstream. Withdraws the claim if the server may have granted it.
+    /// Ends the execution without sending its request upstream. Withdraws the claim if the server
+    /// may have granted it.
     pub(super) fn abandon(&mut self) {
         self.stage = Stage::Abandoning;
         self.tries = 0;
@@ -402,7 +420,8 @@ impl Execution {
         }
     }
 
-    /// Adds the digests by which the server recognises a request that follows a redirect, unless the claim has them.
+    /// Adds the digests by which the server recognises a request that follows a redirect, unless
+    /// the claim has them.
     pub(super) fn add_deliveries(&mut self, secrets: &[Secret]) {
         add_deliveries(
             &mut self.claim,

@@ -1,4 +1,5 @@
-//! Calls to the server that got no reply: why they failed, and the backoff before their operations are retried.
+//! Calls to the server that got no reply: why they failed, and the backoff before their operations
+//! are retried.
 
 use latchkey_core::http::classify::{Origin, Route, origin};
 use latchkey_core::wire::{NOT_APPLIED_HEADER, RawReply, read_reply};
@@ -12,14 +13,17 @@ use crate::metric::Metric;
 /// lease, so that a running request renews its lease in time when the server comes back.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
-/// The longest backoff between retries of a claim's withdrawal. It is also capped at a sixth of the lease.
+/// The longest backoff between retries of a claim's withdrawal. It is also capped at a sixth of the
+/// lease.
 const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
 
-/// The base of the backoff after a failed call to the server, in µs. The backoff doubles with each failure.
+/// The base of the backoff after a failed call to the server, in µs. The backoff doubles with each
+/// failure.
 const PAUSE_MIN_US: u64 = 25_000;
 
-/// The longest pause after [`CallFailure::NotApplied`] while a client waits, in µs. By default that allows about
-/// 15 tries, and costs servers 10 connections a second for each worker if all have lost their store.
+/// The longest pause after [`CallFailure::NotApplied`] while a client waits, in µs. By default that
+/// allows about 15 tries, and costs servers 10 connections a second for each worker if all have
+/// lost their store.
 const NOT_APPLIED_PAUSE_MAX_US: u64 = 100_000;
 
 /// Whether a failed call to the server may have taken effect.
@@ -27,8 +31,9 @@ const NOT_APPLIED_PAUSE_MAX_US: u64 = 100_000;
 enum CallFailure {
     /// The call did not reach the server, so it can be retried before its deadline has passed.
     NeverSent,
-    /// The server has lost its store or is too old, and is done with the call. So the call can be retried before its
-    /// deadline has passed. If a proxy has retried the call, an earlier copy may have reached another server.
+    /// The server has lost its store or is too old, and is done with the call. So the call can be
+    /// retried before its deadline has passed. If a proxy has retried the call, an earlier copy may
+    /// have reached another server.
     NotApplied,
     /// The operation reached the server after its deadline. If the network delivered it twice, the
     /// first copy may have taken effect.
@@ -53,10 +58,12 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // Resend the failed call's request counts with the next call: counting twice is better than losing them.
+        // Resend the failed call's request counts with the next call: counting twice is better than
+        // losing them.
         self.unreported = self.unreported.plus(batch.reported);
         out.push(Command::Count(Metric::StateCallsFailed));
-        // Keep this wording: the alerts of released versions tell operators to search the log for it.
+        // Keep this wording: the alerts of released versions tell operators to search the log for
+        // it.
         self.warn(now_us, &format!("a call to the state failed: {}", error.message), out);
 
         // Split the failed batch in two, because one of its operations may be the cause. Each
@@ -84,7 +91,8 @@ impl Engine {
         self.retry_later(id, CallFailure::Unknown, None, now_us);
     }
 
-    /// Schedules the retry of an operation that got no reply, for a time when no earlier copy can take effect any more.
+    /// Schedules the retry of an operation that got no reply, for a time when no earlier copy can
+    /// take effect any more.
     fn retry_later(&mut self, id: u64, failure: CallFailure, group: Option<u64>, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
 
@@ -106,7 +114,8 @@ impl Engine {
         execution.tries = execution.tries.saturating_add(1);
         let pause_ends_us = now_us.saturating_add(execution.pause_us());
         let until_us = match failure {
-            // Keep the backoff short: each retry may reach a healthy server, and the client has a short deadline.
+            // Keep the backoff short: each retry may reach a healthy server, and the client has a
+            // short deadline.
             CallFailure::NotApplied if execution.stream.is_some() => {
                 pause_ends_us.min(now_us.saturating_add(NOT_APPLIED_PAUSE_MAX_US))
             }
@@ -118,7 +127,8 @@ impl Engine {
 }
 
 impl Execution {
-    /// The exponential backoff before the next call to the server, from the number of calls that got no reply.
+    /// The exponential backoff before the next call to the server, from the number of calls that
+    /// got no reply.
     fn pause_us(&self) -> u64 {
         let doublings = self.tries.min(10);
         let pause_max_us = if matches!(self.stage, Stage::Abandoning) {
@@ -176,7 +186,8 @@ pub(super) fn read_call_result(result: CallResult) -> Result<RawReply, CallError
 /// The server's reply in the `body` of a response with status 200.
 fn decode_reply(body: &[u8]) -> Result<RawReply, CallError> {
     match read_reply(body) {
-        // Each server since 0.6.0 sets this field. If an older one has granted a claim, nothing is sent for it.
+        // Each server since 0.6.0 sets this field. If an older one has granted a claim, nothing is
+        // sent for it.
         Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => Err(CallError::new(
             CallFailure::NotApplied,
             "the server is too old for this filter. Upgrade all servers to 0.6.0 or later",
@@ -194,7 +205,8 @@ fn reason(body: &[u8]) -> Option<String> {
     const BYTES_MAX: usize = 1024;
     let body = String::from_utf8_lossy(body.get(..BYTES_MAX).unwrap_or(body));
 
-    // The server sends problem details as JSON, which may be truncated here. Envoy sends plain text.
+    // The server sends problem details as JSON, which may be truncated here. Envoy sends plain
+    // text.
     let text = match body.split(r#""detail":""#).nth(1) {
         Some(from_detail) => {
             let detail = from_detail.split(r#"",""#).next().unwrap_or(from_detail);

@@ -1,4 +1,5 @@
-//! The events that the filter passes from Envoy to the engine, the state machine for a worker's requests.
+//! The events that the filter passes from Envoy to the engine, the state machine for a worker's
+//! requests.
 
 use latchkey_core::http::classify::challenge::has_receipt;
 use latchkey_core::http::classify::{
@@ -41,7 +42,8 @@ pub enum Input {
     Responded {
         /// The id of the execution whose request was forwarded.
         execution: u64,
-        /// The response, with extra headers that tell an upstream's response from Envoy's local reply.
+        /// The response, with extra headers that tell an upstream's response from Envoy's local
+        /// reply.
         answer: CallResult,
         /// Whether the body is complete. If not, it was too large to buffer, or was cut short.
         whole: bool,
@@ -54,7 +56,8 @@ pub enum Input {
         execution: u64,
         /// The id of the HTTP stream with the paused last chunk.
         stream: u32,
-        /// The response, with extra headers that tell an upstream's response from Envoy's local reply.
+        /// The response, with extra headers that tell an upstream's response from Envoy's local
+        /// reply.
         answer: CallResult,
     },
     /// A request was not forwarded, because its stream was gone.
@@ -138,7 +141,8 @@ impl CallResult {
         response
     }
 
-    /// How an upstream call that uses gRPC status codes has failed, if its HTTP status does not show the failure.
+    /// How an upstream call that uses gRPC status codes has failed, if its HTTP status does not
+    /// show the failure.
     pub(crate) fn rpc_ending(&self, is_whole: bool) -> Option<Ending> {
         let Self::Ended { status: Some(status), headers, body } = self else { return None };
         Ending::of(*status, headers, is_whole.then_some(body.as_slice()))

@@ -1,4 +1,5 @@
-//! Queues (lanes) of operations for the server. Slow operations have their own lanes, so that they delay no payment.
+//! Queues (lanes) of operations for the server. Slow operations have their own lanes, so that they
+//! delay no payment.
 
 use std::collections::VecDeque;
 
@@ -10,8 +11,8 @@ use crate::metric::Unguarded;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
     Usual,
-    /// The queue for claims that must be charged to a retry budget first. Used only if the server has high latency
-    /// to its store.
+    /// The queue for claims that must be charged to a retry budget first. Used only if the server
+    /// has high latency to its store.
     Retries,
     /// Operations that store a large response.
     Large,
@@ -23,14 +24,14 @@ pub(super) enum Lane {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ready {
     pub(super) execution: u64,
-    /// Operations of one group are batched with each other only. A failed batch is split in halves for the retry, so
-    /// that one bad operation does not block the others.
+    /// Operations of one group are batched with each other only. A failed batch is split in halves
+    /// for the retry, so that one bad operation does not block the others.
     pub(super) group: Option<u64>,
 }
 
 impl Ready {
-    /// This operation's group id, if its batch has failed and was split into groups for the retry. All groups with
-    /// ids up to `merged_up_to` are merged into one.
+    /// This operation's group id, if its batch has failed and was split into groups for the retry.
+    /// All groups with ids up to `merged_up_to` are merged into one.
     fn merged_group(&self, merged_up_to: u64) -> Option<u64> {
         self.group.map(|group| group.max(merged_up_to))
     }
@@ -43,7 +44,8 @@ pub(super) struct Batch {
     pub(super) sent_us: u64,
     pub(super) lane: Lane,
     pub(super) group: Option<u64>,
-    /// The statistics that this call carries: counts of requests that had no key, or could not claim it.
+    /// The statistics that this call carries: counts of requests that had no key, or could not
+    /// claim it.
     pub(super) reported: Unguarded,
 }
 
@@ -59,10 +61,12 @@ pub(super) struct Lanes {
     retries: VecDeque<Ready>,
     large: VecDeque<Ready>,
     background: VecDeque<Ready>,
-    /// A failed batch is split into groups for the retry. Groups with ids up to this value may share a call again.
-    /// An outage halves batches until each operation is alone, and each would otherwise need its own call later.
+    /// A failed batch is split into groups for the retry. Groups with ids up to this value may
+    /// share a call again. An outage halves batches until each operation is alone, and each would
+    /// otherwise need its own call later.
     pub(super) merged_up_to: u64,
-    /// After a large outcome has failed to reach the server, large outcomes are sent one at a time until this time.
+    /// After a large outcome has failed to reach the server, large outcomes are sent one at a time
+    /// until this time.
     pub(super) serial_until_us: u64,
 }
 
@@ -89,14 +93,15 @@ impl Lanes {
         }
     }
 
-    /// The group id of the first operation in the queue `lane`, if its batch has failed and was split into groups.
-    /// `None` if its batch was not split, or the queue is empty.
+    /// The group id of the first operation in the queue `lane`, if its batch has failed and was
+    /// split into groups. `None` if its batch was not split, or the queue is empty.
     pub(super) fn first_group(&mut self, lane: Lane) -> Option<u64> {
         let merged_up_to = self.merged_up_to;
         self.of(lane).front()?.merged_group(merged_up_to)
     }
 
-    /// Pops the first execution of the queue `lane`, if its operation is in `group`, a part of a split batch.
+    /// Pops the first execution of the queue `lane`, if its operation is in `group`, a part of a
+    /// split batch.
     pub(super) fn pop_if_in_group(&mut self, lane: Lane, group: Option<u64>) -> Option<u64> {
         let merged_up_to = self.merged_up_to;
         let ready =

@@ -1,7 +1,8 @@
-//! Backoff for a large outcome that does not reach the server. After too many failures, only its status is stored.
+//! Backoff for a large outcome that does not reach the server. After too many failures, only its
+//! status is stored.
 //!
-//! After each failure, the execution renews its lease before it tries again. So an outage counts as one
-//! failure, however long it lasts.
+//! After each failure, the execution renews its lease before it tries again. So an outage counts as
+//! one failure, however long it lasts.
 
 use latchkey_core::network::LARGE_BYTES;
 use latchkey_core::record::Outcome;
@@ -11,8 +12,9 @@ use super::execution::{Execution, Failures, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::responses;
 
-/// The backoff before each retry of sending a large outcome, in µs. The first retry is immediate, because the
-/// client may still be waiting. The other delays outlast the time that Envoy needs to stop using a dead server.
+/// The backoff before each retry of sending a large outcome, in µs. The first retry is immediate,
+/// because the client may still be waiting. The other delays outlast the time that Envoy needs to
+/// stop using a dead server.
 const PAUSES_US: [u64; 3] = [0, 2_000_000, 4_000_000];
 
 /// How long large responses are sent to the server one at a time after one has failed, in µs.
@@ -31,8 +33,8 @@ impl Execution {
         response.body.len() > LARGE_BYTES
     }
 
-    /// Records that a large outcome has failed to reach the server: the execution backs off and renews its lease.
-    /// Returns the time until which large outcomes are sent one at a time.
+    /// Records that a large outcome has failed to reach the server: the execution backs off and
+    /// renews its lease. Returns the time until which large outcomes are sent one at a time.
     pub(super) fn note_large_failure(&mut self, now_us: u64) -> u64 {
         let Failures { count, pause_until_us } = &mut self.failures;
         *pause_until_us = now_us.saturating_add(PAUSES_US.get(*count).copied().unwrap_or(0));
@@ -44,8 +46,9 @@ impl Execution {
 }
 
 impl Engine {
-    /// Drops the body of a large response that has failed to reach the server too often, so that its status is stored.
-    /// Call this when a lease renewal was answered: the server is reachable then, so the size must be the cause.
+    /// Drops the body of a large response that has failed to reach the server too often, so that
+    /// its status is stored. Call this when a lease renewal was answered: the server is reachable
+    /// then, so the size must be the cause.
     pub(super) fn drop_body_if_too_many_failures(&mut self, id: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if !execution.failures.are_too_many() || execution.operation != OperationState::Idle {

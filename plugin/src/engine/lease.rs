@@ -1,4 +1,5 @@
-//! The *lease*: how long a running request owns its key, and when to renew. Times are on the gateway's monotonic clock.
+//! The *lease*: how long a running request owns its key, and when to renew. Times are on the
+//! gateway's monotonic clock.
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lease {
@@ -10,8 +11,8 @@ impl Lease {
     /// The execution does not own its key, so there is nothing to renew.
     pub(super) const NONE: Self = Self { valid_until_us: 0, renew_at_us: u64::MAX };
 
-    /// The lease counts from when its operation was sent, because the store may have applied the operation at once.
-    /// The renewal is due after a third of a whole lease.
+    /// The lease counts from when its operation was sent, because the store may have applied the
+    /// operation at once. The renewal is due after a third of a whole lease.
     pub(super) fn new(left_us: u64, whole_us: u64, sent_us: u64) -> Self {
         Self {
             valid_until_us: sent_us.saturating_add(left_us),

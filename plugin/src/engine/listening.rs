@@ -11,7 +11,8 @@
 //! An execution that only listens has no client and no lease. It does not count towards
 //! `executions_max` or its client's share, so it never takes the place of a new request.
 //!
-//! The late answer reaches the server as a second Complete or Fail. The client gets it with a retry.
+//! The late answer reaches the server as a second Complete or Fail. The client gets it with a
+//! retry.
 
 use std::collections::BTreeSet;
 
@@ -26,14 +27,18 @@ use super::{CallResult, Command, Engine};
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 
-/// Counts the upstream calls that may stay open for a late response, which `limits.listening_max` limits.
+/// Counts the upstream calls that may stay open for a late response, which `limits.listening_max`
+/// limits.
 #[derive(Debug, Default)]
 pub(super) struct Allowance {
-    /// This engine's executions whose upstream calls have an extended timeout, to get a late response.
+    /// This engine's executions whose upstream calls have an extended timeout, to get a late
+    /// response.
     long_calls: BTreeSet<u64>,
-    /// How many upstream calls of this Envoy's other engines have an extended timeout, to get a late response.
+    /// How many upstream calls of this Envoy's other engines have an extended timeout, to get a
+    /// late response.
     elsewhere: usize,
-    /// How many of this engine's executions have timed out, and only wait for a late response ([`Stage::Listening`]).
+    /// How many of this engine's executions have timed out, and only wait for a late response
+    /// ([`Stage::Listening`]).
     only_listening: usize,
 }
 
@@ -91,7 +96,8 @@ impl Engine {
         self.allowance.only_listening
     }
 
-    /// How many open upstream calls of this engine have an extended timeout, and so count towards `limits.listening_max`.
+    /// How many open upstream calls of this engine have an extended timeout, and so count towards
+    /// `limits.listening_max`.
     #[must_use]
     pub fn long_calls(&self) -> usize {
         self.allowance.long_calls.len()
@@ -151,7 +157,8 @@ impl Engine {
         self.report_late_response(id, report, now_us);
     }
 
-    /// Reports the upstream's late response, as soon as the server has acknowledged the report of the timeout.
+    /// Reports the upstream's late response, as soon as the server has acknowledged the report of
+    /// the timeout.
     fn report_late_response(&mut self, id: u64, report: Report, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if let Stage::Listening = execution.stage {
@@ -166,8 +173,8 @@ impl Engine {
         }
     }
 
-    /// Execution `id` has reported its outcome or timeout to the server. Returns whether the execution must be
-    /// kept, to wait for a late upstream response or to report that response.
+    /// Execution `id` has reported its outcome or timeout to the server. Returns whether the
+    /// execution must be kept, to wait for a late upstream response or to report that response.
     pub(super) fn keep_for_late_response(&mut self, id: u64) -> bool {
         let Some(execution) = self.executions.get_mut(&id) else { return false };
         match std::mem::replace(&mut execution.listening, Listening::No) {
@@ -198,7 +205,8 @@ impl Execution {
         matches!(self.listening, Listening::ReportingLate)
     }
 
-    /// Lets the client's 504 invite a retry, once the server has recorded the open call and so makes retries wait.
+    /// Lets the client's 504 invite a retry, once the server has recorded the open call and so
+    /// makes retries wait.
     pub(super) fn invite_retry(&mut self, rule: &Rule) {
         // The other policies invite a retry anyway.
         let holds =

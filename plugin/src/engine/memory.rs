@@ -1,7 +1,7 @@
 //! The executions and memory that a worker's requests use, in total and per client.
 //!
-//! Each client gets a share of what the others leave free. So a client whose requests are slow or large
-//! cannot stop those of others, however many there are.
+//! Each client gets a share of what the others leave free. So a client whose requests are slow or
+//! large cannot stop those of others, however many there are.
 
 use std::collections::BTreeMap;
 
@@ -30,10 +30,11 @@ struct Limit {
 }
 
 impl Limit {
-    /// Whether a client may use `more` executions or bytes, when it uses `own` and all clients use `total`.
+    /// Whether a client may use `more` executions or bytes, when it uses `own` and all clients use
+    /// `total`.
     ///
-    /// With a `max` of 100 and a per-client share of 50 %, the client `acme` gets up to 50. That leaves 50 to the
-    /// client `globex`, which gets up to 25 of them.
+    /// With a `max` of 100 and a per-client share of 50 %, the client `acme` gets up to 50. That
+    /// leaves 50 to the client `globex`, which gets up to 25 of them.
     fn allows(&self, own: u64, total: u64, more: u64) -> bool {
         let total_after = total.saturating_add(more);
         if total_after > self.max {
@@ -63,7 +64,8 @@ impl Ledger {
         self.total
     }
 
-    /// Counts a request of `client` and its `bytes` of memory. Returns false if that would exceed a limit.
+    /// Counts a request of `client` and its `bytes` of memory. Returns false if that would exceed a
+    /// limit.
     #[must_use]
     pub fn add(&mut self, client: &str, bytes: u64, limits: &Limits) -> bool {
         let has_room = self.has_room(client, Usage { executions: 1, bytes }, limits);
@@ -73,7 +75,8 @@ impl Ledger {
         has_room
     }
 
-    /// Counts a request and its memory without checking the limits, as needed for a request that has already run.
+    /// Counts a request and its memory without checking the limits, as needed for a request that
+    /// has already run.
     pub(super) fn add_unchecked(&mut self, client: &str, bytes: u64) {
         let own = self.clients.entry(client.to_owned()).or_default();
         for usage in [own, &mut self.total] {
@@ -82,7 +85,8 @@ impl Ledger {
         }
     }
 
-    /// Whether `client` may use `more`. A client that uses nothing yet is bound only by the total limit.
+    /// Whether `client` may use `more`. A client that uses nothing yet is bound only by the total
+    /// limit.
     #[must_use]
     pub fn has_room(&self, client: &str, more: Usage, limits: &Limits) -> bool {
         let own = self.clients.get(client).copied().unwrap_or_default();

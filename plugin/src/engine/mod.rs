@@ -1,4 +1,5 @@
-//! The engine: takes a worker's executions from claim to outcome, and limits how long a client waits for the server.
+//! The engine: takes a worker's executions from claim to outcome, and limits how long a client
+//! waits for the server.
 //!
 //! A client can hang up while its request runs. So the engine owns every call to the upstream, and
 //! streams only wait for the response.
@@ -15,23 +16,26 @@
 //!
 //! After a timeout, an execution can go on `listening` for the upstream's late response.
 //!
-//! A call to the server costs Envoy as much as a request, so operations are batched (**group commit**). The next batch
-//! fills while a call is in flight.
+//! A call to the server costs Envoy as much as a request, so operations are batched (**group
+//! commit**). The next batch fills while a call is in flight.
 //!
 //! One request passes these files, after [`Engine::handle`] has taken it in:
 //!
 //! 1. `operation` chooses the execution's next operation for the server: first a claim.
-//! 2. `lanes`, `pacing` and `batch` put that operation into a call. `failed_calls` repeats it if needed.
-//! 3. `replies` acts on the server's reply. If the claim is granted, `send` sends the request upstream.
-//!    If another execution is running, the request may go on in `waiting`.
-//! 4. `report` turns the upstream's response into a report, which goes to the server by steps 1 to 3.
+//! 2. `lanes`, `pacing` and `batch` put that operation into a call. `failed_calls` repeats it if
+//!    needed.
+//! 3. `replies` acts on the server's reply. If the claim is granted, `send` sends the request
+//!    upstream. If another execution is running, the request may go on in `waiting`.
+//! 4. `report` turns the upstream's response into a report, which goes to the server by steps 1
+//!    to 3.
 //! 5. `client` answers the client.
 //!
 //! The record's invariants need these rules:
 //!
-//! * An execution has one operation in flight at a time. It resends the operation only when the previous copy
-//!   was answered or has expired.
-//! * An operation expires after the call's timeout, on the store's clock ([`clock`]): it can no longer take effect.
+//! * An execution has one operation in flight at a time. It resends the operation only when the
+//!   previous copy was answered or has expired.
+//! * An operation expires after the call's timeout, on the store's clock ([`clock`]): it can no
+//!   longer take effect.
 //! * A claim is valid from when it was sent until its lease ends, on the monotonic clock. After
 //!   that the engine repeats the claim before it sends the request upstream.
 //! * If another execution has taken over, the client gets what the record says.
@@ -156,7 +160,8 @@ impl Engine {
         &self.config
     }
 
-    /// Adds counts of requests that had no key, or could not claim it, to the next call to the server.
+    /// Adds counts of requests that had no key, or could not claim it, to the next call to the
+    /// server.
     pub fn report_unguarded(&mut self, unguarded: Unguarded) {
         self.unreported = self.unreported.plus(unguarded);
     }
@@ -196,7 +201,8 @@ impl Engine {
         self.executions.get(&execution).is_some_and(|execution| execution.lease.is_valid(now_us))
     }
 
-    /// Handles an `input` that happened at `now_us` on a monotonic clock, and returns the commands to run.
+    /// Handles an `input` that happened at `now_us` on a monotonic clock, and returns the commands
+    /// to run.
     pub fn handle(&mut self, input: Input, now_us: u64) -> Vec<Command> {
         self.handle_all([input], now_us)
     }
@@ -299,7 +305,8 @@ impl Engine {
         u64::from(self.config.state.timeout_ms).saturating_mul(1_000)
     }
 
-    /// Finds the executions of all `gone` streams in one pass: thousands of clients can hang up at once.
+    /// Finds the executions of all `gone` streams in one pass: thousands of clients can hang up at
+    /// once.
     fn on_streams_gone(&mut self, gone: &BTreeSet<u32>, now_us: u64) {
         if gone.is_empty() {
             return;

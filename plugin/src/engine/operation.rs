@@ -1,4 +1,5 @@
-//! Builds a request's next message to the server: claim its key, renew or withdraw that, or report the result.
+//! Builds a request's next message to the server: claim its key, renew or withdraw that, or report
+//! the result.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing};
@@ -8,7 +9,8 @@ use latchkey_core::seal::Lock;
 use super::STATE_TRIES;
 use super::execution::{Execution, Need, Report, Stage};
 
-/// Changes the encryption salt when only the status is stored, after a large response has failed to reach the server.
+/// Changes the encryption salt when only the status is stored, after a large response has failed to
+/// reach the server.
 const DROPPED_BODY_SALT_MASK: u8 = 0xff;
 
 /// A session's request that has waited this long for a slow server may have stale cookies too.
@@ -32,13 +34,15 @@ impl Execution {
         }
     }
 
-    /// Whether storing the outcome takes so long that the lease must be renewed meanwhile: the operation has
-    /// failed, or is in a queue for slow operations. Usually the outcome is stored before a renewal would matter.
+    /// Whether storing the outcome takes so long that the lease must be renewed meanwhile: the
+    /// operation has failed, or is in a queue for slow operations. Usually the outcome is stored
+    /// before a renewal would matter.
     fn is_report_slow(&self) -> bool {
         self.tries >= STATE_TRIES || self.is_large() || self.is_background_retry()
     }
 
-    /// Builds the operation that `need` asks for: a claim, a lease renewal, an outcome, or the withdrawal of a claim.
+    /// Builds the operation that `need` asks for: a claim, a lease renewal, an outcome, or the
+    /// withdrawal of a claim.
     pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         match need {
             Need::Claim if self.claim.subject.is_session => {
@@ -112,8 +116,9 @@ impl Execution {
         Some(FilterEvent::Complete { ticket, outcome })
     }
 
-    /// The salt for encrypting the outcome: the execution's random id. A salt must never encrypt two different
-    /// outcomes, so its bits are flipped if a large response is replaced by just its status.
+    /// The salt for encrypting the outcome: the execution's random id. A salt must never encrypt
+    /// two different outcomes, so its bits are flipped if a large response is replaced by just its
+    /// status.
     fn salt(&self) -> [u8; 16] {
         let has_dropped_body = self.failures.are_too_many() && !self.is_large();
         let mask = if has_dropped_body { DROPPED_BODY_SALT_MASK } else { 0 };
@@ -122,8 +127,8 @@ impl Execution {
 
     fn fail(&self, kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Fail {
         let ticket = self.ticket();
-        // A failed webhook request may be forged, so do not store its response's `Retry-After`, which would delay
-        // the real event. The sender of this request still gets the header.
+        // A failed webhook request may be forged, so do not store its response's `Retry-After`,
+        // which would delay the real event. The sender of this request still gets the header.
         let retry_after_us =
             if self.claim.terms.allows_forged_events() { 0 } else { retry_after_us };
 

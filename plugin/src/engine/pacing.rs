@@ -1,24 +1,27 @@
-//! When the next batch is sent to the server. An HTTP call costs Envoy about as much as a whole request, so a batch
-//! waits for the call in flight, and under load also for more operations.
+//! When the next batch is sent to the server. An HTTP call costs Envoy about as much as a whole
+//! request, so a batch waits for the call in flight, and under load also for more operations.
 
 use super::Engine;
 use super::lanes::{Batch, Lane};
 
-/// Concurrent calls to the server per queue when latency is low. More would only make batches smaller.
+/// Concurrent calls to the server per queue when latency is low. More would only make batches
+/// smaller.
 const CALLS: usize = 2;
 
-/// Pipelined calls per round trip when latency is high. An operation then waits 1/16 of a round trip on average.
+/// Pipelined calls per round trip when latency is high. An operation then waits 1/16 of a round
+/// trip on average.
 const CALLS_PER_ROUND_TRIP: u64 = 8;
 
 /// With this many operations queued, a second call is sent without waiting for the first.
 const SECOND_CALL_OPERATIONS: usize = 48;
 
-/// Once a call to the server has been in flight for this many µs, the next batch no longer waits for it, and is
-/// sent at the next event or tick.
+/// Once a call to the server has been in flight for this many µs, the next batch no longer waits
+/// for it, and is sent at the next event or tick.
 const SECOND_CALL_AFTER_US: u64 = 10_000;
 
-/// A call to the server with this many operations means that the worker is busy, so the next batch waits to
-/// fill up. A lower number would delay clients in quiet times, when no further operations come.
+/// A call to the server with this many operations means that the worker is busy, so the next batch
+/// waits to fill up. A lower number would delay clients in quiet times, when no further operations
+/// come.
 const BUSY_OPERATIONS: usize = 8;
 
 /// Under load, how long the next batch waits for more operations, in µs.
@@ -34,14 +37,15 @@ pub(super) struct Gathering {
 }
 
 impl Gathering {
-    /// The batching delay after a call with `answered` operations, while `waiting` others are queued.
+    /// The batching delay after a call with `answered` operations, while `waiting` others are
+    /// queued.
     pub(super) fn after(answered: usize, waiting: usize, now_us: u64) -> Self {
         if answered < BUSY_OPERATIONS {
             return Self::default();
         }
 
-        // Send the next batch once its size is three quarters of the operations just answered plus those queued,
-        // because not every answered client sends another request.
+        // Send the next batch once its size is three quarters of the operations just answered plus
+        // those queued, because not every answered client sends another request.
         let operations = answered.saturating_add(waiting).saturating_mul(3) / 4;
         let operations = operations.min(SECOND_CALL_OPERATIONS);
         Self { until_us: now_us.saturating_add(GATHER_US), operations }
@@ -75,7 +79,8 @@ impl Engine {
         self.calls_max(lane, now_us).saturating_sub(calls_in_flight)
     }
 
-    /// Whether to delay the `ready` queued operations until the `batch` in flight has ended, so that more can join.
+    /// Whether to delay the `ready` queued operations until the `batch` in flight has ended, so
+    /// that more can join.
     fn should_wait_for(&self, batch: &Batch, ready: usize, now_us: u64) -> bool {
         let are_enough_for_a_call = ready >= SECOND_CALL_OPERATIONS;
         let takes_long = now_us.saturating_sub(batch.sent_us) >= self.call_spacing_us();
@@ -107,7 +112,8 @@ impl Engine {
 
         let calls_per_round_trip =
             self.round_trip.us().checked_div(self.call_spacing_us()).unwrap_or(0);
-        // Allow twice the calls that start in one round trip, because some calls take two round trips.
+        // Allow twice the calls that start in one round trip, because some calls take two round
+        // trips.
         CALLS.saturating_add((calls_per_round_trip as usize).saturating_mul(2))
     }
 
@@ -116,8 +122,8 @@ impl Engine {
         lane == Lane::Large && now_us < self.lanes.serial_until_us
     }
 
-    /// Whether operations are queued while latency is high. The engine then needs faster ticks, because the next reply
-    /// may come too late to trigger their call.
+    /// Whether operations are queued while latency is high. The engine then needs faster ticks,
+    /// because the next reply may come too late to trigger their call.
     #[must_use]
     pub fn is_spacing(&self) -> bool {
         self.round_trip.us() >= SECOND_CALL_AFTER_US && !self.lanes.usual.is_empty()

@@ -1,4 +1,5 @@
-//! Acts on the server's reply about a request's key: sends the request upstream, lets it wait, or answers its client.
+//! Acts on the server's reply about a request's key: sends the request upstream, lets it wait, or
+//! answers its client.
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Candidate, Secret};
@@ -115,7 +116,8 @@ impl Engine {
                 self.wait(id, Verdict::Asking { last_status, has_open_call }, now_us, out);
                 self.note_still_undecided(id, Awaited::Answer { has_open_call }, now_us);
             }
-            // The client already has its response and the claim was refused, so there is nothing to withdraw.
+            // The client already has its response and the claim was refused, so there is nothing to
+            // withdraw.
             Reply::NotClaimed(_) | Reply::Fenced(_)
                 if matches!(execution.stage, Stage::Abandoning) =>
             {
@@ -131,7 +133,8 @@ impl Engine {
                     execution.answer_with_verdict(verdict, rule, out);
                 }
             }
-            // A retry budget must be charged first, so resend the same claim through the queue for retries.
+            // A retry budget must be charged first, so resend the same claim through the queue for
+            // retries.
             Reply::NeedsRetryToken(_) if !execution.needs_retry_token => {
                 execution.needs_retry_token = true;
             }
@@ -143,7 +146,8 @@ impl Engine {
                 self.end_waiter(id, now_us);
             }
             Reply::Void | Reply::NeedsRetryToken(_) => self.retry_void(id, now_us),
-            // Retry the claim: this reply does not match it, so the claim may or may not have taken effect.
+            // Retry the claim: this reply does not match it, so the claim may or may not have taken
+            // effect.
             Reply::Claimed(_)
             | Reply::Renewed { .. }
             | Reply::Reported
@@ -164,8 +168,8 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // Check whether an earlier attempt still has an open upstream call. Any attempt since the key's last
-        // release counts, even if the server believes that its call has ended.
+        // Check whether an earlier attempt still has an open upstream call. Any attempt since the
+        // key's last release counts, even if the server believes that its call has ended.
         let may_meet_open_call = claimed.may_meet_open_call || claimed.sent > 1;
         let meets_open_call = may_meet_open_call && self.has_other_open_call(id);
 
@@ -188,7 +192,8 @@ impl Engine {
             }
             Stage::Claiming { .. } => self.send(id, now_us, out),
             Stage::Waiting { .. } => {
-                // If the granted lease has already expired, this duplicate stays first in its queue, and claims again.
+                // If the granted lease has already expired, this duplicate stays first in its
+                // queue, and claims again.
                 if execution.lease.is_valid(now_us) {
                     self.remove_waiter(id, now_us);
                 }
@@ -200,7 +205,8 @@ impl Engine {
         }
     }
 
-    /// Whether another execution of the same key still waits for the upstream. Checked only for retries.
+    /// Whether another execution of the same key still waits for the upstream. Checked only for
+    /// retries.
     fn has_other_open_call(&self, id: u64) -> bool {
         let Some(execution) = self.executions.get(&id) else { return false };
         self.executions.iter().any(|(other_id, other)| {
@@ -208,16 +214,17 @@ impl Engine {
         })
     }
 
-    /// Changes the claim as the server has asked, for example to find a record stored under a previous rule. The
-    /// next call resends the claim. The claim's deadline limits how often this repeats.
+    /// Changes the claim as the server has asked, for example to find a record stored under a
+    /// previous rule. The next call resends the claim. The claim's deadline limits how often this
+    /// repeats.
     fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
         match &mut execution.stage {
             Stage::Claiming { request, .. } => {
-                // The server has asked for a changed claim, which may identify the client by another name. The
-                // execution's memory stays charged to the original name.
+                // The server has asked for a changed claim, which may identify the client by
+                // another name. The execution's memory stays charged to the original name.
                 if execution.first_client.is_none() {
                     execution.first_client = Some(execution.claim.subject.client.clone());
                 }
@@ -249,7 +256,8 @@ impl Engine {
             Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
                 self.restart_claim(id, now_us);
             }
-            // Tell the waiting duplicates to retry, because the record that they wait for no longer exists.
+            // Tell the waiting duplicates to retry, because the record that they wait for no longer
+            // exists.
             Stage::Waiting { .. } => {
                 let verdict = Verdict::RetryLater { after_us: 0 };
                 self.answer_waiters_with_verdict(id, verdict, now_us, out);
@@ -267,7 +275,8 @@ impl Engine {
         match reply {
             Reply::Renewed { lease_left_us } => {
                 execution.lease = Lease::new(*lease_left_us, *lease_left_us, sent_us);
-                // Reset the backoff after a lease renewal, unless the outcome still has to be stored.
+                // Reset the backoff after a lease renewal, unless the outcome still has to be
+                // stored.
                 if !matches!(execution.stage, Stage::Reporting { .. }) {
                     execution.tries = 0;
                 }
@@ -304,8 +313,8 @@ impl Engine {
                     return self.on_forged_outcome(id, now_us, out);
                 };
 
-                // Count the lost claim in the metrics, unless the response came after the timeout, which had ended the
-                // claim.
+                // Count the lost claim in the metrics, unless the response came after the timeout,
+                // which had ended the claim.
                 if !execution.is_late() {
                     out.push(Command::Count(Metric::Fenced));
                 }
@@ -353,9 +362,10 @@ impl Engine {
 }
 
 impl Execution {
-    /// Whether the `granted` fingerprint and upstream key belong to this request. The checksum of the fingerprint's
-    /// settings is not compared, because older servers do not store it. Under `once_per`, the upstream key is not
-    /// compared either, because the order's record determines that key.
+    /// Whether the `granted` fingerprint and upstream key belong to this request. The checksum of
+    /// the fingerprint's settings is not compared, because older servers do not store it. Under
+    /// `once_per`, the upstream key is not compared either, because the order's record determines
+    /// that key.
     fn has_candidate(&self, granted: &Candidate) -> bool {
         let is_on_order = self.claim.subject.order.is_some();
         self.claim.candidates.iter().any(|own| {
@@ -379,12 +389,14 @@ impl Execution {
             return outcome;
         }
 
-        // Also try to decrypt with the key's masks (keyed digests). If the key is a credential, the server knows
-        // only its mask, so it uses the mask to encrypt an outcome that an operator enters.
+        // Also try to decrypt with the key's masks (keyed digests). If the key is a credential, the
+        // server knows only its mask, so it uses the mask to encrypt an outcome that an operator
+        // enters.
         secrets.iter().find_map(|secret| open(&secret.mask(subject.key.as_bytes())))
     }
 
-    /// Whether the request may wait as a duplicate: it has not been sent, and its client is still connected.
+    /// Whether the request may wait as a duplicate: it has not been sent, and its client is still
+    /// connected.
     fn may_wait(&self) -> bool {
         let is_claiming = matches!(self.stage, Stage::Claiming { .. } | Stage::Waiting { .. });
         is_claiming && self.stream.is_some()

@@ -51,7 +51,8 @@ pub(super) struct Interpretation {
     key_standing: Option<KeyStanding>,
 }
 
-/// A response's classification: who sent it, its outcome, the key's new state, and retry advice for the client.
+/// A response's classification: who sent it, its outcome, the key's new state, and retry advice for
+/// the client.
 #[derive(Clone, Copy)]
 struct Classified {
     origin: Origin,
@@ -61,7 +62,8 @@ struct Classified {
 }
 
 impl Engine {
-    /// Handles the end of an upstream call: execution `id` starts reporting its outcome to the server.
+    /// Handles the end of an upstream call: execution `id` starts reporting its outcome to the
+    /// server.
     pub(super) fn on_upstream_response(
         &mut self,
         id: u64,
@@ -85,13 +87,15 @@ impl Engine {
         execution.begin_reporting(rule, result, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
 
-        // Queue the outcome's report. If a lease renewal is in flight, the report goes out after its reply.
+        // Queue the outcome's report. If a lease renewal is in flight, the report goes out after
+        // its reply.
         if let OperationState::Idle = execution.operation {
             self.enqueue(id, None, now_us);
         }
     }
 
-    /// Checks whether the upstream's response fits in memory, and whether its client may get it before it is stored.
+    /// Checks whether the upstream's response fits in memory, and whether its client may get it
+    /// before it is stored.
     pub(super) fn arrival(
         &self,
         id: u64,
@@ -133,7 +137,8 @@ impl Execution {
         }
     }
 
-    /// The target of a redirect in `result`, if the client may follow it by resending the same request.
+    /// The target of a redirect in `result`, if the client may follow it by resending the same
+    /// request.
     fn redirect_in(&self, result: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
         let (status, location) = result.location()?;
         let secret_id = &self.ticket()?.candidate.fingerprint.secret;
@@ -164,12 +169,13 @@ impl Execution {
         self.tries = 0;
 
         if !arrival.has_room {
-            // There is no memory to keep the body, so the client gets it at once, and the body is not stored.
+            // There is no memory to keep the body, so the client gets it at once, and the body is
+            // not stored.
             self.answer_with_fresh_response(Stored::NotInTime, out);
         } else if arrival.may_answer_early && is_success && self.response.redirect.is_none() {
-            // Answer before storing only for a success. After a declined payment, a client pays with a new key, so
-            // the decline must be stored first. After a redirect, a client comes back at once, and would find its
-            // key in progress.
+            // Answer before storing only for a success. After a declined payment, a client pays
+            // with a new key, so the decline must be stored first. After a redirect, a client comes
+            // back at once, and would find its key in progress.
             self.answer_with_fresh_response(Stored::Later, out);
         }
     }
@@ -193,7 +199,8 @@ impl Execution {
         result: CallResult,
         arrival: Arrival,
     ) -> Interpretation {
-        // Use the policy for unknown outcomes from the key's record. It may be stricter than the rule's.
+        // Use the policy for unknown outcomes from the key's record. It may be stricter than the
+        // rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
         let Classified { origin, meaning, key_standing, hint } =
@@ -247,8 +254,8 @@ impl Execution {
         }
     }
 
-    /// Determines whether the upstream or Envoy has sent the response, and what it means for the key. Also updates
-    /// `self.response` for the report to the server.
+    /// Determines whether the upstream or Envoy has sent the response, and what it means for the
+    /// key. Also updates `self.response` for the report to the server.
     fn classify(
         &mut self,
         rule: &Rule,
@@ -318,8 +325,9 @@ impl Execution {
         }
 
         response.redirected |= self.internal_redirect.has_happened();
-        // An earlier attempt that got a 503 may still be running in the service. `Ticket::follows_unknown` does
-        // not count a 503 as an unknown outcome, so also check `may_have_succeeded`.
+        // An earlier attempt that got a 503 may still be running in the service.
+        // `Ticket::follows_unknown` does not count a 503 as an unknown outcome, so also check
+        // `may_have_succeeded`.
         response.follows_unknown = self.earlier_attempts.may_have_succeeded
             || self.ticket().is_some_and(Ticket::follows_unknown);
         response
@@ -333,8 +341,9 @@ impl Execution {
 }
 
 impl ExecutionResult {
-    /// Puts the `effective_status` into the report to the server, such as 503 for gRPC-Web's `UNAVAILABLE` in
-    /// a 200. A stored response keeps its HTTP status for replays: the effective one is attached later, on encryption.
+    /// Puts the `effective_status` into the report to the server, such as 503 for gRPC-Web's
+    /// `UNAVAILABLE` in a 200. A stored response keeps its HTTP status for replays: the effective
+    /// one is attached later, on encryption.
     fn record_status(&mut self, effective_status: u16) {
         if let Report::Fail { status: Some(status), .. }
         | Report::Complete(Outcome::Tombstone { status, .. }) = &mut self.report
@@ -343,7 +352,8 @@ impl ExecutionResult {
         }
     }
 
-    /// The response is final. The server stores it, or only its status and `Location` if the body cannot be kept.
+    /// The response is final. The server stores it, or only its status and `Location` if the body
+    /// cannot be kept.
     fn completed(
         status: u16,
         headers: &[(String, Vec<u8>)],
@@ -408,7 +418,8 @@ impl ExecutionResult {
         }
     }
 
-    /// Ends an execution with an unknown outcome: the request may have run, but the upstream has not answered.
+    /// Ends an execution with an unknown outcome: the request may have run, but the upstream has
+    /// not answered.
     fn unknown(
         envoy_status: Option<u16>,
         on_ambiguous: OnAmbiguous,
@@ -437,8 +448,8 @@ impl ExecutionResult {
     fn for_session(self) -> Interpretation {
         let Self { mut report, response } = self;
 
-        // The response's body is not stored, so a duplicate, as from a double click, cannot get a replay.
-        // Report a retryable failure, so that the duplicate counts like any other request.
+        // The response's body is not stored, so a duplicate, as from a double click, cannot get a
+        // replay. Report a retryable failure, so that the duplicate counts like any other request.
         if let Report::Complete(Outcome::Tombstone { status, .. }) = report {
             report = Report::Fail {
                 kind: FailKind::SendAgain,

@@ -1,16 +1,18 @@
 //! Handles the end of a response that has streamed to its client.
 //!
-//! A streaming service sends status 200 before it does the work, so the execution keeps running until the body
-//! has ended. Only then is there an outcome to report.
+//! A streaming service sends status 200 before it does the work, so the execution keeps running
+//! until the body has ended. Only then is there an outcome to report.
 
 use super::{CallResult, Command, Engine};
 
-/// The last chunk of a streamed response, paused until the outcome is stored so that an immediate retry gets a replay.
+/// The last chunk of a streamed response, paused until the outcome is stored so that an immediate
+/// retry gets a replay.
 #[derive(Debug)]
 pub(super) struct PausedEnd {
     execution: u64,
     stream: u32,
-    /// When the response's last chunk is sent even if the outcome is not stored yet, on the gateway's clock.
+    /// When the response's last chunk is sent even if the outcome is not stored yet, on the
+    /// gateway's clock.
     release_by_us: u64,
 }
 
@@ -31,7 +33,8 @@ impl Engine {
         self.paused_ends.push(PausedEnd { execution: id, stream, release_by_us });
     }
 
-    /// Releases the last chunk of each streamed response whose execution has finished, or whose deadline has passed.
+    /// Releases the last chunk of each streamed response whose execution has finished, or whose
+    /// deadline has passed.
     pub(super) fn release_paused_ends(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.paused_ends.retain(|&PausedEnd { execution, stream, release_by_us }| {
             let stays_paused = self.executions.contains_key(&execution) && now_us < release_by_us;

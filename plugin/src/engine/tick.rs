@@ -7,11 +7,13 @@ use super::{CallResult, Command, Engine};
 /// The executions that a timer tick has found to need an action.
 #[derive(Default)]
 struct Due {
-    /// Executions whose backoff has ended, or that have a new operation due, such as a lease renewal.
+    /// Executions whose backoff has ended, or that have a new operation due, such as a lease
+    /// renewal.
     operations: Vec<Ready>,
     /// Executions that have finished.
     finished: Vec<u64>,
-    /// Executions that have reached their rule's timeout while their call stays open for a late response.
+    /// Executions that have reached their rule's timeout while their call stays open for a late
+    /// response.
     timed_out: Vec<u64>,
     /// Executions whose request no new stream has continued after an internal redirect.
     not_adopted: Vec<u64>,
@@ -20,7 +22,8 @@ struct Due {
 impl Engine {
     pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.time_out_waiters(now_us, out);
-        // This comes before the timeouts: a request that only waits for its repeat has no unknown outcome.
+        // This comes before the timeouts: a request that only waits for its repeat has no unknown
+        // outcome.
         self.repeat_paused_calls(now_us, out);
 
         let due = self.check_deadlines(now_us, out);
@@ -45,8 +48,8 @@ impl Engine {
         }
     }
 
-    /// Answers the clients that have waited too long for the server. Returns the executions that need an
-    /// action, such as a lease renewal.
+    /// Answers the clients that have waited too long for the server. Returns the executions that
+    /// need an action, such as a lease renewal.
     fn check_deadlines(&mut self, now_us: u64, out: &mut Vec<Command>) -> Due {
         let mut due = Due::default();
         for (&id, execution) in &mut self.executions {

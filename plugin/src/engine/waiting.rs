@@ -1,7 +1,8 @@
 //! Duplicates that wait for a running request (`on_conflict: wait`).
 //!
-//! All duplicates of a key on one worker queue behind a leader. Only the leader polls the server, by claiming again
-//! with backoff, so two hundred duplicates cost as much as one. They stop waiting when:
+//! All duplicates of a key on one worker queue behind a leader. Only the leader polls the server,
+//! by claiming again with backoff, so two hundred duplicates cost as much as one. They stop waiting
+//! when:
 //!
 //! * the request ends on this worker: all get its response, also if it failed;
 //! * the leader's claim gets another verdict: all get that verdict;
@@ -9,20 +10,23 @@
 //!   runs it, and the next one leads;
 //! * a duplicate times out or its client hangs up: only that duplicate leaves the queue.
 //!
-//! All waiters share the running request's failure, so that a burst of them does not use up the key's attempts.
+//! All waiters share the running request's failure, so that a burst of them does not use up the
+//! key's attempts.
 //!
-//! Under `on_ambiguous: ask`, an unknown outcome is not such a failure. The duplicates wait until the
-//! service has said whether the request ran. Then all get its response, or the leader runs the request. Likewise,
-//! they wait through a timeout while the gateway listens for the late answer.
+//! Under `on_ambiguous: ask`, an unknown outcome is not such a failure. The duplicates wait until
+//! the service has said whether the request ran. Then all get its response, or the leader runs the
+//! request. Likewise, they wait through a timeout while the gateway listens for the late answer.
 //!
-//! A duplicate only waits if it has the running request's fingerprint. Either the server has checked that, or the
-//! fingerprint equals that of a waiter which the server has checked.
+//! A duplicate only waits if it has the running request's fingerprint. Either the server has
+//! checked that, or the fingerprint equals that of a waiter which the server has checked.
 //!
-//! Webhook events without authentication share no failures, and need no equal fingerprints. The failed request may
-//! have been forged, so the leader claims the key and runs. And deliveries with different
-//! fingerprints wait in one queue, but each gets only the response for its own fingerprint.
+//! Webhook events without authentication share no failures, and need no equal fingerprints. The
+//! failed request may have been forged, so the leader claims the key and runs. And deliveries with
+//! different fingerprints wait in one queue, but each gets only the response for its own
+//! fingerprint.
 //!
-//! Each request of a login session waits alone, because only the store knows which requests it has overlapped.
+//! Each request of a login session waits alone, because only the store knows which requests it has
+//! overlapped.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -42,14 +46,16 @@ use crate::metric::Metric;
 use crate::request::Guarded;
 use crate::responses::HttpResponse;
 
-/// The first backoff before waiting duplicates poll the server, in µs. A fast execution has finished by then.
+/// The first backoff before waiting duplicates poll the server, in µs. A fast execution has
+/// finished by then.
 const PAUSE_MIN_US: u64 = 50_000;
 
-/// The longest backoff between polls. A waiting duplicate sees an outcome from another worker at most this late.
+/// The longest backoff between polls. A waiting duplicate sees an outcome from another worker at
+/// most this late.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
-/// How many waiting requests of a login session retry their claim as soon as the session's running request
-/// ends. The others finish their backoff first.
+/// How many waiting requests of a login session retry their claim as soon as the session's running
+/// request ends. The others finish their backoff first.
 const WOKEN_MAX: usize = 16;
 
 /// All duplicates on this worker that wait for the outcome of their key.
@@ -66,16 +72,18 @@ struct WaitQueue {
     fingerprint: Fingerprint,
     /// The ids of the waiting executions. The first is the leader, which polls the server for all.
     members: VecDeque<u64>,
-    /// How often this queue has polled the server without getting an outcome. The backoff grows with this count.
+    /// How often this queue has polled the server without getting an outcome. The backoff grows
+    /// with this count.
     tries: u32,
     /// When the store last said that the key has no result yet.
     seen_us: u64,
-    /// What the duplicates were waiting for at the last poll: a running request, or the service's answer to
-    /// whether an earlier attempt took effect.
+    /// What the duplicates were waiting for at the last poll: a running request, or the service's
+    /// answer to whether an earlier attempt took effect.
     awaited: Awaited,
 }
 
-/// Where waiting duplicates expect their key's outcome from: a running request, or a query to the service.
+/// Where waiting duplicates expect their key's outcome from: a running request, or a query to the
+/// service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Awaited {
     /// The duplicates wait for the outcome of the request that is running with their key.
@@ -98,8 +106,8 @@ impl Awaited {
 }
 
 impl WaitQueue {
-    /// Whether `execution` may join this queue of duplicates. It needs the same fingerprint as the queue, unless
-    /// it is an unauthenticated webhook event.
+    /// Whether `execution` may join this queue of duplicates. It needs the same fingerprint as the
+    /// queue, unless it is an unauthenticated webhook event.
     fn accepts(&self, execution: &Execution) -> bool {
         let is_same_request = execution.fingerprint() == Some(&self.fingerprint);
         self.rule == execution.rule
@@ -108,9 +116,9 @@ impl WaitQueue {
 }
 
 impl Engine {
-    /// Whether a new request can join the waiting duplicates without a claim of its own, because the server has
-    /// just told an identical request to wait. Otherwise the key's attempt may have failed since their last poll,
-    /// and a retry after that failure must not join them.
+    /// Whether a new request can join the waiting duplicates without a claim of its own, because
+    /// the server has just told an identical request to wait. Otherwise the key's attempt may have
+    /// failed since their last poll, and a retry after that failure must not join them.
     pub(super) fn can_join_waiters(&self, request: &Guarded, now_us: u64) -> bool {
         let Some(queue) = self.waits.by_key.get(&queue_id_of(request.identity, &request.claim))
         else {
@@ -123,7 +131,8 @@ impl Engine {
             && now_us.saturating_sub(queue.seen_us) < PAUSE_MIN_US
     }
 
-    /// Lets a new request wait without a claim of its own. It has found what the other waiters have just found.
+    /// Lets a new request wait without a claim of its own. It has found what the other waiters have
+    /// just found.
     pub(super) fn join_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.operation = OperationState::Idle;
@@ -145,8 +154,8 @@ impl Engine {
         }
     }
 
-    /// Makes a duplicate wait for the outcome of its key's running execution on any gateway, or for the service to
-    /// say whether an earlier attempt took effect.
+    /// Makes a duplicate wait for the outcome of its key's running execution on any gateway, or for
+    /// the service to say whether an earlier attempt took effect.
     pub(super) fn wait(
         &mut self,
         id: u64,
@@ -203,7 +212,8 @@ impl Engine {
         }
     }
 
-    /// Schedules the next poll (a repeated claim) of the first waiting duplicate, with exponential backoff and jitter.
+    /// Schedules the next poll (a repeated claim) of the first waiting duplicate, with exponential
+    /// backoff and jitter.
     fn pause_leader(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(queue) = self.waits.by_key.get_mut(&execution.queue_id()) else { return };
@@ -218,7 +228,8 @@ impl Engine {
         execution.operation = OperationState::Paused { until_us, group: None };
     }
 
-    /// Removes a waiting duplicate from its queue. If it was the first, the next duplicate takes over polling.
+    /// Removes a waiting duplicate from its queue. If it was the first, the next duplicate takes
+    /// over polling.
     pub(super) fn remove_waiter(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
         let queue_id = execution.queue_id();
@@ -237,8 +248,8 @@ impl Engine {
         }
     }
 
-    /// Takes a webhook event out of the queue of waiting duplicates and restarts its claim, because a forged event
-    /// has changed the key's record.
+    /// Takes a webhook event out of the queue of waiting duplicates and restarts its claim, because
+    /// a forged event has changed the key's record.
     pub(super) fn restart_claim(&mut self, id: u64, now_us: u64) {
         self.remove_waiter(id, now_us);
 
@@ -300,8 +311,8 @@ impl Engine {
             }
         };
 
-        // If the request has waited for a different key of the same order, its own key is not running.
-        // So omit the key's state from its error response.
+        // If the request has waited for a different key of the same order, its own key is not
+        // running. So omit the key's state from its error response.
         let waited_for_own_key =
             execution.claim.subject.order.is_none() || execution.key_standing.is_some();
         let key_standing = if waited_for_own_key && !rule.key.is_session {
@@ -316,8 +327,9 @@ impl Engine {
         execution.answer_client(response.about(key_standing, &rule.responses), out);
     }
 
-    /// Gives the response of execution `id` to its waiting duplicates, once the server has replied to the report of
-    /// the outcome. If that response cannot be shared, the first duplicate polls the server immediately.
+    /// Gives the response of execution `id` to its waiting duplicates, once the server has replied
+    /// to the report of the outcome. If that response cannot be shared, the first duplicate polls
+    /// the server immediately.
     pub(super) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(finished) = self.executions.get(&id) else { return };
         if finished.claim.subject.is_session {
@@ -358,7 +370,8 @@ impl Engine {
         }
     }
 
-    /// Answers the polling duplicate `leader`, and those queued behind it, with the server's reply to its claim.
+    /// Answers the polling duplicate `leader`, and those queued behind it, with the server's reply
+    /// to its claim.
     pub(super) fn answer_waiters_with_verdict(
         &mut self,
         leader: u64,
@@ -374,8 +387,8 @@ impl Engine {
         self.answer_waiters(leader, response, metric, now_us, out);
     }
 
-    /// Gives `response` to the polling duplicate, and to all in its queue with the same fingerprint.
-    /// The rest keep waiting.
+    /// Gives `response` to the polling duplicate, and to all in its queue with the same
+    /// fingerprint. The rest keep waiting.
     fn answer_waiters(
         &mut self,
         leader_id: u64,
@@ -423,8 +436,8 @@ impl Engine {
 
 /// The id of the queue of duplicates in which a claim on the record `identity` waits.
 ///
-/// Within an order, each pair of key and fingerprint has its own queue. So if two browser tabs pay with
-/// different keys, the second tab never gets the response to the first tab's declined payment.
+/// Within an order, each pair of key and fingerprint has its own queue. So if two browser tabs pay
+/// with different keys, the second tab never gets the response to the first tab's declined payment.
 fn queue_id_of(identity: Identity, claim: &Claim) -> Identity {
     if claim.subject.is_session {
         return session_queue_id(identity, claim.execution.0);
@@ -438,7 +451,8 @@ fn queue_id_of(identity: Identity, claim: &Claim) -> Identity {
     Identity(framed_digest([&identity.0, claim.subject.key.as_bytes(), &fingerprint]))
 }
 
-/// The id of the wait queue of one request in a login `session`. A session's queues share a prefix, for range scans.
+/// The id of the wait queue of one request in a login `session`. A session's queues share a prefix,
+/// for range scans.
 fn session_queue_id(mut session: Identity, execution: [u8; 16]) -> Identity {
     if let Some(end) = session.0.last_chunk_mut() {
         *end = execution;
@@ -451,7 +465,8 @@ impl Execution {
         queue_id_of(self.identity, &self.claim)
     }
 
-    /// Notes a conflict if this request has `found` its key running. A call that is open after its timeout still runs.
+    /// Notes a conflict if this request has `found` its key running. A call that is open after its
+    /// timeout still runs.
     pub(super) fn note_conflict(&self, found: Option<Awaited>, out: &mut Vec<Command>) {
         if let Some(Awaited::Execution | Awaited::Answer { has_open_call: true }) = found
             && let Some(stream) = self.stream
@@ -460,7 +475,8 @@ impl Execution {
         }
     }
 
-    /// Reports what a waiting duplicate's client got, for the server's statistics. Only the gateway knows that result.
+    /// Reports what a waiting duplicate's client got, for the server's statistics. Only the gateway
+    /// knows that result.
     fn report_waited(&self, metric: Metric, status: u16, out: &mut Vec<Command>) {
         let claim = Claim { previous: Vec::new(), omits_deliveries: false, ..self.claim.clone() };
         let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
@@ -488,8 +504,8 @@ impl Execution {
         self.claim.waited = !self.claim.terms.allows_forged_events();
     }
 
-    /// Ends a waiting duplicate without sending its request upstream. A claim in flight may still be granted, so it
-    /// has to be withdrawn.
+    /// Ends a waiting duplicate without sending its request upstream. A claim in flight may still
+    /// be granted, so it has to be withdrawn.
     fn stop_waiting(&mut self) {
         if let OperationState::Sent { .. } = self.operation {
             self.claim_may_have_landed = true;
@@ -497,12 +513,13 @@ impl Execution {
         self.abandon();
     }
 
-    /// The response for duplicates that waited for this execution. `None` if the response is gone or paused in
-    /// Envoy, if the request may be a forged webhook event, or if the server will ask the service for the outcome.
-    /// The duplicates then poll the server for their response.
+    /// The response for duplicates that waited for this execution. `None` if the response is gone
+    /// or paused in Envoy, if the request may be a forged webhook event, or if the server will ask
+    /// the service for the outcome. The duplicates then poll the server for their response.
     fn response_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
         let Stage::Reporting { report, response, .. } = &self.stage else { return None };
-        // A timeout is no result while its call stays open. The server says what a late answer means for the key.
+        // A timeout is no result while its call stays open. The server says what a late answer
+        // means for the key.
         if !matches!(self.listening, Listening::No) {
             return None;
         }

@@ -17,7 +17,8 @@ pub(super) struct Arriving {
 }
 
 impl Arriving {
-    /// Counts the `bytes` of an incomplete request body of `client`. Returns false if that exceeds a memory limit.
+    /// Counts the `bytes` of an incomplete request body of `client`. Returns false if that exceeds
+    /// a memory limit.
     pub(super) fn add(&self, client: &str, bytes: usize, limits: &Limits) -> bool {
         let Ok(mut ledger) = self.ledger.try_borrow_mut() else { return false };
         ledger.add(client, bytes as u64, limits)

@@ -1,8 +1,8 @@
 //! Notices that Envoy withholds request bodies.
 //!
-//! Without `allow_on_headers_stop_iteration`, Envoy keeps a body until the filter resumes the request,
-//! while the filter waits for the body. So until the first body comes, the filter watches for bytes that
-//! Envoy has received and does not hand over.
+//! Without `allow_on_headers_stop_iteration`, Envoy keeps a body until the filter resumes the
+//! request, while the filter waits for the body. So until the first body comes, the filter watches
+//! for bytes that Envoy has received and does not hand over.
 
 use std::cell::{Cell, RefCell};
 
@@ -51,7 +51,8 @@ pub(super) struct BodiesUnavailable;
 // === impl BodyWatchdog ===
 
 impl BodyWatchdog {
-    /// Starts watching for the active stream's request body. Fails if Envoy will withhold it from the filter.
+    /// Starts watching for the active stream's request body. Fails if Envoy will withhold it from
+    /// the filter.
     pub(super) fn watch(
         &self,
         host: &dyn Host,

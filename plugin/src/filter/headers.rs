@@ -15,7 +15,8 @@ pub(super) struct FreshMarks {
     pub(super) expose: bool,
 }
 
-/// Disables Envoy's retries for the active stream's request, so that the router sends it at most once.
+/// Disables Envoy's retries for the active stream's request, so that the router sends it at most
+/// once.
 pub(super) fn disable_retries(host: &dyn Host) {
     for name in RETRY_CONTROLS {
         host.remove_header(Map::RequestHeaders, name);

@@ -8,8 +8,9 @@ use latchkey_core::request::misses::Reason;
 
 use crate::responses::HttpResponse;
 
-/// A map by the id of a stream or a call. Envoy chooses these ids, so no client can provoke collisions. A `BTreeMap`
-/// has several times as much code for each type, which Envoy compiles at every start.
+/// A map by the id of a stream or a call. Envoy chooses these ids, so no client can provoke
+/// collisions. A `BTreeMap` has several times as much code for each type, which Envoy compiles at
+/// every start.
 pub(super) type IdMap<T> = rustc_hash::FxHashMap<u32, T>;
 
 /// The buffers that the filter can read from Envoy, such as a request's body.
@@ -54,8 +55,8 @@ pub enum Turn {
     Continue,
     /// Pause the request or response until the filter resumes or answers it.
     Pause,
-    /// Pause a request's body. Above its buffer limit, Envoy then stops reading instead of answering 413. The next
-    /// callback shows only the new bytes. This needs [`Host::can_hold`].
+    /// Pause a request's body. Above its buffer limit, Envoy then stops reading instead of
+    /// answering 413. The next callback shows only the new bytes. This needs [`Host::can_hold`].
     Hold,
 }
 
@@ -104,10 +105,12 @@ pub trait Host {
     fn debug(&self, message: &str);
     /// Whether Envoy's log level includes debug messages.
     fn is_debugging(&self) -> bool;
-    /// While debugging: the active stream's client has got `result`. A response of the service also has a `headline`.
+    /// While debugging: the active stream's client has got `result`. A response of the service also
+    /// has a `headline`.
     fn note_result(&self, _result: &'static str, _headline: &'static str) {}
 
-    /// While debugging: the active stream's request has missed the rule with this index, or all rules.
+    /// While debugging: the active stream's request has missed the rule with this index, or all
+    /// rules.
     fn note_miss(&self, _rule: Option<usize>, _reason: Reason) {}
 
     /// Sets the interval between ticks.
@@ -120,7 +123,8 @@ pub trait Host {
     fn set_header(&self, map: Map, name: &str, value: &[u8]);
     /// Adds a header, and keeps its existing values.
     fn add_header(&self, map: Map, name: &str, value: &[u8]);
-    /// Removes all values of the header `name` from the request or response headers that `map` selects.
+    /// Removes all values of the header `name` from the request or response headers that `map`
+    /// selects.
     fn remove_header(&self, map: Map, name: &str);
     /// Reads the Envoy attribute at `path`, such as the route's metadata, if it exists.
     fn property(&self, path: &[&str]) -> Option<Vec<u8>>;
@@ -134,7 +138,8 @@ pub trait Host {
     fn enqueue(&self, queue: u32) -> bool;
     /// Removes one message from a Proxy-Wasm shared queue. Returns false if the queue is empty.
     fn dequeue(&self, queue: u32) -> bool;
-    /// Makes later calls to Envoy act on the stream or root `context`. Returns false if that context is gone.
+    /// Makes later calls to Envoy act on the stream or root `context`. Returns false if that
+    /// context is gone.
     fn set_effective_context(&self, context: u32) -> bool;
     /// Sends a local reply on the stream whose context is active.
     fn answer(&self, answer: &HttpResponse) -> bool;
@@ -150,7 +155,8 @@ pub trait Host {
         body: &[u8],
         timeout_ms: u32,
     ) -> Option<u32>;
-    /// Opens a gRPC stream to the server for the root context whose callback runs, and returns the stream's id (token).
+    /// Opens a gRPC stream to the server for the root context whose callback runs, and returns the
+    /// stream's id (token).
     fn open_stream(
         &self,
         cluster: &str,
@@ -161,7 +167,8 @@ pub trait Host {
     fn send_message(&self, token: u32, message: &[u8]) -> bool;
     /// Tells the server that no more messages follow.
     fn close_stream(&self, token: u32);
-    /// Resets a gRPC stream, which then has no more callbacks. Never call this while handling a message of that stream.
+    /// Resets a gRPC stream, which then has no more callbacks. Never call this while handling a
+    /// message of that stream.
     fn cancel_stream(&self, token: u32);
     /// Tells the host that a context has finished. Call it once, after `on_done` has returned
     /// false.
@@ -176,7 +183,8 @@ pub trait Host {
     fn random(&self, bytes: &mut [u8]) -> bool;
     /// A monotonic clock, in µs.
     fn now_us(&self) -> u64;
-    /// The time of day, in µs since the Unix epoch. Unlike [`Self::now_us`], it is the same in all VMs.
+    /// The time of day, in µs since the Unix epoch. Unlike [`Self::now_us`], it is the same in all
+    /// VMs.
     fn unix_us(&self) -> u64;
     /// The time of day, in seconds since the Unix epoch.
     fn unix_s(&self) -> u64 {

@@ -30,7 +30,8 @@ impl Mailbox {
         self.wake(host);
     }
 
-    /// Schedules a callback of the root context. If that fails, the root's next tick empties the mailbox.
+    /// Schedules a callback of the root context. If that fails, the root's next tick empties the
+    /// mailbox.
     pub(super) fn wake(&self, host: &dyn Host) {
         if !self.is_wake_pending.get()
             && let Some(queue) = self.queue

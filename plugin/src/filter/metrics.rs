@@ -26,7 +26,8 @@ pub(super) struct Metrics {
     unguarded: Cell<Unguarded>,
 }
 
-/// One worker's contribution to an Envoy gauge. All workers share the gauge, so each adds only its own delta.
+/// One worker's contribution to an Envoy gauge. All workers share the gauge, so each adds only its
+/// own delta.
 struct Gauge {
     id: Option<u32>,
     own_part: Cell<i64>,
@@ -78,7 +79,8 @@ impl Metrics {
         }
     }
 
-    /// Sets this root context's share of the gauges of requests in flight, and of those that wait for a late response.
+    /// Sets this root context's share of the gauges of requests in flight, and of those that wait
+    /// for a late response.
     pub(super) fn set_executions(&self, in_flight: usize, listening: usize) {
         self.in_flight.set(self.host.as_ref(), in_flight);
         self.listening.set(self.host.as_ref(), listening);
@@ -107,8 +109,8 @@ impl Gauge {
     }
 }
 
-/// Publishes the checksum of a `rejected` configuration as a gauge. It tells `latchkey check` that the filter
-/// still runs an older configuration than the one in Envoy's config dump.
+/// Publishes the checksum of a `rejected` configuration as a gauge. It tells `latchkey check` that
+/// the filter still runs an older configuration than the one in Envoy's config dump.
 pub(super) fn publish_rejection(host: &dyn Host, rejected: Option<&[u8]>) {
     if let Some(id) = host.define_metric(MetricType::Gauge, REJECTED_CONFIGURATION) {
         host.set_gauge(id, rejected.map_or(0, checksum));

@@ -1,5 +1,5 @@
-//! Queues a worker's reports about observe mode, webhook events and waiting duplicates, until the root context
-//! sends them to the server. No request waits for these reports.
+//! Queues a worker's reports about observe mode, webhook events and waiting duplicates, until the
+//! root context sends them to the server. No request waits for these reports.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -11,21 +11,25 @@ use latchkey_core::wire::state_v1::{self as wire, Observation, Waited};
 use super::metrics::Metrics;
 use crate::metric::Metric;
 
-/// The capacity of each queue of unsent reports for the server, such as those about requests in observe mode.
+/// The capacity of each queue of unsent reports for the server, such as those about requests in
+/// observe mode.
 const QUEUED_MAX: usize = 4096;
-/// The most reports of one kind, such as those about requests in observe mode, in one call to the server.
+/// The most reports of one kind, such as those about requests in observe mode, in one call to the
+/// server.
 const CALL_MAX: usize = 1000;
 
 /// The most bytes of observe-mode reports in one call: half of the server's size limit.
 const CALL_BYTES_MAX: usize = 2 << 20;
 
-/// The most reports about waiting duplicates in one call. Each is large, because it contains a whole claim.
+/// The most reports about waiting duplicates in one call. Each is large, because it contains a
+/// whole claim.
 const WAITED_CALL_MAX: usize = 250;
 
 /// The most memory for copies of bodies that stream through the filter, in bytes per worker.
 const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// A worker's unsent background reports: about requests in observe mode, webhook events and waiting duplicates.
+/// A worker's unsent background reports: about requests in observe mode, webhook events and waiting
+/// duplicates.
 #[derive(Default)]
 pub(super) struct Observations {
     observed: RefCell<Vec<Queued>>,
@@ -43,7 +47,8 @@ struct Queued {
     report: Observation,
 }
 
-/// A copy of a body that streams through the filter. It counts towards [`COPIED_BYTES_MAX`] until it is dropped.
+/// A copy of a body that streams through the filter. It counts towards [`COPIED_BYTES_MAX`] until
+/// it is dropped.
 pub(super) struct BodyCopy {
     pub(super) bytes: Vec<u8>,
     /// The bytes of all of this worker's copies.
@@ -191,7 +196,8 @@ fn is_empty<T>(reports: &RefCell<Vec<T>>) -> bool {
 // === impl BodyCopy ===
 
 impl BodyCopy {
-    /// Appends a chunk to the body's copy. Returns false if that would exceed the worker's limit for body copies.
+    /// Appends a chunk to the body's copy. Returns false if that would exceed the worker's limit
+    /// for body copies.
     pub(super) fn try_append(&mut self, chunk: &[u8]) -> bool {
         let total_bytes = self.total_bytes.get().saturating_add(chunk.len());
         if total_bytes > COPIED_BYTES_MAX {

@@ -11,13 +11,14 @@ use crate::responses::HttpResponse;
 /// The name of the filter state that holds the CORS origin for error responses.
 const CORS_ORIGIN: &str = "latchkey_reader";
 
-/// Answers the active stream. Other streams may get `response` next, so its CORS headers are restored afterwards.
+/// Answers the active stream. Other streams may get `response` next, so its CORS headers are
+/// restored afterwards.
 pub(super) fn send(host: &dyn Host, response: &mut HttpResponse) {
     send_with(host, response, |_| ());
 }
 
-/// Sends a local reply on the active stream. First adds this client's CORS headers and the headers echoed from
-/// its request, and passes the result to the callback `before_send`.
+/// Sends a local reply on the active stream. First adds this client's CORS headers and the headers
+/// echoed from its request, and passes the result to the callback `before_send`.
 pub(super) fn send_with(
     host: &dyn Host,
     response: &mut HttpResponse,
@@ -37,7 +38,8 @@ pub(super) fn send_with(
     }
 }
 
-/// Saves the request's CORS origin for [`replace`]. Envoy hides a request's headers once it has forwarded the request.
+/// Saves the request's CORS origin for [`replace`]. Envoy hides a request's headers once it has
+/// forwarded the request.
 pub(super) fn save_cors_origin(host: &dyn Host) {
     let mut cors_headers = Vec::new();
     allow_error(&mut cors_headers, &host.map(Map::RequestHeaders));
@@ -62,8 +64,8 @@ pub(super) fn replace(host: &dyn Host, response: &mut HttpResponse) {
     host.answer(response);
 }
 
-/// Removes the duplicate headers that the route and later filters have added to a replay. `original` has the
-/// replay's original headers.
+/// Removes the duplicate headers that the route and later filters have added to a replay.
+/// `original` has the replay's original headers.
 pub(super) fn remove_duplicate_headers(host: &dyn Host, original: &[(String, Vec<u8>)]) {
     let (_, current) = split_response(host.map(Map::ResponseHeaders));
     for name in doubled(original, &current) {
@@ -79,7 +81,8 @@ pub(super) fn set_header_values(host: &dyn Host, name: &str, headers: &[(String,
     }
 }
 
-/// Keeps one value of each CORS header. A route's `response_headers_to_add` can add a second, which browsers reject.
+/// Keeps one value of each CORS header. A route's `response_headers_to_add` can add a second, which
+/// browsers reject.
 pub(super) fn deduplicate_cors_headers(host: &dyn Host) {
     let headers = Headers(host.map(Map::ResponseHeaders));
     for name in [ALLOW_ORIGIN, ALLOW_CREDENTIALS] {

@@ -1,7 +1,9 @@
-//! Counts each request once by what its client got, and each miss by its reason. The debug log gets the same.
+//! Counts each request once by what its client got, and each miss by its reason. The debug log gets
+//! the same.
 //!
-//! Only the gateway knows the result: it rejects some requests alone, and a server's reply can get lost. The counts
-//! become reports, which wait here until a server has taken them. So they outlast an outage of all servers.
+//! Only the gateway knows the result: it rejects some requests alone, and a server's reply can get
+//! lost. The counts become reports, which wait here until a server has taken them. So they outlast
+//! an outage of all servers.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -21,19 +23,20 @@ pub(super) const ABANDONED: &str = "abandoned";
 /// Envoy has answered with an error of its own.
 pub(super) const ENVOY_ERROR: &str = "envoy-error";
 
-/// Once a statistics report has this many request counters, further counters omit the client's name.
-/// Unauthenticated senders can make up any number of client names.
+/// Once a statistics report has this many request counters, further counters omit the client's
+/// name. Unauthenticated senders can make up any number of client names.
 const NAMED_MAX: usize = 128;
 
-/// The shortest time between two reports of request counts to the server. Each costs the store one write.
+/// The shortest time between two reports of request counts to the server. Each costs the store one
+/// write.
 const REPORT_EVERY_US: u64 = 5_000_000;
 
-/// The most reports of request counts that are queued for the server. While the queue is full, counts
-/// accumulate for the next report.
+/// The most reports of request counts that are queued for the server. While the queue is full,
+/// counts accumulate for the next report.
 const UNSENT_MAX: usize = 24;
 
-/// The most paths that a report names. Up to eight times as many are counted in between, so that a payment's path
-/// can stand out among a scanner's.
+/// The most paths that a report names. Up to eight times as many are counted in between, so that a
+/// payment's path can stand out among a scanner's.
 const PATHS_MAX: usize = 64;
 
 /// How often the filter asks for Envoy's log level, which operators can change at any time.
@@ -78,7 +81,8 @@ struct Count {
     conflicts: u32,
 }
 
-/// Counts one worker's requests by what their clients got, such as a replay or an error, for the server's statistics.
+/// Counts one worker's requests by what their clients got, such as a replay or an error, for the
+/// server's statistics.
 pub(super) struct Results {
     host: Rc<dyn Host>,
     rule_names: Vec<String>,
@@ -88,7 +92,8 @@ pub(super) struct Results {
     open: RefCell<IdMap<OpenRequest>>,
     counts: RefCell<BTreeMap<(Attribution, ClientResult), Count>>,
     misses: RefCell<MissCounts<MissKind, 1>>,
-    /// When a timer tick first saw request counts that are not yet in a statistics report for the server.
+    /// When a timer tick first saw request counts that are not yet in a statistics report for the
+    /// server.
     counted_since_us: Cell<Option<u64>>,
     /// The reports of request counts that wait for a call. Each has the time of its first count.
     unsent: RefCell<VecDeque<(u64, ResultReport)>>,
@@ -118,14 +123,16 @@ impl Results {
         }
     }
 
-    /// Saves the rule and client of the request on `stream`, to count the request once it is answered.
+    /// Saves the rule and client of the request on `stream`, to count the request once it is
+    /// answered.
     pub(super) fn begin(&self, stream: u32, attribution: Attribution) {
         if let Ok(mut open) = self.open.try_borrow_mut() {
             open.insert(stream, OpenRequest { attribution, meaning: None, is_conflict: false });
         }
     }
 
-    /// Removes and returns the rule and client that [`Self::begin`] saved for `stream`, without counting the request.
+    /// Removes and returns the rule and client that [`Self::begin`] saved for `stream`, without
+    /// counting the request.
     pub(super) fn cancel(&self, stream: u32) -> Option<Attribution> {
         self.open.try_borrow_mut().ok()?.remove(&stream).map(|request| request.attribution)
     }
@@ -146,7 +153,8 @@ impl Results {
         }
     }
 
-    /// Counts the result of the request on `stream`, at most once. That stream's context must be active.
+    /// Counts the result of the request on `stream`, at most once. That stream's context must be
+    /// active.
     pub(super) fn end(&self, stream: u32, result: impl FnOnce() -> &'static str) {
         let open = self.open.try_borrow_mut().ok().and_then(|mut open| open.remove(&stream));
         let Some(OpenRequest { attribution, meaning, is_conflict }) = open else { return };
@@ -165,7 +173,8 @@ impl Results {
         self.add(attribution, ClientResult { result, headline }, is_conflict);
     }
 
-    /// Counts the active stream's request, which the service has not answered, under its rule, client and `result`.
+    /// Counts the active stream's request, which the service has not answered, under its rule,
+    /// client and `result`.
     pub(super) fn count(&self, attribution: Attribution, result: &'static str) {
         self.add(attribution, ClientResult { result, headline: "" }, false);
     }
@@ -191,7 +200,8 @@ impl Results {
         }
     }
 
-    /// Counts the active stream's request, which has got `status`, for each rule that it has missed.
+    /// Counts the active stream's request, which has got `status`, for each rule that it has
+    /// missed.
     pub(super) fn count_missed(&self, missed: Missed, status: Option<u16>) {
         let Ok(mut misses) = self.misses.try_borrow_mut() else { return };
         let may_pay = missed.may_pay(status);
@@ -227,7 +237,8 @@ impl Results {
         rule.and_then(|index| self.rule_names.get(index)).map_or("", String::as_str)
     }
 
-    /// Turns the request counts into a report for the server when one is due. A draining worker does not wait.
+    /// Turns the request counts into a report for the server when one is due. A draining worker
+    /// does not wait.
     pub(super) fn tick(&self, now_us: u64, is_draining: bool) {
         if now_us >= self.next_log_level_us.get() {
             self.next_log_level_us.set(now_us.saturating_add(LOG_LEVEL_EVERY_US));

@@ -68,9 +68,11 @@ pub(super) struct Shared {
     pub(super) timings: Timings,
     /// Whether any rule is in enforce mode, and so stops duplicates.
     pub(super) has_enforcing_rule: bool,
-    /// Whether any rule uses attached mode, in which Envoy's router sends the request, and not the filter.
+    /// Whether any rule uses attached mode, in which Envoy's router sends the request, and not the
+    /// filter.
     pub(super) has_attached_rule: bool,
-    /// The worker's id. It is random, so that the filter state that marks a redirected request cannot be forged.
+    /// The worker's id. It is random, so that the filter state that marks a redirected request
+    /// cannot be forged.
     worker: [u8; 16],
     requests: RefCell<IdMap<RequestState>>,
     /// The content types to restore on local replies, by stream. Envoy changes some of them.
@@ -162,7 +164,8 @@ impl Shared {
         }
     }
 
-    /// Drops everything that is saved for an HTTP stream, and returns the last state of its request.
+    /// Drops everything that is saved for an HTTP stream, and returns the last state of its
+    /// request.
     pub(super) fn remove_stream(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_content_type(stream);
         let _ = self.take_replay_headers(stream);
@@ -181,7 +184,8 @@ impl Shared {
         }
     }
 
-    /// Converts an error to the format that the stream's client needs. `None` if `response` needs no change.
+    /// Converts an error to the format that the stream's client needs. `None` if `response` needs
+    /// no change.
     pub(super) fn translate_error(
         &self,
         stream: u32,
@@ -201,7 +205,8 @@ impl Shared {
         self.recipients.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// Adapts a replay to the webhook event or JSON-RPC request on the active `stream`. `None` if it needs no change.
+    /// Adapts a replay to the webhook event or JSON-RPC request on the active `stream`. `None` if
+    /// it needs no change.
     pub(super) fn adapt_replay(
         &self,
         host: &dyn Host,
@@ -238,8 +243,8 @@ impl Shared {
         self.content_types.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// Saves a replay's headers if any rule sends requests through Envoy's router (attached mode), to remove the
-    /// duplicate headers that the route and later filters add.
+    /// Saves a replay's headers if any rule sends requests through Envoy's router (attached mode),
+    /// to remove the duplicate headers that the route and later filters add.
     pub(super) fn save_replay_headers(&self, stream: u32, response: &HttpResponse) {
         if self.has_attached_rule
             && !response.is_problem
@@ -275,14 +280,16 @@ impl Shared {
         jitter
     }
 
-    /// The id of a new execution. Each worker starts at a random 128-bit number, so ids do not collide.
+    /// The id of a new execution. Each worker starts at a random 128-bit number, so ids do not
+    /// collide.
     pub(super) fn next_execution_id(&self) -> ExecutionId {
         let id = self.next_execution.get();
         self.next_execution.set(id.wrapping_add(GOLDEN_RATIO_LONG));
         ExecutionId(id.to_be_bytes())
     }
 
-    /// Encodes the filter state by which a forwarded request is recognised after an internal redirect.
+    /// Encodes the filter state by which a forwarded request is recognised after an internal
+    /// redirect.
     pub(super) fn encode_redirect_marker(&self, sent: Sent, key_echo: &KeyEcho) -> Vec<u8> {
         let execution = sent.execution.to_be_bytes();
         let body_max_bytes = (sent.response_body_max_bytes as u64).to_be_bytes();

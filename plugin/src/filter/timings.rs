@@ -1,16 +1,19 @@
-//! Where a request's time went, for access logs and traces. Envoy makes no spans for a filter's calls.
+//! Where a request's time went, for access logs and traces. Envoy makes no spans for a filter's
+//! calls.
 
 use std::cell::RefCell;
 
 use super::host::{Host, IdMap};
 
-/// The names in Envoy's filter state that hold the duration of each step of a request, in the steps' order.
+/// The names in Envoy's filter state that hold the duration of each step of a request, in the
+/// steps' order.
 const STEPS: [&str; 3] = ["latchkey_claim_us", "latchkey_upstream_us", "latchkey_store_us"];
 
 /// When each of a request's [`STEPS`] began, in µs. `None` if it has not begun.
 type StepStarts = [Option<u64>; STEPS.len()];
 
-/// For each request in flight, when its steps began: the claim, the upstream's work, and storing the outcome.
+/// For each request in flight, when its steps began: the claim, the upstream's work, and storing
+/// the outcome.
 #[derive(Default)]
 pub(super) struct Timings(RefCell<IdMap<StepStarts>>);
 

@@ -1,8 +1,9 @@
 //! The beginnings of large uploads that wait for their rule, and what happens to slow ones.
 //!
-//! The filter cannot tell a client that pauses from an Envoy whose buffer is full. So a stalled upload goes on to the
-//! service, but the filter reads each piece first. If a rule turns out to guard the upload, the filter cuts it off,
-//! so the service never gets a complete request. The part that it has got can include the field.
+//! The filter cannot tell a client that pauses from an Envoy whose buffer is full. So a stalled
+//! upload goes on to the service, but the filter reads each piece first. If a rule turns out to
+//! guard the upload, the filter cuts it off, so the service never gets a complete request. The part
+//! that it has got can include the field.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -11,7 +12,8 @@ use latchkey_core::config::Limits;
 
 use crate::request::Headers;
 
-/// An upload is stalled after this time without a new piece, and slow after this time without a rule.
+/// An upload is stalled after this time without a new piece, and slow after this time without a
+/// rule.
 const SLOW_AFTER_US: u64 = 5_000_000;
 
 /// The most uploads that one tick reads, resumes or rejects.
@@ -53,7 +55,8 @@ pub(super) enum UploadAction {
     Reject { rule: usize },
 }
 
-/// One worker's uploads by stream, and so by age. They take nothing from any client's share of memory.
+/// One worker's uploads by stream, and so by age. They take nothing from any client's share of
+/// memory.
 #[derive(Default)]
 pub(super) struct Uploads {
     waiting: RefCell<BTreeMap<u32, Upload>>,
@@ -79,7 +82,8 @@ impl Uploads {
         Some(upload)
     }
 
-    /// Lets stalled uploads go on. Slow ones keep at most half of the room, so that a payment with a file finds some.
+    /// Lets stalled uploads go on. Slow ones keep at most half of the room, so that a payment with
+    /// a file finds some.
     ///
     /// Nothing goes on unless it `would_pass` with the fields that have arrived.
     pub(super) fn check_slow(

@@ -70,7 +70,8 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
     admit_with(config, headers, attributes, BodySoFar { arrived: Arrived::Headers, bytes: &[] })
 }
 
-/// Decides on a request by its headers, its attributes and the `body` so far, which `match.when` may need.
+/// Decides on a request by its headers, its attributes and the `body` so far, which `match.when`
+/// may need.
 #[must_use]
 pub fn admit_with(
     config: &Config,
@@ -187,7 +188,8 @@ pub(super) fn make_plan(
     let client = match client::name(&rule.client, &headers, attributes) {
         Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
         Ok(client) => Ok(client),
-        // Defer the error: only a request with a key needs a client, and the body may have no key either.
+        // Defer the error: only a request with a key needs a client, and the body may have no key
+        // either.
         Err(problem) if !has_key => Err(problem),
         Err(problem) => return Err(problem),
     };
@@ -201,8 +203,8 @@ pub(super) fn make_plan(
     Ok(Decision::Guard(Box::new(Plan { rule: index, client, previous_clients, headers })))
 }
 
-/// Lets a request from an unidentified client pass unguarded. Rejects it if its key looks like a placeholder
-/// that the client has not filled in: see [`key::template`].
+/// Lets a request from an unidentified client pass unguarded. Rejects it if its key looks like a
+/// placeholder that the client has not filled in: see [`key::template`].
 fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     if !rule.key.reads_body()
@@ -215,7 +217,8 @@ fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     Ok(Decision::Bypass)
 }
 
-/// The client's name for display to operators, masked if it is a credential. Empty if the client is unknown.
+/// The client's name for display to operators, masked if it is a credential. Empty if the client is
+/// unknown.
 pub(crate) fn shown_client(
     rule: &Rule,
     headers: &Headers,

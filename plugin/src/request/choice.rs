@@ -26,7 +26,8 @@ pub struct BodySoFar<'a> {
 pub struct Undecided {
     /// The request's headers, as the client has sent them.
     pub headers: Headers,
-    /// Whether a rule that may apply is in enforce mode. In observe mode, the request must not be delayed.
+    /// Whether a rule that may apply is in enforce mode. In observe mode, the request must not be
+    /// delayed.
     pub must_wait: bool,
     /// The largest `request_body_max_bytes` of the rules that may apply.
     pub bytes_max: usize,
@@ -221,7 +222,8 @@ fn choose_by_condition<'a>(
         if rule.mode == RuleMode::Enforce {
             return Err(NotChosen::under_rule(index, Decision::Reject(problem)));
         }
-        // Keep looking: a rule in observe mode must not let the request past a later rule in enforce mode.
+        // Keep looking: a rule in observe mode must not let the request past a later rule in
+        // enforce mode.
         observed_refusal
             .get_or_insert(NotChosen::under_rule(index, Decision::ObserveRefused(problem)));
     }
@@ -238,6 +240,7 @@ fn choose_by_condition<'a>(
         return Ok(session_rule);
     }
 
-    // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its path has a rule.
+    // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its
+    // path has a rule.
     Err(NotChosen::missed(reached, Decision::Unmatched))
 }

@@ -71,8 +71,8 @@ fn name_without_realm(
     }
 }
 
-/// Checks that a client's name can be stored and shown. A numeric JWT claim arrives with NUL bytes, so it is
-/// rejected.
+/// Checks that a client's name can be stored and shown. A numeric JWT claim arrives with NUL bytes,
+/// so it is rejected.
 fn validate(rule: &ClientRule, value: Vec<u8>) -> Result<String, Problem> {
     let name =
         String::from_utf8(value).map_err(|_| invalid_name(rule, "has invalid bytes. Use UTF-8"))?;

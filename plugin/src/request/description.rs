@@ -1,4 +1,5 @@
-//! Describes a request by method, path and request id, so that operators can check whether it took effect.
+//! Describes a request by method, path and request id, so that operators can check whether it took
+//! effect.
 
 use latchkey_core::config::{
     Host, REQUEST_BYTES_MAX, Rule, RuleMode, Target, UpstreamKey, plain_host,
@@ -19,8 +20,9 @@ const NAMED_HOSTS_MAX: usize = 8;
 /// How many bytes of a request's own hosts are stored.
 const OWN_HOSTS_BYTES_MAX: usize = 4096;
 
-/// The request's method and path, without the query and the parameters that may hold secrets. A webhook event also
-/// shows the `other_parts` of its key, which distinguish events with the same id.
+/// The request's method and path, without the query and the parameters that may hold secrets. A
+/// webhook event also shows the `other_parts` of its key, which distinguish events with the same
+/// id.
 pub(super) fn request(rule: &Rule, headers: &[(String, String)], other_parts: &str) -> String {
     if !rule.store.request {
         return String::new();
@@ -52,7 +54,8 @@ fn redact_path(rule: &Rule, path: &str) -> Option<String> {
     rule.matches.is_path_too_long(&target).then(String::new)
 }
 
-/// The hosts under which the client and the proxies before the gateway know the service, and those of `rule`.
+/// The hosts under which the client and the proxies before the gateway know the service, and those
+/// of `rule`.
 pub(super) fn own_hosts(rule: &Rule, headers: &[(String, String)]) -> Box<str> {
     let mut list = String::new();
 
@@ -130,7 +133,8 @@ fn truncate(text: &str, bytes_max: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text)
 }
 
-/// The header in which the service gets its key. `None` in the usual case: a derived key in `Idempotency-Key`.
+/// The header in which the service gets its key. `None` in the usual case: a derived key in
+/// `Idempotency-Key`.
 pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Box<str>> {
     match (rule.mode, &rule.key.upstream) {
         (RuleMode::Enforce, UpstreamKey::Derived) => None,

@@ -12,12 +12,12 @@ use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
 
 use super::Send;
 
-/// The largest request whose fingerprint is recomputed if the key's record has another spelling of the
-/// request's host name. Kept small, because one callback may rehash a whole batch of requests.
+/// The largest request whose fingerprint is recomputed if the key's record has another spelling of
+/// the request's host name. Kept small, because one callback may rehash a whole batch of requests.
 const FRAMED_BYTES_MAX: usize = 16 * 1024;
 
-/// The largest request body that is copied when Envoy's router sends the request (attached mode). The copy is
-/// needed to compute a fingerprint in the format of Latchkey's first version.
+/// The largest request body that is copied when Envoy's router sends the request (attached mode).
+/// The copy is needed to compute a fingerprint in the format of Latchkey's first version.
 const COPIED_BYTES_MAX: usize = 64 * 1024;
 
 /// The hashes of a request's content, from which its fingerprints are computed.
@@ -29,8 +29,8 @@ pub struct Digests {
     /// first, and then those from before the rule changed.
     by_name: Vec<Vec<usize>>,
     host: Vec<u8>,
-    /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's record has a
-    /// fingerprint in the format of Latchkey's first version.
+    /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's
+    /// record has a fingerprint in the format of Latchkey's first version.
     body: Option<Vec<u8>>,
     /// The `Cookie` header of a session's request. It is hashed only if the request has to wait.
     cookies: Vec<u8>,
@@ -114,7 +114,8 @@ impl Digests {
         Self { cookies: lookup.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
     }
 
-    /// Adds the request's cookies to its `session`, so that the server can tell whether they are stale.
+    /// Adds the request's cookies to its `session`, so that the server can tell whether they are
+    /// stale.
     pub(crate) fn add_cookies(&self, session: &mut Subject, secrets: &[Secret]) {
         if !self.cookies.is_empty() {
             session.session.get_or_insert_default().cookies =
@@ -122,16 +123,17 @@ impl Digests {
         }
     }
 
-    /// The request's possible fingerprints and upstream keys, one for each fingerprint configuration and secret.
-    /// `identity` is the digest under which the record of `subject` is stored.
+    /// The request's possible fingerprints and upstream keys, one for each fingerprint
+    /// configuration and secret. `identity` is the digest under which the record of `subject` is
+    /// stored.
     pub(super) fn candidates(
         &self,
         subject: &Subject,
         identity: Identity,
         secrets: &[Secret],
     ) -> Vec<Candidate> {
-        // Derive the idempotency key for the upstream from the client's key and not from the order, so that
-        // enabling `once_per` does not change the derived key.
+        // Derive the idempotency key for the upstream from the client's key and not from the order,
+        // so that enabling `once_per` does not change the derived key.
         let identity = if subject.order.is_some() {
             &Identity::of_key(subject).unwrap_or(identity)
         } else {
@@ -148,8 +150,8 @@ impl Digests {
         candidates.take(CLAIM_CANDIDATES_MAX).collect()
     }
 
-    /// Changes `claim` as the server's reply asks, for example to use the key's previous storage name. Returns
-    /// the key's digest for the next claim, or `None` if the change is impossible.
+    /// Changes `claim` as the server's reply asks, for example to use the key's previous storage
+    /// name. Returns the key's digest for the next claim, or `None` if the change is impossible.
     pub(crate) fn apply_detour(
         &mut self,
         detour: Detour,
@@ -169,7 +171,8 @@ impl Digests {
             Detour::Name(index) | Detour::OrderName { index, .. } => {
                 self.switch_to_previous_name(index, claim)?;
             }
-            // The server asks for the digests that recognise a followed HTTP redirect. The caller adds them.
+            // The server asks for the digests that recognise a followed HTTP redirect. The caller
+            // adds them.
             Detour::Deliveries => {}
             Detour::FirstFraming => self.rehash_in_first_format(&claim.subject.host, send)?,
             Detour::Host(host) => {
@@ -213,10 +216,12 @@ impl Digests {
         Some(())
     }
 
-    /// Computes the digests again for a spelling of the host. An empty `host` is the plain spelling.
+    /// Computes the digests again for a spelling of the host. An empty `host` is the plain
+    /// spelling.
     fn rehash_for_host(&mut self, host: &str) {
         let spelling = if host.is_empty() { &self.host } else { host.as_bytes() };
-        // Accept only another spelling of the request's own host. A different host makes a different request.
+        // Accept only another spelling of the request's own host. A different host makes a
+        // different request.
         if plain_host(spelling) != self.host {
             return;
         }
@@ -226,7 +231,8 @@ impl Digests {
         }
     }
 
-    /// Removes the key's previous storage name at `index` from `claim`. `None` if there is no such name.
+    /// Removes the key's previous storage name at `index` from `claim`. `None` if there is no such
+    /// name.
     pub(crate) fn drop_previous(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
         // `by_name` has the current name before the previous ones.
         let name_index = index.checked_add(1)?;
@@ -257,8 +263,8 @@ fn recipe_variants<'r>(
 ) -> Vec<Cow<'r, Recipe>> {
     let mut variants: Vec<_> = recipes.iter().flat_map(|recipe| recipe.variants(request)).collect();
 
-    // Under `once_per`, the fingerprint leaves out the idempotency key. Rules without `once_per` try
-    // such a fingerprint last, to recognise requests that were stored under `once_per`.
+    // Under `once_per`, the fingerprint leaves out the idempotency key. Rules without `once_per`
+    // try such a fingerprint last, to recognise requests that were stored under `once_per`.
     let without_key = without_key(recipes, rule, request);
     if !without_key.is_empty() {
         let index = if rule.once_per.is_some() { 0 } else { variants.len() };
@@ -275,8 +281,9 @@ fn add_recipes<'r>(
     variants: &[Cow<'r, Recipe>],
     rule: &Rule,
 ) -> Vec<usize> {
-    // New keys are stored with the first fingerprint variant. Other variants omit the request headers
-    // that select an account, to match keys whose stored fingerprint did not cover those headers.
+    // New keys are stored with the first fingerprint variant. Other variants omit the request
+    // headers that select an account, to match keys whose stored fingerprint did not cover those
+    // headers.
     let with_account = variants.iter().map(|variant| {
         variant.with_headers(rule.account_headers).map_or_else(|| variant.clone(), Cow::Owned)
     });

@@ -17,7 +17,8 @@ pub(super) fn method_or_path_missing() -> Problem {
     Problem::new(Kind::HeaderInvalid, 400, "`:method` or `:path` is missing. Send both.")
 }
 
-/// The error for gRPC and upgrades. Passing them instead would let any client bypass its rule with one header.
+/// The error for gRPC and upgrades. Passing them instead would let any client bypass its rule with
+/// one header.
 pub(super) fn not_guardable(headers: &Headers) -> Problem {
     let cause = if headers.is_grpc() { "a `content-type` of gRPC" } else { "an `upgrade` header" };
     let detail = format!(

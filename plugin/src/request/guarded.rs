@@ -29,9 +29,11 @@ pub struct Guarded {
     pub client_key: Vec<(String, String)>,
     /// How the request is sent to the upstream once the claim is granted.
     pub send: Send,
-    /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's headers.
+    /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's
+    /// headers.
     pub cross_origin: bool,
-    /// Set for an unauthenticated webhook event or a JSON-RPC request, whose replay must be checked or adapted.
+    /// Set for an unauthenticated webhook event or a JSON-RPC request, whose replay must be checked
+    /// or adapted.
     pub recipient: Option<Recipient>,
 }
 
@@ -60,13 +62,14 @@ impl Guarded {
             Send::Detached { headers, body } => header_bytes(headers).saturating_add(body.len()),
             Send::Attached { .. } => 0,
         };
-        // `digests` holds a copy of a small request. Take the larger size, so that the request is not counted twice.
+        // `digests` holds a copy of a small request. Take the larger size, so that the request is
+        // not counted twice.
         sent.max(self.digests.size()) as u64
     }
 }
 
-/// Adds to `claim` the digests by which the server recognises a request that follows an HTTP redirect, or a
-/// webhook event with the same body. Does nothing if the claim already has them.
+/// Adds to `claim` the digests by which the server recognises a request that follows an HTTP
+/// redirect, or a webhook event with the same body. Does nothing if the claim already has them.
 pub(crate) fn add_deliveries(
     claim: &mut Claim,
     delivery: &Delivery,
@@ -100,7 +103,8 @@ pub(super) fn prepare_send(rule: &Rule, mut headers: Vec<(String, String)>, body
     }
 }
 
-/// Whether the upstream gets an idempotency key that the gateway derives, instead of the client's own.
+/// Whether the upstream gets an idempotency key that the gateway derives, instead of the client's
+/// own.
 #[must_use]
 pub fn derives_key(rule: &Rule) -> bool {
     match rule.key.upstream {

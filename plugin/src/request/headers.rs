@@ -26,12 +26,14 @@ impl Headers {
             .map(|(_, value)| value.as_slice())
     }
 
-    /// Whether the request is neither gRPC nor a protocol upgrade, so that its response can be replayed.
+    /// Whether the request is neither gRPC nor a protocol upgrade, so that its response can be
+    /// replayed.
     pub(super) fn is_guardable(&self) -> bool {
         !self.is_grpc() && !self.is_upgrade()
     }
 
-    /// Whether the request is a protocol upgrade, whose body never ends. Detected as Envoy detects it.
+    /// Whether the request is a protocol upgrade, whose body never ends. Detected as Envoy detects
+    /// it.
     fn is_upgrade(&self) -> bool {
         let is_http1_upgrade = self.first("upgrade").is_some()
             && self
@@ -40,16 +42,16 @@ impl Headers {
         self.first(":protocol").is_some() || is_http1_upgrade
     }
 
-    /// Whether the request is gRPC, detected as Envoy detects it. Envoy then turns every local reply into a gRPC status, so
-    /// nothing can be replayed.
+    /// Whether the request is gRPC, detected as Envoy detects it. Envoy then turns every local
+    /// reply into a gRPC status, so nothing can be replayed.
     pub(super) fn is_grpc(&self) -> bool {
         self.first("content-type")
             .and_then(|media_type| media_type.strip_prefix(b"application/grpc"))
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(b"+") || rest.starts_with(b";"))
     }
 
-    /// Converts headers to text. Operators read methods, hosts and paths, so these must be UTF-8. Other
-    /// values can have any bytes.
+    /// Converts headers to text. Operators read methods, hosts and paths, so these must be UTF-8.
+    /// Other values can have any bytes.
     pub(super) fn into_text(self) -> Result<Vec<(String, String)>, Problem> {
         self.0.into_iter().map(|(name, value)| header_to_text(name, value)).collect()
     }

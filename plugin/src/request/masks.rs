@@ -18,7 +18,8 @@ pub(super) fn of_subject(
     key: &str,
     secrets: &[Secret],
 ) -> Option<Box<Mask>> {
-    // While a rule changes, the key can come from its current or any previous source, so check them all.
+    // While a rule changes, the key can come from its current or any previous source, so check them
+    // all.
     let has_secret_key = !key.is_empty() && rule.keys().any(|key| key.is_credential);
     let key = match secrets.first() {
         Some(secret) if has_secret_key => Some(secret.mask(key.as_bytes())),
@@ -36,8 +37,8 @@ pub(super) fn of_subject(
     }))
 }
 
-/// Gives a labelled `subject` the client and the label that it has under each secret after the first. `labels` is
-/// empty if the label is no credential.
+/// Gives a labelled `subject` the client and the label that it has under each secret after the
+/// first. `labels` is empty if the label is no credential.
 pub(super) fn add_other_secrets(
     subject: &mut Subject,
     client_rule: &ClientRule,
@@ -55,7 +56,8 @@ pub(super) fn add_other_secrets(
     }
 }
 
-/// Gives `subject` the labels of `other`, which is the same request with another spelling of a cookie.
+/// Gives `subject` the labels of `other`, which is the same request with another spelling of a
+/// cookie.
 pub(super) fn add_aliases(subject: &mut Subject, other: &Subject) {
     if other.label == subject.label {
         return;

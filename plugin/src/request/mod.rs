@@ -1,4 +1,5 @@
-//! Decides whether a request passes, is rejected or is guarded, and has the error texts for invalid requests.
+//! Decides whether a request passes, is rejected or is guarded, and has the error texts for invalid
+//! requests.
 //!
 //! [`admit_with`] makes a [`Decision`] from the headers. A guarded request gets a [`Plan`], which
 //! becomes a [`Guarded`] request with a claim once the body has arrived.

@@ -1,6 +1,8 @@
-//! The storage names of a request's key or order: the current name, and those from before a rule change.
+//! The storage names of a request's key or order: the current name, and those from before a rule
+//! change.
 //!
-//! If a rule sets `orders`, the order is also looked up under the storage name that it has without that option.
+//! If a rule sets `orders`, the order is also looked up under the storage name that it has without
+//! that option.
 
 use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target};
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
@@ -35,7 +37,8 @@ struct NameFinder<'a, 'r> {
 
 /// The inputs for a record's name in the store, under the current rule or a previous version of it.
 struct Naming<'a, 'r> {
-    /// The request's idempotency key. `None` only under `once_per`, where a request may have no key.
+    /// The request's idempotency key. `None` only under `once_per`, where a request may have no
+    /// key.
     key: Option<Found>,
     namespace: &'a str,
     client: Option<&'a str>,
@@ -50,7 +53,8 @@ struct Naming<'a, 'r> {
 #[derive(Clone, Copy, Default)]
 struct OrderDigests {
     own: Option<OrderDigest>,
-    /// The order id's digest without the rule's `orders` setting. It finds orders stored before `orders` was set.
+    /// The order id's digest without the rule's `orders` setting. It finds orders stored before
+    /// `orders` was set.
     unnamed: Option<OrderDigest>,
     lower_case: Option<OrderDigest>,
 }
@@ -142,8 +146,8 @@ impl<'r> NameFinder<'_, 'r> {
             .iter()
             .map(|previous| request.key_spelled(&previous.key, spelling).ok().flatten())
             .collect();
-        // Accept the key where a previous rule had it, because clients do not switch at the moment that the rule
-        // changes.
+        // Accept the key where a previous rule had it, because clients do not switch at the moment
+        // that the rule changes.
         let key = match (&current_key, previous_keys.iter().flatten().next()) {
             (Ok(Some(key)), _) | (_, Some(key)) => Some(key),
             (Err(error), None) => return Err(key_invalid(rule, error)),
@@ -331,8 +335,9 @@ fn older_namings<'a, 'r>(namings: &[Naming<'a, 'r>]) -> Vec<Naming<'a, 'r>> {
         older.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
 
         if naming.scope == KeyScope::Url {
-            // Keys are scoped by URL, so also look the key up under older forms of the URL: earlier fingerprint
-            // settings excluded other query parameters, and Latchkey 0.4.0 excluded none.
+            // Keys are scoped by URL, so also look the key up under older forms of the URL: earlier
+            // fingerprint settings excluded other query parameters, and Latchkey 0.4.0 excluded
+            // none.
             let configured = naming.recipes.iter().map(|recipe| recipe.query_exclude.as_slice());
             let none: &[String] = &[];
             for query_exclude in configured.chain([none]) {

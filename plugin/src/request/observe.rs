@@ -1,7 +1,8 @@
 //! Observe mode: what a rule would have done with a request that passes unchanged.
 //!
-//! The server finds repeats by an observation's `name`: a digest of the key, or of the content if there is no key.
-//! `other_name` has the content's digest next to a key, which shows a client that retries with a new key.
+//! The server finds repeats by an observation's `name`: a digest of the key, or of the content if
+//! there is no key. `other_name` has the content's digest next to a key, which shows a client that
+//! retries with a new key.
 
 use latchkey_core::config::{Config, KeyRule, Rule};
 use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};
@@ -19,7 +20,8 @@ use super::errors::key_missing;
 use super::guarded::add_deliveries;
 use super::{Attributes, Decision, Guarded, Headers, Plan, description, masks};
 
-/// Decides on a request in observe mode. `Err` has the error that enforce mode would have sent to the client.
+/// Decides on a request in observe mode. `Err` has the error that enforce mode would have sent to
+/// the client.
 pub(super) fn decide(
     index: usize,
     rule: &Rule,
@@ -28,7 +30,8 @@ pub(super) fn decide(
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
     let decision = if rule.once_per.is_some() && headers.is_guardable() {
-        // Observe the request even if its key is missing or invalid, because it can still pay its order.
+        // Observe the request even if its key is missing or invalid, because it can still pay its
+        // order.
         make_plan(index, rule, has_key.unwrap_or(false), headers, attributes)?
     } else if matches!(has_key, Ok(false))
         && !rule.key.is_session
@@ -64,7 +67,8 @@ pub fn rejected(
     }
 }
 
-/// Describes a request for operators from its headers: its rule, client, method, path and request id.
+/// Describes a request for operators from its headers: its rule, client, method, path and request
+/// id.
 pub(crate) fn describe(
     rule: &Rule,
     headers: Headers,
@@ -90,7 +94,8 @@ fn new_observation(rule: &Rule, headers: &[(String, String)]) -> Observation {
 /// A request that has passed in observe mode, and whose response has not ended yet.
 pub(crate) struct ObservedRequest {
     pub(crate) observation: Observation,
-    /// The claim that enforce mode would have sent. `None` if the request has neither a key nor an order id.
+    /// The claim that enforce mode would have sent. `None` if the request has neither a key nor an
+    /// order id.
     pub(crate) claim: Option<Claim>,
     pub(crate) recipient: Option<Recipient>,
     pub(crate) delivery: Delivery,
@@ -114,7 +119,8 @@ impl Plan {
         observation.client = self.first_shown_client(rule, secrets).unwrap_or_default();
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
 
-        // What the store would keep the request under: its key, order or session, also by earlier rules.
+        // What the store would keep the request under: its key, order or session, also by earlier
+        // rules.
         let relaxed_rule;
         let mut lacks_only_key = self.client.is_ok();
         let names = match self.storage_names(config, rule, body, secrets) {
@@ -123,8 +129,9 @@ impl Plan {
                 problem.kind.outcome().clone_into(&mut observation.rejected);
                 lacks_only_key &= problem.kind == Kind::KeyMissing;
 
-                // The rule would have rejected this request, but observe mode lets it run. Under `once_per`,
-                // record the request even if it has only an idempotency key or only an order id.
+                // The rule would have rejected this request, but observe mode lets it run. Under
+                // `once_per`, record the request even if it has only an idempotency key or only an
+                // order id.
                 if rule.once_per.is_some() {
                     relaxed_rule = relax(rule, problem.kind);
                     self.storage_names(config, &relaxed_rule, body, secrets).unwrap_or_default()
@@ -134,8 +141,8 @@ impl Plan {
             }
         };
 
-        // Equal request content does not prove a retry. So under `once_per` or `one_at_a_time`, observe mode does
-        // not detect retries by comparing content.
+        // Equal request content does not prove a retry. So under `once_per` or `one_at_a_time`,
+        // observe mode does not detect retries by comparing content.
         let compares_content = rule.once_per.is_none() && !rule.key.is_session;
         let client = compares_content.then(|| client_identity(config, &observation.client));
 
@@ -143,7 +150,8 @@ impl Plan {
             if let Some(client) = client
                 && lacks_only_key
             {
-                // Hash the raw bytes: without a key, requests that differ in any byte count as different.
+                // Hash the raw bytes: without a key, requests that differ in any byte count as
+                // different.
                 let content = self.with_parts(body, |parts| Recipe::default().digest(parts));
                 observation.name = name_by_content(&client, &secret.fingerprint(&content)).to_vec();
             }
@@ -158,8 +166,8 @@ impl Plan {
 
         let Guarded { mut claim, digests, recipient, delivery, has_payment, .. } =
             self.into_guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
-        // Add the digests that recognise a followed HTTP redirect to the claim now, because in observe mode the
-        // server cannot ask for them later.
+        // Add the digests that recognise a followed HTTP redirect to the claim now, because in
+        // observe mode the server cannot ask for them later.
         add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);
         digests.add_cookies(&mut claim.subject, secrets);
 
@@ -167,7 +175,8 @@ impl Plan {
             let fingerprint = claim.candidates.first()?.fingerprint.digest;
             observation.name = key.0.to_vec();
             observation.fingerprint = fingerprint.to_vec();
-            // If the fingerprint ignores the body, it cannot show that two requests have equal content.
+            // If the fingerprint ignores the body, it cannot show that two requests have equal
+            // content.
             if let Some(client) = client
                 && rule.fingerprints.first()?.body != BodyMode::Ignore
             {
@@ -192,8 +201,8 @@ impl Plan {
     }
 }
 
-/// A relaxed copy of `rule` that does not reject the request with `problem`. It drops `once_per` if the order
-/// id is missing, and otherwise reads no idempotency key.
+/// A relaxed copy of `rule` that does not reject the request with `problem`. It drops `once_per` if
+/// the order id is missing, and otherwise reads no idempotency key.
 fn relax(rule: &Rule, problem: Kind) -> Rule {
     if problem == Kind::OrderMissing {
         return Rule { once_per: None, ..rule.clone() };

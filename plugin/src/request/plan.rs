@@ -22,8 +22,8 @@ use super::{Digests, Guarded, masks};
 #[derive(Debug)]
 pub struct Plan {
     pub(super) rule: usize,
-    /// The client's name, or the error from identifying it, deferred until the body shows whether a client is
-    /// required. `None` if only a previous version of the rule identifies the client.
+    /// The client's name, or the error from identifying it, deferred until the body shows whether a
+    /// client is required. `None` if only a previous version of the rule identifies the client.
     pub(super) client: Result<Option<String>, Problem>,
     /// The client's name under each previous version of the rule.
     pub(super) previous_clients: Vec<Option<String>>,
@@ -50,12 +50,14 @@ impl Plan {
         self.client.as_ref().ok()?.as_deref()
     }
 
-    /// The client's name for display to operators, masked if it is a credential. Empty if `rule` finds no name.
+    /// The client's name for display to operators, masked if it is a credential. Empty if `rule`
+    /// finds no name.
     pub(crate) fn shown_client(&self, rule: &Rule, secrets: &[Secret]) -> String {
         masks::shown_client(&rule.client, self.current_client().unwrap_or_default(), secrets)
     }
 
-    /// Prepares the request and its claim, now that its `body` has arrived. `None` if it has no key and needs none.
+    /// Prepares the request and its claim, now that its `body` has arrived. `None` if it has no key
+    /// and needs none.
     ///
     /// # Errors
     /// The error to send to the client if the request is rejected.
@@ -144,7 +146,8 @@ impl Plan {
     }
 
     fn scheme(&self) -> &[u8] {
-        // Services read the client's scheme in this header, which Envoy sets unless it trusts a proxy's.
+        // Services read the client's scheme in this header, which Envoy sets unless it trusts a
+        // proxy's.
         let forwarded = self.header("x-forwarded-proto");
         if forwarded.is_empty() { self.header(":scheme") } else { forwarded }
     }
@@ -172,7 +175,8 @@ impl Plan {
 
     /// Calls `read` with the parts of the request from which fingerprints are computed.
     pub(super) fn with_parts<T>(&self, body: &[u8], read: impl FnOnce(&Parts<'_>) -> T) -> T {
-        // A method override makes this a different operation. A space is a safe separator, because no method has one.
+        // A method override makes this a different operation. A space is a safe separator, because
+        // no method has one.
         let method = if self.headers.iter().any(|(name, _)| overrides_method(name.as_bytes())) {
             Cow::Owned(self.methods().join(" ").into_bytes())
         } else {

@@ -1,11 +1,13 @@
-//! Header values as text. They can have any bytes above ASCII (RFC 9110 §5.5), as a cookie in Latin-1 has.
+//! Header values as text. They can have any bytes above ASCII (RFC 9110 §5.5), as a cookie in
+//! Latin-1 has.
 //!
-//! UTF-8 stays as it is. Other values get one character for each byte, and a final NUL. So different values
-//! have different fingerprints, and the service gets the client's bytes.
+//! UTF-8 stays as it is. Other values get one character for each byte, and a final NUL. So
+//! different values have different fingerprints, and the service gets the client's bytes.
 
 use std::borrow::Cow;
 
-/// Appended to the text form of a header value that was not UTF-8. No valid header value contains NUL.
+/// Appended to the text form of a header value that was not UTF-8. No valid header value contains
+/// NUL.
 pub(super) const MARK: char = '\0';
 
 /// Converts a header value to its text form.

@@ -60,7 +60,8 @@ impl HttpResponse {
         (Self::problem(&problem, &rule.responses), metric)
     }
 
-    /// The error for a spent retry budget. It says which budget, and how it refills. The key's record does not change.
+    /// The error for a spent retry budget. It says which budget, and how it refills. The key's
+    /// record does not change.
     fn over_budget(scope: Scope, denied: Denied, window_s: u32, rule: &ResponseRule) -> Self {
         let Denied { quota, after_us } = denied;
         let seconds = whole_seconds(after_us);
@@ -73,7 +74,8 @@ impl HttpResponse {
              Retry later with the same key."
         );
 
-        // The retry budget refills during its time window, so spread the clients' retries over that window.
+        // The retry budget refills during its time window, so spread the clients' retries over that
+        // window.
         let problem = Problem::new(Kind::OverBudget, status, detail)
             .retry_after(RetryAfter::spread(seconds, window_s));
         let mut response = Self::problem(&problem, rule);
@@ -108,7 +110,8 @@ impl HttpResponse {
     }
 }
 
-/// The error for an unknown outcome. `again` is the `Retry-After` if a retry would run the request again.
+/// The error for an unknown outcome. `again` is the `Retry-After` if a retry would run the request
+/// again.
 #[must_use]
 pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
     let status = unknown_status(timed_out);
@@ -127,7 +130,8 @@ pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
     }
 }
 
-/// The error for an unknown outcome when the server will ask the service whether the request took effect.
+/// The error for an unknown outcome when the server will ask the service whether the request took
+/// effect.
 #[must_use]
 pub fn unknown_until_asked(timed_out: bool, rule: &Rule) -> Problem {
     Problem::new(
@@ -151,7 +155,8 @@ pub fn unknown_while_listening(rule: &Rule) -> Problem {
         .retry_after(RetryAfter::spread(seconds, seconds))
 }
 
-/// The error for an unknown outcome under `one_at_a_time`, where a request has a login session instead of a key.
+/// The error for an unknown outcome under `one_at_a_time`, where a request has a login session
+/// instead of a key.
 #[must_use]
 pub fn unknown_in_session(timed_out: bool) -> Problem {
     let detail = "The service did not send a complete response, so we could not confirm the \
@@ -197,7 +202,8 @@ pub fn overloaded(backoff: Backoff) -> Problem {
     .retry_after(backoff.after(ASSUMED_ATTEMPT))
 }
 
-/// The error for a rule that has reached its limit of webhook events that wait for an operator's decision.
+/// The error for a rule that has reached its limit of webhook events that wait for an operator's
+/// decision.
 #[must_use]
 pub fn too_many_held(backoff: Backoff) -> Problem {
     Problem::new(
@@ -211,7 +217,8 @@ pub fn too_many_held(backoff: Backoff) -> Problem {
 
 /// Another request with this key is being executed.
 fn in_progress(rule: &Rule) -> Problem {
-    // A session replays nothing to a retry that comes after the running request. It would pay again.
+    // A session replays nothing to a retry that comes after the running request. It would pay
+    // again.
     if rule.key.is_session {
         let detail = "This request was not sent, because an earlier request of this session may \
                       still be running. Check whether that one completed before you send it again.";
@@ -229,8 +236,9 @@ fn in_progress(rule: &Rule) -> Problem {
         .retry_after(RetryAfter::spread(seconds, seconds))
 }
 
-/// The error for a retry while the server asks the service whether an earlier attempt took effect. It has the
-/// kind and status of the "request in progress" error, because clients already retry that error.
+/// The error for a retry while the server asks the service whether an earlier attempt took effect.
+/// It has the kind and status of the "request in progress" error, because clients already retry
+/// that error.
 fn asking(rule: &Rule) -> Problem {
     Problem::new(
         Kind::RequestInProgress,

@@ -1,4 +1,5 @@
-//! The unencrypted metadata that is stored with an encrypted response, in both enforce mode and observe mode.
+//! The unencrypted metadata that is stored with an encrypted response, in both enforce mode and
+//! observe mode.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::session::CookieDigest;
@@ -12,7 +13,8 @@ pub(crate) struct ResponseFacts {
     pub(crate) kind: FinalKind,
     /// The target of a redirect, if the client may follow it by resending the same request.
     pub(crate) redirect: Option<Box<Redirect>>,
-    /// Whether something, such as a redirect or a retry by Envoy, suggests an effect that the response may hide.
+    /// Whether something, such as a redirect or a retry by Envoy, suggests an effect that the
+    /// response may hide.
     pub(crate) has_sign_of_work: bool,
     /// See [`Sealed::missing_condition`].
     pub(crate) missing_condition: Option<Box<str>>,
@@ -27,7 +29,8 @@ impl ResponseFacts {
             .may_be_receipt()
     }
 
-    /// Adds what the server must read, such as the kind of result and a redirect's target, to the encrypted response.
+    /// Adds what the server must read, such as the kind of result and a redirect's target, to the
+    /// encrypted response.
     pub(crate) fn attach(
         &self,
         sealed: Sealed,

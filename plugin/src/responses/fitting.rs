@@ -25,7 +25,8 @@ pub enum Reader {
 }
 
 impl Reader {
-    /// Detects a gRPC-Web, Connect or browser client. `header` returns a request header by its name in lower case.
+    /// Detects a gRPC-Web, Connect or browser client. `header` returns a request header by its name
+    /// in lower case.
     #[must_use]
     pub fn of_request<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> Option<Self> {
         if let Some(protocol) = Protocol::of_request(&header) {
@@ -36,7 +37,8 @@ impl Reader {
 }
 
 impl HttpResponse {
-    /// Converts the gateway's own error to the format that `reader` needs. `None` for any other response.
+    /// Converts the gateway's own error to the format that `reader` needs. `None` for any other
+    /// response.
     #[must_use]
     pub fn for_reader(&self, reader: Reader) -> Option<Self> {
         let problem = self.problem.as_ref()?;

@@ -38,15 +38,18 @@ pub struct HttpResponse {
     pub retry_after: Option<RetryAfter>,
     /// The names of the request headers that [`HttpResponse::repeat`] copies into the response.
     pub echo: Vec<String>,
-    /// The outcome's name in the access log. With the prefix `latchkey_`, also Envoy's response code details.
+    /// The outcome's name in the access log. With the prefix `latchkey_`, also Envoy's response
+    /// code details.
     pub outcome: &'static str,
     /// Whether the response is the gateway's own error.
     pub is_problem: bool,
     /// The details of the gateway's error, for [`HttpResponse::for_reader`].
     pub problem: Option<Box<Problem>>,
-    /// Identifies the request for which the service made this response, for [`HttpResponse::for_recipient`].
+    /// Identifies the request for which the service made this response, for
+    /// [`HttpResponse::for_recipient`].
     pub made_for: Option<Vec<u8>>,
-    /// Whether the key is known to have succeeded. A rule can declare that for a status such as 409.
+    /// Whether the key is known to have succeeded. A rule can declare that for a status such
+    /// as 409.
     pub has_key_succeeded: bool,
 }
 
@@ -66,13 +69,15 @@ impl HttpResponse {
     #[must_use]
     pub fn result(&self) -> &'static str {
         if !self.is_problem {
-            // A failure that a waiting duplicate shares with the first request also counts as a replay.
+            // A failure that a waiting duplicate shares with the first request also counts as a
+            // replay.
             return if self.outcome == EXECUTED { EXECUTED } else { REPLAYED };
         }
 
         let kind = match &self.problem {
             Some(problem) => Some(problem.kind),
-            // An error for a webhook event has no `problem`, so find its kind by the outcome's name.
+            // An error for a webhook event has no `problem`, so find its kind by the outcome's
+            // name.
             None => Kind::ALL.into_iter().find(|kind| kind.outcome() == self.outcome),
         };
         kind.map_or(self.outcome, Kind::slug)
@@ -93,15 +98,16 @@ impl HttpResponse {
             echo: rule.echo.clone(),
             outcome: problem.kind.outcome(),
             is_problem: true,
-            // A webhook sender must see status 503 to redeliver, so never convert its error to gRPC-Web, Connect or
-            // HTML.
+            // A webhook sender must see status 503 to redeliver, so never convert its error to
+            // gRPC-Web, Connect or HTML.
             problem: if is_event { None } else { Some(Box::new(problem)) },
             made_for: None,
             has_key_succeeded: false,
         }
     }
 
-    /// Builds the client's response from the upstream's response to its own request, as opposed to a replay.
+    /// Builds the client's response from the upstream's response to its own request, as opposed to
+    /// a replay.
     #[must_use]
     pub fn fresh(
         status: u16,
@@ -146,8 +152,8 @@ impl HttpResponse {
         if libraries_retry(status) { replay.without_retry() } else { replay }
     }
 
-    /// The replay for a double click under `one_at_a_time`, which locks a login session. The client has sent no
-    /// idempotency key, so it gets none of Latchkey's headers.
+    /// The replay for a double click under `one_at_a_time`, which locks a login session. The client
+    /// has sent no idempotency key, so it gets none of Latchkey's headers.
     fn of_twin(response: Response, rule: &ResponseRule) -> Self {
         Self {
             outcome: REPLAYED,
@@ -156,7 +162,8 @@ impl HttpResponse {
         }
     }
 
-    /// Adds `Idempotent-Replayed: false` if this is the upstream's own response, and not a replay or a gateway error.
+    /// Adds `Idempotent-Replayed: false` if this is the upstream's own response, and not a replay
+    /// or a gateway error.
     pub fn mark_first(&mut self) {
         if self.outcome == EXECUTED {
             self.headers.retain(|(name, _)| name != ours::REPLAYED);
@@ -171,7 +178,8 @@ impl HttpResponse {
         self
     }
 
-    /// Replaces the upstream's headers on whether to retry with the gateway's own from `hint`, if that is set.
+    /// Replaces the upstream's headers on whether to retry with the gateway's own from `hint`, if
+    /// that is set.
     #[must_use]
     pub fn with_hint(mut self, hint: Option<Hint>) -> Self {
         if let Some(hint) = hint {
@@ -183,8 +191,9 @@ impl HttpResponse {
         self
     }
 
-    /// Adds the `key`'s state to this response. A gateway error gets the state, such as running or succeeded, and
-    /// the HTTP status of the key's result or last attempt. A replay gets headers on whether to retry, if needed.
+    /// Adds the `key`'s state to this response. A gateway error gets the state, such as running or
+    /// succeeded, and the HTTP status of the key's result or last attempt. A replay gets headers on
+    /// whether to retry, if needed.
     #[must_use]
     pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
         let Some(key) = key else { return self };
@@ -228,7 +237,8 @@ impl HttpResponse {
         }
     }
 
-    /// The headers, with CORS headers for the origin of `request`. `None` if all origins get the same headers.
+    /// The headers, with CORS headers for the origin of `request`. `None` if all origins get the
+    /// same headers.
     pub fn headers_for(
         &self,
         request: impl FnOnce() -> Vec<(Vec<u8>, Vec<u8>)>,

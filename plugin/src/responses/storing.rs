@@ -1,4 +1,5 @@
-//! What is stored of an upstream's response: all of it, only its status and `Location`, or only its `Retry-After`.
+//! What is stored of an upstream's response: all of it, only its status and `Location`, or only its
+//! `Retry-After`.
 
 use latchkey_core::config::{NoStore, StoreRule};
 use latchkey_core::http::retry_after::upstream_us;

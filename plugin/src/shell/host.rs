@@ -139,7 +139,8 @@ fn read_from_host(host_call: impl FnOnce(*mut *mut u8, *mut usize) -> u32) -> Op
     (status == OK).then(|| take_ownership(data, size))
 }
 
-/// `Duration::as_micros` needs 128 bits, which are slow in WebAssembly. Envoy's clocks have only 64 bits of ns.
+/// `Duration::as_micros` needs 128 bits, which are slow in WebAssembly. Envoy's clocks have only 64
+/// bits of ns.
 fn micros(time: Duration) -> u64 {
     time.as_secs().wrapping_mul(1_000_000).wrapping_add(time.subsec_micros().into())
 }
@@ -353,8 +354,9 @@ impl Host for Envoy {
         timeout_ms: u32,
     ) -> Option<u32> {
         let timeout = Duration::from_millis(u64::from(timeout_ms));
-        // SAFETY: a value may be invalid UTF-8, so nothing may read it as text. The SDK has no call for
-        // bytes, and only uses `len` and `as_bytes` (`serialize_map`). Cargo.toml pins its version.
+        // SAFETY: a value may be invalid UTF-8, so nothing may read it as text. The SDK has no call
+        // for bytes, and only uses `len` and `as_bytes` (`serialize_map`). Cargo.toml pins its
+        // version.
         let text = |(name, value)| (name, unsafe { std::str::from_utf8_unchecked(value) });
         let headers = headers.into_iter().map(text).collect();
         hostcalls::dispatch_http_call(cluster, headers, Some(body), Vec::new(), timeout).ok()

@@ -1,4 +1,5 @@
-//! The accounts of retry budgets. First executions make deposits, and each re-execution withdraws a retry token.
+//! The accounts of retry budgets. First executions make deposits, and each re-execution withdraws a
+//! retry token.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,20 +12,23 @@ use crate::clocks::Moment;
 use crate::tables::side_data::{SideData, Text, busy};
 use crate::{Collection, Kept, Name, StoreError, Value};
 
-/// How many accounts of retry budgets are cached. An uncached account costs one more round trip to the store.
+/// How many accounts of retry budgets are cached. An uncached account costs one more round trip to
+/// the store.
 const CACHED_MAX: usize = 4096;
 
 /// The accounts of all retry budgets.
 ///
-/// **Durability: stored before the reply.** A deposit, withdrawal or refund returns only after it is stored.
+/// **Durability: stored before the reply.** A deposit, withdrawal or refund returns only after it
+/// is stored.
 ///
-/// A server batches these updates, so they do not conflict with each other: one caller at a time writes to the
-/// store, and includes all queued updates.
+/// A server batches these updates, so they do not conflict with each other: one caller at a time
+/// writes to the store, and includes all queued updates.
 #[derive(Debug)]
 pub struct Accounts {
     side_data: SideData,
     waiting: Mutex<Vec<WaitingPosting>>,
-    /// The retry budgets' accounts as this server last wrote them. The task that calls the store holds the lock.
+    /// The retry budgets' accounts as this server last wrote them. The task that calls the store
+    /// holds the lock.
     cache: tokio::sync::Mutex<HashMap<Name, Value>>,
 }
 
@@ -42,8 +46,9 @@ impl Accounts {
         Self { side_data, waiting: Mutex::default(), cache: tokio::sync::Mutex::default() }
     }
 
-    /// Applies deposits, withdrawals and refunds to retry budgets, and returns the results in their order. A missing
-    /// account is empty. If a result is unknown, do not repeat the posting: budgets may become smaller, never larger.
+    /// Applies deposits, withdrawals and refunds to retry budgets, and returns the results in their
+    /// order. A missing account is empty. If a result is unknown, do not repeat the posting:
+    /// budgets may become smaller, never larger.
     pub async fn post(
         &self,
         postings: Vec<(AccountId, Posting)>,
@@ -68,7 +73,8 @@ impl Accounts {
         postings: Vec<(AccountId, Posting)>,
     ) -> Vec<oneshot::Receiver<Result<Posted, StoreError>>> {
         let mut receivers = Vec::with_capacity(postings.len());
-        // Queue under one lock, so that these updates of retry budgets all end up in the same batch.
+        // Queue under one lock, so that these updates of retry budgets all end up in the same
+        // batch.
         let mut waiting = self.waiting.lock();
         for (account, posting) in postings {
             let (sender, receiver) = oneshot::channel();
@@ -110,7 +116,8 @@ impl Accounts {
         }
     }
 
-    /// Reads the retry budgets' accounts with these `ids`, in the same order. A missing account is empty.
+    /// Reads the retry budgets' accounts with these `ids`, in the same order. A missing account is
+    /// empty.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -121,8 +128,8 @@ impl Accounts {
     }
 }
 
-/// Applies the deposits, withdrawals and refunds in `postings` to the retry budget that is serialised in
-/// `text`. Returns what to write, and the result of each posting.
+/// Applies the deposits, withdrawals and refunds in `postings` to the retry budget that is
+/// serialised in `text`. Returns what to write, and the result of each posting.
 fn post_to_account(
     id: &AccountId,
     text: Option<&str>,
@@ -134,7 +141,8 @@ fn post_to_account(
     let mut has_changed = false;
     for WaitingPosting { posting, .. } in postings {
         let posted = account.post(posting, now);
-        // A denied retry token causes no write, unless the same update also credits first executions to the budget.
+        // A denied retry token causes no write, unless the same update also credits first
+        // executions to the budget.
         has_changed |= posted == Posted::Done || posting.firsts > 0;
         results.push(posted);
     }
@@ -143,7 +151,8 @@ fn post_to_account(
     (has_changed.then(|| Text::Put(account.to_string(), kept)), results)
 }
 
-/// Parses a retry budget's account. A damaged account counts as empty, and is accurate again after one window.
+/// Parses a retry budget's account. A damaged account counts as empty, and is accurate again after
+/// one window.
 fn parse(text: Option<&str>) -> Account {
     text.and_then(Account::parse).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! A copy of a gateway's claim (its request to run), kept to apply it again once the retry budget allows that.
+//! A copy of a gateway's claim (its request to run), kept to apply it again once the retry budget
+//! allows that.
 
 use latchkey_core::budget::{AccountId, Budget, Limits, Scope};
 use latchkey_core::key::identity::Identity;
@@ -47,7 +48,8 @@ impl BudgetedClaim {
         self.claim.budget.accounts(&subject.namespace, &subject.rule, &subject.client)
     }
 
-    /// Whether `claimed` grants the key's first execution, and is not the reply to a repeated claim.
+    /// Whether `claimed` grants the key's first execution, and is not the reply to a repeated
+    /// claim.
     pub(super) const fn is_first(&self, claimed: &Claimed) -> bool {
         claimed.attempt == 1 && !claimed.repeated
     }

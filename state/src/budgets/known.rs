@@ -1,8 +1,9 @@
-//! The retry budgets that claims have used. Only gateways know their limits, so servers store them for
-//! operators.
+//! The retry budgets that claims have used. Only gateways know their limits, so servers store them
+//! for operators.
 //!
-//! Writes are best effort, and dropped ones are counted. The budgets are still table rows, unlike other
-//! buffered data, because a server overwrites a budget's limits, and must be able to list all budgets.
+//! Writes are best effort, and dropped ones are counted. The budgets are still table rows, unlike
+//! other buffered data, because a server overwrites a budget's limits, and must be able to list all
+//! budgets.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,8 @@ const CHUNK: usize = 200;
 pub(super) struct KnownBudgets {
     written: Mutex<BTreeMap<AccountId, WrittenLimits>>,
     unwritten: Mutex<BTreeMap<AccountId, Limits>>,
-    /// Counts the uses of retry budgets that were not recorded, because the list of budgets was full.
+    /// Counts the uses of retry budgets that were not recorded, because the list of budgets was
+    /// full.
     pub(super) dropped: DropCounter,
 }
 
@@ -58,7 +60,8 @@ impl KnownBudgets {
         let mut written = self.written.lock();
         let mut unwritten = self.unwritten.lock();
         for (id, limits) in accounts {
-            // Reserve extra room for the budgets of rules: rules are few, but each user of an app can be a client.
+            // Reserve extra room for the budgets of rules: rules are few, but each user of an app
+            // can be a client.
             let capacity = if id.client.is_some() { KNOWN_MAX } else { 2 * KNOWN_MAX };
             match written.get(id) {
                 Some(known) if known.is_current(limits, now) => {}

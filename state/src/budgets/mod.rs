@@ -1,15 +1,17 @@
 //! Enforces retry budgets, which limit how many retries reach the upstream in a window of time.
 //!
-//! A claim under a budget goes to the driver first. If it is a re-execution, the reply is `NeedsRetryToken`. The server
-//! withdraws a retry token from the client's and the rule's accounts, and sends the claim again without its budget. If
-//! that claim is refused, the tokens are returned. First executions need no extra step: they are counted in memory and
-//! flushed to the store periodically.
+//! A claim under a budget goes to the driver first. If it is a re-execution, the reply is
+//! `NeedsRetryToken`. The server withdraws a retry token from the client's and the rule's accounts,
+//! and sends the claim again without its budget. If that claim is refused, the tokens are returned.
+//! First executions need no extra step: they are counted in memory and flushed to the store
+//! periodically.
 //!
 //! * **A rejected retry changes no record.**
-//! * **Never more than the budget** plus any increase, however many servers there are: a withdrawal is a conditional
-//!   write. If a server dies or the store is unreachable, deposits and refunds can get lost. That makes
-//!   budgets smaller, never larger.
-//! * If a batch has several claims for one key, only one takes a retry token, since only one can be granted.
+//! * **Never more than the budget** plus any increase, however many servers there are: a withdrawal
+//!   is a conditional write. If a server dies or the store is unreachable, deposits and refunds can
+//!   get lost. That makes budgets smaller, never larger.
+//! * If a batch has several claims for one key, only one takes a retry token, since only one can be
+//!   granted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,14 +37,16 @@ pub use accounts::Accounts;
 pub use known::KNOWN_MAX;
 pub use raises::{Raise, Raises};
 
-/// How often first executions are credited to the retry budgets in the store. With windows of a few seconds, this delay
-/// can move a deposit into the next time slot.
+/// How often first executions are credited to the retry budgets in the store. With windows of a few
+/// seconds, this delay can move a deposit into the next time slot.
 pub const DEPOSIT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The most deposits to retry budgets in one request to the store. Retries wait while it writes them.
+/// The most deposits to retry budgets in one request to the store. Retries wait while it writes
+/// them.
 const DEPOSITS_AT_ONCE: usize = 100;
 
-/// From this round-trip time on, in µs, withdrawing retry tokens would noticeably delay the rest of the batch.
+/// From this round-trip time on, in µs, withdrawing retry tokens would noticeably delay the rest of
+/// the batch.
 const FAR_ROUND_TRIP_US: u64 = 10_000;
 
 /// Wraps a driver, and lets a re-execution run only if its budgets grant a retry token.
@@ -78,9 +82,9 @@ impl Budgets {
         }
     }
 
-    /// Applies `operations` as [`Driver::apply`] does, within the retry budgets. If the store's latency is high,
-    /// retries get the reply `NeedsRetryToken`, unless the batch has only retries, and each has three round trips left
-    /// before its deadline.
+    /// Applies `operations` as [`Driver::apply`] does, within the retry budgets. If the store's
+    /// latency is high, retries get the reply `NeedsRetryToken`, unless the batch has only retries,
+    /// and each has three round trips left before its deadline.
     ///
     /// # Errors
     /// The errors of [`Driver::apply`].
@@ -126,7 +130,8 @@ impl Budgets {
         &self.accounts
     }
 
-    /// Credits the buffered first executions to the retry budgets in the store. Deposits that fail are lost.
+    /// Credits the buffered first executions to the retry budgets in the store. Deposits that fail
+    /// are lost.
     ///
     /// # Errors
     /// If a write fails.
@@ -164,7 +169,8 @@ impl Budgets {
         self.known.dropped.named("budget_list")
     }
 
-    /// Refreshes the cache of operators' budget increases, and flushes the list of retry budgets in use.
+    /// Refreshes the cache of operators' budget increases, and flushes the list of retry budgets in
+    /// use.
     pub(crate) async fn exchange(&self) -> Result<(), StoreError> {
         self.raises.refresh(&self.driver).await?;
         self.known.flush(&self.driver).await
@@ -186,8 +192,8 @@ impl Budgets {
         self.raises.read(&self.driver).await
     }
 
-    /// Replaces the temporary increase of the retry budgets of `rule`. Each other server applies it two seconds after
-    /// it handles its next retry.
+    /// Replaces the temporary increase of the retry budgets of `rule`. Each other server applies it
+    /// two seconds after it handles its next retry.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -206,7 +212,8 @@ impl Budgets {
         }
     }
 
-    /// Refunds unused retry tokens. If that fails, the retry budget is smaller until its window ends.
+    /// Refunds unused retry tokens. If that fails, the retry budget is smaller until its window
+    /// ends.
     async fn refund(&self, accounts: Vec<(AccountId, Limits)>) {
         if accounts.is_empty() {
             return;

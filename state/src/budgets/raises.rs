@@ -78,7 +78,8 @@ fn table(driver: &Driver) -> Table<Raises> {
     Table::new(driver.side_data(), Collection::Budgets)
 }
 
-/// Joins `namespace` and `rule` with a newline. That is unambiguous, because neither has a control character.
+/// Joins `namespace` and `rule` with a newline. That is unambiguous, because neither has a control
+/// character.
 fn key(namespace: &str, rule: &str) -> String {
     format!("{namespace}\n{rule}")
 }
@@ -90,7 +91,8 @@ impl RaiseCache {
         cached.raises.applied(id, limits, now)
     }
 
-    /// Reloads the budget increases if their cache is stale and a retry has used it since the last read.
+    /// Reloads the budget increases if their cache is stale and a retry has used it since the last
+    /// read.
     pub(super) async fn refresh(&self, driver: &Driver) -> Result<(), StoreError> {
         if self.needs_refresh(driver) {
             self.read(driver).await?;

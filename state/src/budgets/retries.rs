@@ -27,8 +27,8 @@ struct Denial {
 }
 
 impl Budgets {
-    /// Withdraws retry tokens for the claims that need them, sends these claims again, and puts their replies into
-    /// `applied`.
+    /// Withdraws retry tokens for the claims that need them, sends these claims again, and puts
+    /// their replies into `applied`.
     pub(super) async fn grant_retries(&self, retries: Vec<BudgetedClaim>, applied: &mut Applied) {
         // Only one claim of a key can be granted, so only the first takes a retry token.
         let mut first_per_key = BTreeMap::new();
@@ -131,8 +131,9 @@ impl Budgets {
         postings
     }
 
-    /// Sends the claims again: first those with a retry token, then the other claims for the same keys.
-    /// Returns their results in that order, and puts their standings and incidents into `applied`.
+    /// Sends the claims again: first those with a retry token, then the other claims for the same
+    /// keys. Returns their results in that order, and puts their standings and incidents into
+    /// `applied`.
     async fn claim_again(
         &self,
         with_token: &[BudgetedClaim],
@@ -159,7 +160,8 @@ impl Budgets {
         }
 
         for result in &mut results {
-            // Answer "retry later": another claim in the batch took this key's retry token, and did not use it.
+            // Answer "retry later": another claim in the batch took this key's retry token, and did
+            // not use it.
             if matches!(result, Ok(Reply::NeedsRetryToken(_))) {
                 *result = Ok(Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
             }

@@ -1,8 +1,10 @@
-//! Whether the store's clock can be trusted to expire the audit log, and keys with an unknown outcome.
+//! Whether the store's clock can be trusted to expire the audit log, and keys with an unknown
+//! outcome.
 //!
-//! After a [large jump](LARGE_JUMP_US), a server distrusts the clock until it has been [steady](STEADY_US). The
-//! server measures both with its own monotonic clock. It saves the remaining time in the store's stamp, an entry that
-//! servers rewrite every second, so that the distrust (*doubt*) survives a restart.
+//! After a [large jump](LARGE_JUMP_US), a server distrusts the clock until it has been
+//! [steady](STEADY_US). The server measures both with its own monotonic clock. It saves the
+//! remaining time in the store's stamp, an entry that servers rewrite every second, so that the
+//! distrust (*doubt*) survives a restart.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,8 +15,8 @@ use latchkey_core::time::StoreTime;
 #[derive(Debug, Default)]
 pub(crate) struct ClockDoubt(AtomicU64);
 
-/// A reading of the store's and the server's clock. Later readings are compared with it, so that many small clock jumps
-/// count as a large one.
+/// A reading of the store's and the server's clock. Later readings are compared with it, so that
+/// many small clock jumps count as a large one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reference {
     pub(crate) store: StoreTime,
@@ -22,7 +24,8 @@ pub(crate) struct Reference {
 }
 
 impl ClockDoubt {
-    /// Compares a clock `reading` with its shard's `reference` to detect a large jump. Returns the next reference.
+    /// Compares a clock `reading` with its shard's `reference` to detect a large jump. Returns the
+    /// next reference.
     pub(crate) fn compare(&self, reference: Option<Reference>, reading: Reference) -> Reference {
         let Some(reference) = reference else { return reading };
 
@@ -33,7 +36,8 @@ impl ClockDoubt {
             return reading;
         }
 
-        // Replace an old baseline reading: healthy clocks drift apart too, and years of drift are not a jump.
+        // Replace an old baseline reading: healthy clocks drift apart too, and years of drift are
+        // not a jump.
         if elapsed_us > STEADY_US { reading } else { reference }
     }
 
@@ -42,7 +46,8 @@ impl ClockDoubt {
         self.0.fetch_max(local_now.plus(for_us).0, Ordering::SeqCst);
     }
 
-    /// For how much longer the store's clock is distrusted at the server's time `local_now`, in µs. `None` if it is trusted.
+    /// For how much longer the store's clock is distrusted at the server's time `local_now`, in µs.
+    /// `None` if it is trusted.
     pub(crate) fn left_us(&self, local_now: StoreTime) -> Option<u64> {
         let left_us = StoreTime(self.0.load(Ordering::SeqCst)).since(local_now);
         (left_us > 0).then_some(left_us)

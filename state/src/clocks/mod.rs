@@ -1,8 +1,8 @@
 //! What a server knows of the store's clocks, from the answers of the store.
 //!
-//! A gateway that cannot reach the store loses its leases although it is alive. So a server that had no
-//! answer for a while, or has just started, treats every lease as live for one whole lease. It does the
-//! same after the store's clock has jumped by more than [`SILENCE_US`].
+//! A gateway that cannot reach the store loses its leases although it is alive. So a server that
+//! had no answer for a while, or has just started, treats every lease as live for one whole lease.
+//! It does the same after the store's clock has jumped by more than [`SILENCE_US`].
 
 pub(crate) mod doubt;
 
@@ -16,8 +16,8 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::{Name, StoreClock};
 use doubt::{ClockDoubt, Reference};
 
-/// A gap between two responses of the store counts as an outage if it is longer than this, in µs. The shortest
-/// lease is more than twice as long, so an unnoticed outage cannot end a lease.
+/// A gap between two responses of the store counts as an outage if it is longer than this, in µs.
+/// The shortest lease is more than twice as long, so an unnoticed outage cannot end a lease.
 pub const SILENCE_US: u64 = 2 * SECOND_US;
 
 /// The store's time, and the end of its last outage.
@@ -46,7 +46,8 @@ pub(crate) struct Clocks {
 #[derive(Clone, Copy, Debug, Default)]
 struct Shard {
     last: Moment,
-    /// When the server last read the store's clock, by the server's own clock. `None` before the first reading.
+    /// When the server last read the store's clock, by the server's own clock. `None` before the
+    /// first reading.
     last_read_at: Option<StoreTime>,
     has_jumped: bool,
     reference: Option<Reference>,
@@ -80,7 +81,8 @@ impl Clocks {
         let shard = &mut shards[name.shard()];
         let jump_us = shard.record_reading(now, local_now);
 
-        // Under the lock, so that no caller sees a jumped time before the clock is marked as distrusted.
+        // Under the lock, so that no caller sees a jumped time before the clock is marked as
+        // distrusted.
         let reading = Reference { store: now, local: local_now };
         shard.reference = Some(self.doubt.compare(shard.reference, reading));
         let moment = self.with_doubt(Moment { now, ..shard.last }, local_now);
@@ -99,7 +101,8 @@ impl Clocks {
         moment
     }
 
-    /// The shard of `name` answers reads, but gateways cannot renew their leases in it. That is an outage too.
+    /// The shard of `name` answers reads, but gateways cannot renew their leases in it. That is an
+    /// outage too.
     pub(crate) fn note_failing_writes(&self, name: &Name) {
         let local_now = self.local.now();
         let mut shards = self.shards.lock();
@@ -139,7 +142,8 @@ impl Clocks {
 // === impl Shard ===
 
 impl Shard {
-    /// Records a reading `now` of the store's clock, and returns by how many µs that clock has jumped, if it has.
+    /// Records a reading `now` of the store's clock, and returns by how many µs that clock has
+    /// jumped, if it has.
     fn record_reading(&mut self, now: StoreTime, local_now: StoreTime) -> Option<i64> {
         let expected = self.estimate(local_now).now;
         let offset_us = now.0 as i64 - expected.0 as i64;

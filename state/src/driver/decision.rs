@@ -1,4 +1,5 @@
-//! Lets `core` compute one key's new record and replies from a batch's operations on it. Nothing here asks the store.
+//! Lets `core` compute one key's new record and replies from a batch's operations on it. Nothing
+//! here asks the store.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
@@ -23,8 +24,9 @@ pub(super) struct BatchOperation {
     /// The index of the operation in the batch, and of its result.
     pub(super) index: usize,
     pub(super) operation: Operation,
-    /// If the key's storage names point to each other in a cycle, the claim ignores the pointer to this name: see
-    /// [`Env::void_mark`]. Only for a key with storage names from an earlier configuration.
+    /// If the key's storage names point to each other in a cycle, the claim ignores the pointer to
+    /// this name: see [`Env::void_mark`]. Only for a key with storage names from an earlier
+    /// configuration.
     pub(super) void_mark: Option<Identity>,
 }
 
@@ -41,7 +43,8 @@ impl BatchOperation {
         }
     }
 
-    /// Whether the operation has missed its deadline. Only the clock in an answer of the store decides that.
+    /// Whether the operation has missed its deadline. Only the clock in an answer of the store
+    /// decides that.
     pub(super) fn is_void(&self, store_time: Option<StoreTime>) -> bool {
         match (store_time, self.void_after()) {
             (Some(now), Some(void_after)) => now > void_after,
@@ -50,7 +53,8 @@ impl BatchOperation {
     }
 }
 
-/// The state machine's input for one key: a batch's operations on that key, and context such as the time.
+/// The state machine's input for one key: a batch's operations on that key, and context such as the
+/// time.
 pub(super) struct DecisionInput<'a> {
     pub(super) name: Name,
     pub(super) operations: &'a [BatchOperation],
@@ -59,8 +63,8 @@ pub(super) struct DecisionInput<'a> {
     pub(super) store_time: Option<StoreTime>,
 }
 
-/// The state machine's result for the operations on one key. It is valid only once the store has written or
-/// confirmed the record.
+/// The state machine's result for the operations on one key. It is valid only once the store has
+/// written or confirmed the record.
 pub(super) struct Decision {
     /// The record after all operations. `None` if the key has none.
     pub(super) record: Option<Record>,
@@ -68,15 +72,16 @@ pub(super) struct Decision {
     pub(super) counts: Counts,
     /// One reply for each operation.
     pub(super) replies: Vec<Reply>,
-    /// For each rejected or replayed operation: where its key stands, such as running, succeeded or declined.
+    /// For each rejected or replayed operation: where its key stands, such as running, succeeded or
+    /// declined.
     pub(super) standings: Vec<Option<KeyStanding>>,
     pub(super) incidents: Vec<Incident>,
     pub(super) updates: SideUpdates,
 }
 
 impl DecisionInput<'_> {
-    /// Applies the operations one after the other. For their key, the store has `record`, or `placeholder`, which points
-    /// to a record stored elsewhere, or neither.
+    /// Applies the operations one after the other. For their key, the store has `record`, or
+    /// `placeholder`, which points to a record stored elsewhere, or neither.
     pub(super) fn decide(
         &self,
         record: Option<Record>,
@@ -110,33 +115,36 @@ impl DecisionInput<'_> {
         let Decision { record: Some(record), has_changed, replies, updates, .. } = decision else {
             return;
         };
-        // Skip a `one_at_a_time` session: it has no label, and is gone before anybody searches for it.
+        // Skip a `one_at_a_time` session: it has no label, and is gone before anybody searches for
+        // it.
         if record.subject.is_session {
             return;
         }
 
-        // A lease renewal does not update the label's list of keys. A repeated claim or outcome report does,
-        // even if the record is unchanged: the original may have failed to update that list.
+        // A lease renewal does not update the label's list of keys. A repeated claim or outcome
+        // report does, even if the record is unchanged: the original may have failed to update that
+        // list.
         let has_progressed = *has_changed && progress_before != Some(Progress::of(record));
         if has_progressed || grants_claim(replies) || replies.contains(&Reply::Reported) {
             updates.label = LabelNote::of(self.name, record);
         }
 
-        // Index an order when another key tries to pay it: operators search by any of its keys, and the previous
-        // key may have ended without a result.
+        // Index an order when another key tries to pay it: operators search by any of its keys, and
+        // the previous key may have ended without a result.
         let follows_other_try = begins_attempt(replies) && record.tries().count() > 1;
         if *has_changed && (!record.unresolved() || follows_other_try) {
             updates.completed = Some(self.search_terms(record, stored_key));
         }
 
-        // Add a replayed key to the search index if it has no `trail` field: versions without the index did
-        // not write that field either. Always index an order: if a crash lost its index entry, its service
-        // could never find it to allow another payment.
+        // Add a replayed key to the search index if it has no `trail` field: versions without the
+        // index did not write that field either. Always index an order: if a crash lost its index
+        // entry, its service could never find it to allow another payment.
         if replies.iter().any(is_replay) {
             updates.replayed = if record.trail.is_none() || record.is_order() {
                 Some(self.search_terms(record, stored_key))
             } else {
-                // Index a stored error by rule and status: an older server or a crash may have left that out.
+                // Index a stored error by rule and status: an older server or a crash may have left
+                // that out.
                 SearchTerms::of_stored_error(self.name, record)
             };
         }
@@ -146,7 +154,8 @@ impl DecisionInput<'_> {
         SearchTerms::of(self.name, record, self.clients_key(stored_key))
     }
 
-    /// The key as the client has sent it. Empty if neither the stored record nor an operation has it.
+    /// The key as the client has sent it. Empty if neither the stored record nor an operation has
+    /// it.
     fn clients_key<'k>(&'k self, stored_key: Option<&'k str>) -> &'k str {
         if let Some(key) = stored_key
             && !key.is_empty()
@@ -191,7 +200,8 @@ impl Decision {
         let entry_before = record.as_ref().and_then(|record| Entry::before(event, record, env));
 
         let step = match placeholder {
-            // The key holds a forwarding pointer only until the first change, which replaces it with a record.
+            // The key holds a forwarding pointer only until the first change, which replaces it
+            // with a record.
             Some(placeholder) if !self.has_changed => {
                 transition::apply_to_placeholder(placeholder, event, env)
             }
@@ -237,7 +247,8 @@ pub(super) fn grants_claim(replies: &[Reply]) -> bool {
     replies.iter().any(|reply| matches!(reply, Reply::Claimed(_)))
 }
 
-/// Whether one of `replies` grants a new attempt, instead of repeating an earlier grant for a resent claim.
+/// Whether one of `replies` grants a new attempt, instead of repeating an earlier grant for a
+/// resent claim.
 pub(super) fn begins_attempt(replies: &[Reply]) -> bool {
     replies.iter().any(|reply| matches!(reply, Reply::Claimed(claimed) if !claimed.repeated))
 }

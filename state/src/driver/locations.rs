@@ -1,15 +1,16 @@
 //! Finds the storage name under which a claim may run, if its key has several.
 //!
-//! After a change of the configuration, the key `order-1` has the name `new`, and the previous name `old`.
-//! Gateways with the old configuration only know `old`. So a claim first tries to write a pointer under `old`
-//! that leads to `new`:
+//! After a change of the configuration, the key `order-1` has the name `new`, and the previous name
+//! `old`. Gateways with the old configuration only know `old`. So a claim first tries to write a
+//! pointer under `old` that leads to `new`:
 //!
-//! * If `old` is free, it gets the pointer, and the claim runs under `new`. An old gateway finds it, and
-//!   does not run the request again.
+//! * If `old` is free, it gets the pointer, and the claim runs under `new`. An old gateway finds
+//!   it, and does not run the request again.
 //! * If `old` has a record, it keeps the record, and the gateway is told to claim `old` instead.
 //!
-//! [`latchkey_core::transition::names`] decides both cases, and this file does the I/O. The same request to the store
-//! also serves [`order::names`], which points an idempotency key to the order that it claims.
+//! [`latchkey_core::transition::names`] decides both cases, and this file does the I/O. The same
+//! request to the store also serves [`order::names`], which points an idempotency key to the order
+//! that it claims.
 
 use std::collections::BTreeMap;
 
@@ -30,24 +31,29 @@ use super::placeholders::{KeyUpdate, ReadValue};
 use crate::tables::side_data::busy;
 use crate::{Name, StoreError};
 
-/// For each claim of a batch whose key has several storage names: the storage name that the claim must use.
+/// For each claim of a batch whose key has several storage names: the storage name that the claim
+/// must use.
 #[derive(Default)]
 pub(super) struct Locations {
-    /// Whether each claim proceeds or is answered at once, by its index in the batch. Only for claims whose key has
-    /// several storage names.
+    /// Whether each claim proceeds or is answered at once, by its index in the batch. Only for
+    /// claims whose key has several storage names.
     pub(super) next_steps: BTreeMap<usize, Result<NextStep, StoreError>>,
-    /// The earliest time that the store reported. `None` if the store was not called, or did not respond.
+    /// The earliest time that the store reported. `None` if the store was not called, or did not
+    /// respond.
     pub(super) store_time: Option<StoreTime>,
-    /// The stored values that were read while locating the claims' records. The batch need not read them again.
+    /// The stored values that were read while locating the claims' records. The batch need not read
+    /// them again.
     pub(super) values: BTreeMap<Identity, ReadValue>,
 }
 
 /// Whether a claim proceeds or is answered at once, if its key has several storage names.
 pub(super) enum NextStep {
-    /// The claim proceeds under the storage name that the gateway sent. It ignores a pointer to `void_mark`, to
-    /// break a cycle: see [`Env::void_mark`](latchkey_core::transition::Env::void_mark).
+    /// The claim proceeds under the storage name that the gateway sent. It ignores a pointer to
+    /// `void_mark`, to break a cycle: see
+    /// [`Env::void_mark`](latchkey_core::transition::Env::void_mark).
     Proceed { void_mark: Option<Identity> },
-    /// The claim is not applied. The gateway gets this reply, and perhaps whether the key's request took effect.
+    /// The claim is not applied. The gateway gets this reply, and perhaps whether the key's request
+    /// took effect.
     Reply { reply: Box<Reply>, standing: Option<KeyStanding> },
 }
 
@@ -57,8 +63,8 @@ impl NextStep {
     }
 }
 
-/// A claim that must be looked up under several storage names, because the configuration has changed, or
-/// because it has both an order and a key.
+/// A claim that must be looked up under several storage names, because the configuration has
+/// changed, or because it has both an order and a key.
 #[derive(Clone, Copy)]
 struct RenamedClaim<'a> {
     index: usize,
@@ -67,22 +73,25 @@ struct RenamedClaim<'a> {
     claim: &'a Claim,
 }
 
-/// The role that one of a key's storage names has in a claim. It decides whether a pointer is written there.
+/// The role that one of a key's storage names has in a claim. It decides whether a pointer is
+/// written there.
 enum NameUse<'a> {
     /// The storage name under which the gateway asks to claim the key. It is only read.
     Own,
-    /// The key's storage name under an earlier configuration, in `namespace`. A pointer to the storage name being
-    /// claimed is written there.
+    /// The key's storage name under an earlier configuration, in `namespace`. A pointer to the
+    /// storage name being claimed is written there.
     Previous { renamed: RenamedClaim<'a>, namespace: &'a str },
-    /// A storage name of the idempotency key in `namespace`. A pointer to the claim's order is written there.
+    /// A storage name of the idempotency key in `namespace`. A pointer to the claim's order is
+    /// written there.
     KeyOfOrder { claim: &'a Claim, namespace: &'a str },
 }
 
 type KeyUpdates = BTreeMap<Identity, Result<KeyUpdate, StoreError>>;
 
 impl Driver {
-    /// Finds the storage name under which each claim in `operations` must run, and writes forwarding pointers
-    /// under its key's other storage names. Does not call the store if no key has other names.
+    /// Finds the storage name under which each claim in `operations` must run, and writes
+    /// forwarding pointers under its key's other storage names. Does not call the store if no key
+    /// has other names.
     pub(super) async fn find_locations(&self, operations: &[Operation]) -> Locations {
         let claims = renamed_claims(operations);
         if claims.is_empty() {
@@ -115,7 +124,8 @@ impl Driver {
         Locations { next_steps, store_time, values }
     }
 
-    /// The forwarding pointer to write under a storage name that holds `stored`. `None` writes nothing.
+    /// The forwarding pointer to write under a storage name that holds `stored`. `None` writes
+    /// nothing.
     fn placeholder_for(
         &self,
         name_use: &NameUse<'_>,
@@ -163,7 +173,8 @@ impl Driver {
         }
     }
 
-    /// Lets `core` choose which of its key's storage names `claim` must use, by what the store has under each one.
+    /// Lets `core` choose which of its key's storage names `claim` must use, by what the store has
+    /// under each one.
     async fn next_step(&self, claim: &Claim, updates: &KeyUpdates) -> Result<NextStep, StoreError> {
         let mut records = Vec::new();
         let mut keys = Vec::new();
@@ -207,7 +218,8 @@ impl Driver {
         Ok(NameInStore { name, stored })
     }
 
-    /// `None` if `stored` has expired, or is a placeholder that observe mode wrote for another namespace.
+    /// `None` if `stored` has expired, or is a placeholder that observe mode wrote for another
+    /// namespace.
     fn unless_expired<'s>(
         &self,
         stored: Option<&'s Stored>,
@@ -233,8 +245,8 @@ fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
     claims
 }
 
-/// All storage names that `claims` must look up. If a name is current for one claim, and from an earlier
-/// configuration for another, it counts as `NameUse::Previous`.
+/// All storage names that `claims` must look up. If a name is current for one claim, and from an
+/// earlier configuration for another, it counts as `NameUse::Previous`.
 fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> {
     let mut names = BTreeMap::new();
     for renamed in claims {
@@ -242,8 +254,8 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
 
         for previous in &renamed.claim.previous {
             let name_use = NameUse::Previous { renamed: *renamed, namespace: &previous.namespace };
-            // Never write a pointer to itself. An order's previous and current storage names are equal if only
-            // the idempotency key differs.
+            // Never write a pointer to itself. An order's previous and current storage names are
+            // equal if only the idempotency key differs.
             if Identity::of(previous) != renamed.own_name {
                 names.insert(Identity::of(previous), name_use);
             }
@@ -252,7 +264,8 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
         let claim = renamed.claim;
         for subject in claim.subjects().filter(|subject| subject.order.is_some()) {
             if let Some(key) = Identity::of_key(subject) {
-                // If a batch uses one key for two orders, the key points to the first claim's order.
+                // If a batch uses one key for two orders, the key points to the first claim's
+                // order.
                 let name_use = NameUse::KeyOfOrder { claim, namespace: &subject.namespace };
                 let known = names.entry(key).or_insert(NameUse::Own);
                 if matches!(known, NameUse::Own) {
@@ -264,8 +277,8 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
     names
 }
 
-/// Fills in `results` for the claims whose record is under another storage name, or whose lookup failed.
-/// Returns the other operations.
+/// Fills in `results` for the claims whose record is under another storage name, or whose lookup
+/// failed. Returns the other operations.
 pub(super) fn redirect_claims(
     operations: Vec<Operation>,
     locations: &Locations,

@@ -1,7 +1,9 @@
-//! Finds lost writes that are newer than the *stamp*, the time that servers regularly store to detect a loss of data.
+//! Finds lost writes that are newer than the *stamp*, the time that servers regularly store to
+//! detect a loss of data.
 //!
-//! The stamp is written at 10:00:00. The key `order-1` is claimed half a second later, and then the store
-//! fails over to a replica that has the stamp, but not the claim. Only the missing record shows that loss.
+//! The stamp is written at 10:00:00. The key `order-1` is claimed half a second later, and then the
+//! store fails over to a replica that has the stamp, but not the claim. Only the missing record
+//! shows that loss.
 
 use latchkey_core::data_loss::Trace;
 use latchkey_core::time::StoreTime;
@@ -19,8 +21,8 @@ struct PendingCheck {
 }
 
 impl Driver {
-    /// For each of `parts` of the store: the time of a lost write that is newer than the part's stamp, if there is one.
-    /// Checks the latest `writes_max` writes of each part.
+    /// For each of `parts` of the store: the time of a lost write that is newer than the part's
+    /// stamp, if there is one. Checks the latest `writes_max` writes of each part.
     pub(super) async fn lost_writes(
         &self,
         parts: &[usize],
@@ -33,8 +35,8 @@ impl Driver {
             }
         }
 
-        // One request to the store must not name a key twice. Keep a key's first execution, since a later one can hide
-        // its loss, and prefer that execution's outcome to its claim.
+        // One request to the store must not name a key twice. Keep a key's first execution, since a
+        // later one can hide its loss, and prefer that execution's outcome to its claim.
         pending
             .sort_by_key(|PendingCheck { write, .. }| (write.name, write.fence, !write.is_final));
         pending.dedup_by_key(|pending| pending.write.name);

@@ -2,15 +2,16 @@
 //!
 //! For each operation the driver takes the record that it expects, asks
 //! [`latchkey_core::transition::apply`], and swaps the record in the store for the result. If the
-//! store has a different record, the driver decides again with it. The exhaustive model in the core's tests
-//! shows what goes wrong without each of these rules:
+//! store has a different record, the driver decides again with it. The exhaustive model in the
+//! core's tests shows what goes wrong without each of these rules:
 //!
 //! * Replies follow [`latchkey_core::transition::swap`].
 //! * Records are cached only for the execution that owns them, or if they have no lease (`owned`).
 //! * Only the store's clock decides that an operation has missed its deadline.
-//! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps ([`crate::clocks`]).
-//! * Every write expires [`WRITE_LIVES_US`](latchkey_core::network::WRITE_LIVES_US) after the time by which
-//!   it was decided.
+//! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps
+//!   ([`crate::clocks`]).
+//! * Every write expires [`WRITE_LIVES_US`](latchkey_core::network::WRITE_LIVES_US) after the time
+//!   by which it was decided.
 //!
 //! | files | job |
 //! |---|---|
@@ -64,7 +65,8 @@ use stamps::Stamps;
 /// How often servers call [`Driver::ping`].
 pub const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Keeps a store's records, and watches its clocks and data losses. Tells its [`Bookkeeping`] what happens to records.
+/// Keeps a store's records, and watches its clocks and data losses. Tells its [`Bookkeeping`] what
+/// happens to records.
 #[derive(Debug)]
 pub struct Driver {
     store: Arc<dyn Store>,
@@ -80,7 +82,8 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// A driver of `store`, which measures time by `clock`. Call [`Self::ping`] before anything else.
+    /// A driver of `store`, which measures time by `clock`. Call [`Self::ping`] before anything
+    /// else.
     #[must_use]
     pub fn new(store: Arc<dyn Store>, clock: StoreClock) -> Self {
         let clocks = Arc::new(Clocks::new(clock));
@@ -105,8 +108,9 @@ impl Driver {
         Self { without: safeguard, ..self }
     }
 
-    /// Reads the clock of every part of the store. After [`SILENCE_US`](crate::clocks::SILENCE_US) without an answer, a
-    /// server treats all leases as live for a while, so it must ping more often than that.
+    /// Reads the clock of every part of the store. After [`SILENCE_US`](crate::clocks::SILENCE_US)
+    /// without an answer, a server treats all leases as live for a while, so it must ping more
+    /// often than that.
     ///
     /// # Errors
     /// If no part of the store answers.
@@ -133,8 +137,9 @@ impl Driver {
         Ok(earliest)
     }
 
-    /// A ping is normally a read. But a Postgres that waits for its standby still answers reads. So while the regular
-    /// writes of the stamp fail, a ping takes the write path, and fails like a write.
+    /// A ping is normally a read. But a Postgres that waits for its standby still answers reads. So
+    /// while the regular writes of the stamp fail, a ping takes the write path, and fails like a
+    /// write.
     fn ping_request(&self, mut name: Name) -> Write {
         if !self.stamps.is_failing() {
             return Write::read(name, None);
@@ -162,7 +167,8 @@ impl Driver {
         name.shard() % self.store.parts()
     }
 
-    /// Sends compare-and-swap `writes` of records to the store. Skips the round trip if there are none.
+    /// Sends compare-and-swap `writes` of records to the store. Skips the round trip if there are
+    /// none.
     async fn swap_records(&self, writes: Vec<Write>) -> Vec<Result<SwapResult, StoreError>> {
         if writes.is_empty() {
             return Vec::new();
@@ -193,13 +199,15 @@ impl Driver {
         self.clocks.latest()
     }
 
-    /// How often the store's clock has jumped by more than [`SILENCE_US`](crate::clocks::SILENCE_US).
+    /// How often the store's clock has jumped by more than
+    /// [`SILENCE_US`](crate::clocks::SILENCE_US).
     #[must_use]
     pub fn clock_jumps(&self) -> u64 {
         self.clocks.jumps()
     }
 
-    /// The store's event counters, such as suspected duplicates and lease takeovers, over all servers and restarts.
+    /// The store's event counters, such as suspected duplicates and lease takeovers, over all
+    /// servers and restarts.
     ///
     /// # Errors
     /// If the store cannot be reached.

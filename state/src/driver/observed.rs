@@ -30,8 +30,8 @@ pub(crate) struct AddedRuns {
     pub(crate) payments_before: usize,
 }
 
-/// One key's observe mode requests that are not stored yet. `news` has the responses that enforce mode would
-/// have given, if these are known without the key's record.
+/// One key's observe mode requests that are not stored yet. `news` has the responses that enforce
+/// mode would have given, if these are known without the key's record.
 #[derive(Default)]
 struct Pending {
     runs: Vec<ObservedRun>,
@@ -39,8 +39,8 @@ struct Pending {
 }
 
 impl Driver {
-    /// Stores requests that ran in observe mode. Each comes with the digest under which its gateway would have
-    /// claimed the key.
+    /// Stores requests that ran in observe mode. Each comes with the digest under which its gateway
+    /// would have claimed the key.
     pub(crate) async fn observe(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
@@ -48,7 +48,8 @@ impl Driver {
         let pending = self.group_by_location(runs).await;
         let names = pending.iter().map(|(name, pending)| (*name, (*name, &pending.runs))).collect();
 
-        // Records can change concurrently, so keep only the decision whose compare-and-swap succeeds.
+        // Records can change concurrently, so keep only the decision whose compare-and-swap
+        // succeeds.
         let mut decided = BTreeMap::new();
         let writing = self.update_keys(&names, |(name, runs), stored, now| {
             let added = self.add_runs(stored, runs, now);
@@ -70,7 +71,8 @@ impl Driver {
         decided
     }
 
-    /// Up to 0.5.0, observe mode stored placeholders instead of records. Converts them for the keys in `subjects`.
+    /// Up to 0.5.0, observe mode stored placeholders instead of records. Converts them for the keys
+    /// in `subjects`.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -96,8 +98,9 @@ impl Driver {
         Ok(existing)
     }
 
-    /// Groups the observe mode requests in `runs` by the storage name that enforce mode would claim. If a claim
-    /// would be redirected to another storage name, uses that name if the server can compute it.
+    /// Groups the observe mode requests in `runs` by the storage name that enforce mode would
+    /// claim. If a claim would be redirected to another storage name, uses that name if the server
+    /// can compute it.
     async fn group_by_location(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
@@ -113,7 +116,8 @@ impl Driver {
                 if let Some(location) = location_after(&reply, &run.claim.subject, &previous) {
                     name = Identity::of(&location);
                     run.claim.subject = location;
-                    // Drop the response: its encryption is bound to the storage name that was just replaced.
+                    // Drop the response: its encryption is bound to the storage name that was just
+                    // replaced.
                     if let Ok(outcome) = &mut run.result {
                         outcome.text.clear();
                     }
@@ -128,7 +132,8 @@ impl Driver {
 
             let pending = pending.entry(name).or_default();
             pending.news.extend(news);
-            // If enforce mode would have rejected this observed request, store it only if it may have had an effect.
+            // If enforce mode would have rejected this observed request, store it only if it may
+            // have had an effect.
             if !run.is_rejected || run.fate().may_have_acted() {
                 pending.runs.push(run);
             }
@@ -140,7 +145,8 @@ impl Driver {
         pending
     }
 
-    /// Applies the observe mode requests in `runs` to `stored`, the entry that is stored for their key.
+    /// Applies the observe mode requests in `runs` to `stored`, the entry that is stored for their
+    /// key.
     fn add_runs(&self, stored: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> AddedRuns {
         let Some(ObservedRun { claim, began_at, .. }) = runs.first() else {
             return AddedRuns::default();
@@ -151,7 +157,8 @@ impl Driver {
             None => None,
             Some(Stored::Mark(placeholder)) if now > placeholder.until => None,
             Some(Stored::Record(record)) if record.has_expired(now, env.is_clock_in_doubt) => None,
-            // An older filter sends only the key's digest, and must not change another namespace's record.
+            // An older filter sends only the key's digest, and must not change another namespace's
+            // record.
             Some(Stored::Record(record))
                 if record.subject.namespace == claim.subject.namespace
                     && record.is_order() == claim.subject.order.is_some() =>
@@ -175,8 +182,8 @@ impl Driver {
         AddedRuns { news, record, payments_before }
     }
 
-    /// Updates the search index and the label's list of keys for the written record. Also indexes the keys and ids
-    /// of `requests`.
+    /// Updates the search index and the label's list of keys for the written record. Also indexes
+    /// the keys and ids of `requests`.
     fn update_bookkeeping<'s>(
         &self,
         Identity(name): Identity,
@@ -206,16 +213,17 @@ fn claim_of(identity: Identity, run: &ObservedRun) -> Operation {
     Operation { identity, event: Event::Filter { void_after: run.ended_at, event } }
 }
 
-/// The storage name under which a gateway would claim again after `reply`. `None` for another rule's order,
-/// because only a gateway can tell whether the request belongs to it. Also `None` if the key has a record from
-/// before its rule had `once_per`, because the request must still be added to the order's record.
+/// The storage name under which a gateway would claim again after `reply`. `None` for another
+/// rule's order, because only a gateway can tell whether the request belongs to it. Also `None` if
+/// the key has a record from before its rule had `once_per`, because the request must still be
+/// added to the order's record.
 fn location_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<Subject> {
     let Reply::ClaimAgain(detour) = reply else { return None };
     match detour {
         Detour::Name(index) if own.order.is_none() => previous.get(*index).cloned(),
         Detour::OrderName { index, rule, .. } if *rule == own.rule => previous.get(*index).cloned(),
-        // The order's storage name is derived from the client. If the claim's credentials are masked,
-        // the server has only their digests, and cannot compute that name.
+        // The order's storage name is derived from the client. If the claim's credentials are
+        // masked, the server has only their digests, and cannot compute that name.
         Detour::Order(order @ Some(_)) if own.mask.is_none() => {
             Some(Subject { order: *order, ..own.clone() })
         }

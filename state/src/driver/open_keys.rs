@@ -1,5 +1,5 @@
-//! Scans the keys without a final result. Keys that wait for a retry have their own read limits, so they never
-//! crowd a stuck key out of the scan.
+//! Scans the keys without a final result. Keys that wait for a retry have their own read limits, so
+//! they never crowd a stuck key out of the scan.
 
 use std::collections::HashSet;
 
@@ -18,13 +18,16 @@ const PAGE_SIZE: usize = 1_000;
 pub struct ReadLimits {
     /// The most stuck or running keys that a scan reads.
     pub stuck_or_running: usize,
-    /// The scan's limit for keys that wait for a retry, and may have had an effect ([`Waiting::Unconfirmed`]).
+    /// The scan's limit for keys that wait for a retry, and may have had an effect
+    /// ([`Waiting::Unconfirmed`]).
     pub unconfirmed: usize,
-    /// The scan's limit for keys that wait for a retry, and had no effect ([`Waiting::WithoutEffect`]).
+    /// The scan's limit for keys that wait for a retry, and had no effect
+    /// ([`Waiting::WithoutEffect`]).
     pub without_effect: usize,
 }
 
-/// A paged scan of the records without a final result. Keys that change during the scan may be missing.
+/// A paged scan of the records without a final result. Keys that change during the scan may be
+/// missing.
 #[derive(Debug)]
 pub struct OpenRecords<'a> {
     driver: &'a Driver,
@@ -32,15 +35,16 @@ pub struct OpenRecords<'a> {
     remaining: ReadLimits,
     source: Source,
     after: Option<Name>,
-    /// The keys that wait for a retry, and were found in the list of open records. The separate index of such keys
-    /// may return them again.
+    /// The keys that wait for a retry, and were found in the list of open records. The separate
+    /// index of such keys may return them again.
     listed_waiting: HashSet<Identity>,
     lacks_stuck_keys: bool,
     lacks_waiting_keys: bool,
 }
 
-/// Where the next page of unfinished keys comes from. The list of open records is read before the index of keys
-/// that wait for a retry, so a key that moves from the list to the index meanwhile is still found.
+/// Where the next page of unfinished keys comes from. The list of open records is read before the
+/// index of keys that wait for a retry, so a key that moves from the list to the index meanwhile is
+/// still found.
 #[derive(Clone, Copy, Debug)]
 enum Source {
     Listed,
@@ -52,8 +56,8 @@ impl ReadLimits {
     /// Limits for a scan that reads only stuck and running keys.
     pub const STUCK: Self = Self { stuck_or_running: 250_000, unconfirmed: 0, without_effect: 0 };
 
-    /// Limits for reading stuck and running keys, and keys that wait for a retry: up to `each` that may have had
-    /// an effect, and up to `each` that had none.
+    /// Limits for reading stuck and running keys, and keys that wait for a retry: up to `each` that
+    /// may have had an effect, and up to `each` that had none.
     #[must_use]
     pub const fn with_waiting(each: usize) -> Self {
         Self { unconfirmed: each, without_effect: each, ..Self::STUCK }

@@ -1,5 +1,5 @@
-//! A cache of the records that were claimed through this server, so that renewals and outcomes need no read first. It
-//! also holds the records of retries that wait for a retry token.
+//! A cache of the records that were claimed through this server, so that renewals and outcomes need
+//! no read first. It also holds the records of retries that wait for a retry token.
 
 use std::collections::HashMap;
 
@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use crate::Name;
 use crate::formats::records::VersionedRecord;
 
-/// How many records each of the cache's two generations holds. A busy gateway has a few thousand executions.
+/// How many records each of the cache's two generations holds. A busy gateway has a few thousand
+/// executions.
 const GENERATION_MAX: usize = 8_192;
 
 #[derive(Debug, Default)]

@@ -1,5 +1,5 @@
-//! Writes to a key that no claim or outcome makes itself: forwarding pointers to another storage name, and
-//! the records of requests in observe mode.
+//! Writes to a key that no claim or outcome makes itself: forwarding pointers to another storage
+//! name, and the records of requests in observe mode.
 
 use std::collections::BTreeMap;
 
@@ -19,15 +19,18 @@ use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };
 
-/// A key's previous value in the store, and the record or pointer that this server has written in its place.
+/// A key's previous value in the store, and the record or pointer that this server has written in
+/// its place.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyUpdate {
     pub(crate) before: Option<Stored>,
-    /// The record or pointer that was written for the key. `None` if the key's stored value is unchanged.
+    /// The record or pointer that was written for the key. `None` if the key's stored value is
+    /// unchanged.
     pub(super) written: Option<Replacement>,
     /// The time that the store reported in its response.
     pub(super) now: StoreTime,
-    /// The version of the key's previous value, and when the store returned it. `None` if the key had no value.
+    /// The version of the key's previous value, and when the store returned it. `None` if the key
+    /// had no value.
     reading: Option<Reading>,
 }
 
@@ -53,7 +56,8 @@ pub(super) struct Replacement {
 }
 
 impl KeyUpdate {
-    /// The key's value as read from the store. `None` if the key had no value, or this server has replaced it.
+    /// The key's value as read from the store. `None` if the key had no value, or this server has
+    /// replaced it.
     pub(super) fn into_unchanged(self) -> Option<ReadValue> {
         if self.written.is_some() {
             return None;
@@ -74,7 +78,8 @@ impl KeyUpdate {
 /// A key's stored value, either assumed or read from the store.
 struct Snapshot {
     identity: Identity,
-    /// The stored value's version, and when it was read. Like `stored`, `None` if the key is not in the store.
+    /// The stored value's version, and when it was read. Like `stored`, `None` if the key is not in
+    /// the store.
     reading: Option<Reading>,
     stored: Option<Stored>,
     now: StoreTime,
@@ -91,11 +96,13 @@ struct PlannedUpdate {
     identity: Identity,
     /// The result to return if the compare-and-swap succeeds.
     update: KeyUpdate,
-    /// What the audit log needs about the replaced record, if that record has expired with an unknown outcome.
+    /// What the audit log needs about the replaced record, if that record has expired with an
+    /// unknown outcome.
     replaced_expiry: Option<Expiry>,
 }
 
-/// The result of one compare-and-swap round: finished, or to be retried with the value that the store returned.
+/// The result of one compare-and-swap round: finished, or to be retried with the value that the
+/// store returned.
 #[expect(clippy::large_enum_variant, reason = "it is matched at once, and never kept")]
 enum RoundResult {
     Finished(KeyUpdate),
@@ -103,8 +110,9 @@ enum RoundResult {
 }
 
 impl Driver {
-    /// Runs a compare-and-swap loop for each key in `names`. `decide` gets the key's `T`, its stored value and the
-    /// time, and returns the value to write, if any. A new or unchanged key takes one round trip.
+    /// Runs a compare-and-swap loop for each key in `names`. `decide` gets the key's `T`, its
+    /// stored value and the time, and returns the value to write, if any. A new or unchanged key
+    /// takes one round trip.
     pub(crate) async fn update_keys<T: Sync>(
         &self,
         names: &BTreeMap<Identity, T>,
@@ -155,7 +163,8 @@ impl Driver {
                 let has_value = snapshot.reading.is_some();
                 let (planned, write) = plan(snapshot);
                 if has_value && planned.update.written.is_none() {
-                    // Nothing to write, and the key's value was just read, so skip the next compare-and-swap.
+                    // Nothing to write, and the key's value was just read, so skip the next
+                    // compare-and-swap.
                     results.insert(identity, Ok(planned.update));
                 } else {
                     next_round.push((planned, write));
@@ -169,7 +178,8 @@ impl Driver {
         results
     }
 
-    /// The write that replaces the stored value `snapshot` with `new_value`. With `None`, it only compares versions.
+    /// The write that replaces the stored value `snapshot` with `new_value`. With `None`, it only
+    /// compares versions.
     fn plan_update(
         &self,
         snapshot: Snapshot,
@@ -184,7 +194,8 @@ impl Driver {
             && now > record.expires_at()
         {
             let moment = Moment { now, ..self.moment() };
-            // While the store's clock is distrusted, some records are kept past their expiry. Never replace those.
+            // While the store's clock is distrusted, some records are kept past their expiry. Never
+            // replace those.
             if !record.has_expired(now, moment.is_clock_in_doubt) {
                 new_value = None;
             }
@@ -214,8 +225,8 @@ impl Driver {
         (PlannedUpdate { identity, update, replaced_expiry }, write)
     }
 
-    /// Saves for the audit log the records that have expired with an unknown outcome. They must not be replaced
-    /// before that.
+    /// Saves for the audit log the records that have expired with an unknown outcome. They must not
+    /// be replaced before that.
     async fn note_replaced_keys(&self, updates: &[PlannedUpdate]) -> Result<(), StoreError> {
         let expiries: Vec<_> =
             updates.iter().filter_map(|planned| planned.replaced_expiry.clone()).collect();

@@ -1,5 +1,6 @@
-//! This server's most recent claims and outcomes. They reveal [a loss of data](super::lost_writes) since the last
-//! *stamp* (the time that servers store every second), and after any loss, [which requests ran again](super::repeated).
+//! This server's most recent claims and outcomes. They reveal [a loss of data](super::lost_writes)
+//! since the last *stamp* (the time that servers store every second), and after any loss, [which
+//! requests ran again](super::repeated).
 
 use std::collections::VecDeque;
 
@@ -13,11 +14,12 @@ use super::decision::grants_claim;
 use crate::formats::records::VersionedRecord;
 use crate::{Name, SwapResult, Swapped, Version, Write};
 
-/// How many granted claims are remembered to check after a data loss: 10 MB, or 20 minutes at 100 per second.
+/// How many granted claims are remembered to check after a data loss: 10 MB, or 20 minutes at 100
+/// per second.
 const CLAIMS_MAX: usize = 1 << 17;
 
-/// A restart or failover pauses writes for longer than this, in µs, and loses the newest writes first. So it is enough
-/// to check the last write before each pause.
+/// A restart or failover pauses writes for longer than this, in µs, and loses the newest writes
+/// first. So it is enough to check the last write before each pause.
 const PAUSE_US: u64 = 10_000;
 
 /// The most writes that are tracked for data loss in one part of the store, between two stamps.
@@ -35,13 +37,15 @@ pub(super) struct TrackedWrite {
     pub(super) fence: Fence,
     /// After this time the key may have expired, so a missing or new record proves no data loss.
     expires_at: StoreTime,
-    /// After this, a server may have dropped the key of an unauthenticated sender, so its absence proves no loss.
+    /// After this, a server may have dropped the key of an unauthenticated sender, so its absence
+    /// proves no loss.
     droppable_from: Option<StoreTime>,
     /// Whether the write is a final outcome. Otherwise it is a claim.
     pub(super) is_final: bool,
 }
 
-/// A write that is newer than the stamp in its part of the store, so the stamp cannot reveal its loss.
+/// A write that is newer than the stamp in its part of the store, so the stamp cannot reveal its
+/// loss.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unstamped {
     pub(super) at: StoreTime,
@@ -70,7 +74,8 @@ struct Lists {
 }
 
 impl TrackedWrite {
-    /// The write to track for data loss, if `replies` grant a claim or confirm a final outcome in `record`.
+    /// The write to track for data loss, if `replies` grant a claim or confirm a final outcome in
+    /// `record`.
     pub(super) fn of(
         name: Name,
         version: Version,
@@ -78,12 +83,13 @@ impl TrackedWrite {
         replies: &[Reply],
     ) -> Option<Self> {
         if record.subject.is_session {
-            // Each request of a `one_at_a_time` session overwrites the previous one, which would look like data loss.
+            // Each request of a `one_at_a_time` session overwrites the previous one, which would
+            // look like data loss.
             return None;
         }
 
-        // A completed key can run again: when the client follows its stored redirect, or when the real webhook event
-        // follows a refused forgery. Do not mistake that for data loss.
+        // A completed key can run again: when the client follows its stored redirect, or when the
+        // real webhook event follows a refused forgery. Do not mistake that for data loss.
         let stays_completed = matches!(&record.state, State::Completed { outcome, .. }
             if outcome.redirect.is_none() && outcome.only_for.is_none());
         let is_final = stays_completed && replies.contains(&Reply::Reported);
@@ -91,8 +97,8 @@ impl TrackedWrite {
             return None;
         }
 
-        // Under any rule, an unauthenticated sender's key may be evicted once the service has refused its
-        // request. That can still happen to a running request.
+        // Under any rule, an unauthenticated sender's key may be evicted once the service has
+        // refused its request. That can still happen to a running request.
         let is_unconfirmed = record.unresolved() || record.leftover().is_some();
         let is_droppable = record.terms.strangers.is_some() && is_unconfirmed;
         Some(Self {
@@ -108,7 +114,8 @@ impl TrackedWrite {
 
     /// Asks whether the store still has this write.
     pub(super) fn check(&self) -> Write {
-        // A plain read is enough: the store has acknowledged the write, so no write in progress matters.
+        // A plain read is enough: the store has acknowledged the write, so no write in progress
+        // matters.
         Write::read(self.name, Some(self.version))
     }
 
@@ -125,7 +132,8 @@ impl TrackedWrite {
         if let Some(value) = value {
             changed_record = VersionedRecord::read(&self.name, &value);
             if changed_record.is_none() {
-                // The key now holds a forwarding pointer or an unreadable record. Neither proves data loss.
+                // The key now holds a forwarding pointer or an unreadable record. Neither proves
+                // data loss.
                 return no_sign_of_loss;
             }
         }
@@ -157,8 +165,8 @@ impl RecentWrites {
         unstamped.push(Unstamped { at: now, write });
     }
 
-    /// Stops tracking the writes to this `part` of the store that precede its stamp `at_us`. After a
-    /// new data loss, starts the search for lost claims whose requests ran again.
+    /// Stops tracking the writes to this `part` of the store that precede its stamp `at_us`. After
+    /// a new data loss, starts the search for lost claims whose requests ran again.
     pub(super) fn note_stamp(&self, part: usize, at_us: u64, has_new_loss: bool) {
         let mut lists = self.0.lock();
         let Lists { claims, unstamped, suspects, search_until } = &mut *lists;
@@ -169,7 +177,8 @@ impl RecentWrites {
         }
     }
 
-    /// Up to `limit` writes that are newer than the stamp in this `part` of the store, latest first.
+    /// Up to `limit` writes that are newer than the stamp in this `part` of the store, latest
+    /// first.
     pub(super) fn latest_unstamped(&self, part: usize, limit: usize) -> Vec<Unstamped> {
         self.0.lock().unstamped[part].iter().rev().take(limit).copied().collect()
     }

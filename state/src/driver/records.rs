@@ -22,9 +22,9 @@ impl Driver {
         Ok(record.filter(|record| record.is_shown(moment.now, moment.is_clock_in_doubt)))
     }
 
-    /// A page of records without a final outcome: up to `limit` after the cursor `after`, sorted by identity, and
-    /// the next cursor. Unreadable records are left out. The pages have all stuck and running keys. To get all keys
-    /// that wait for a retry, you need [`Self::open_records`].
+    /// A page of records without a final outcome: up to `limit` after the cursor `after`, sorted by
+    /// identity, and the next cursor. Unreadable records are left out. The pages have all stuck and
+    /// running keys. To get all keys that wait for a retry, you need [`Self::open_records`].
     ///
     /// # Errors
     /// If the store cannot be reached.

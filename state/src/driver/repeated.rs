@@ -24,8 +24,8 @@ struct Repetition {
 }
 
 impl Driver {
-    /// Looks for some of the executions that the store may have lost. Counts, logs and returns those
-    /// whose key has run again, through any server.
+    /// Looks for some of the executions that the store may have lost. Counts, logs and returns
+    /// those whose key has run again, through any server.
     pub async fn find_repeated(&self) -> Vec<Incident> {
         let mut suspects = self.recent.take_suspects(SEARCH_STEP, self.moment().now);
         suspects.sort_by_key(|claim| claim.name);
@@ -51,7 +51,8 @@ impl Driver {
                     writes.push(self.flag_as_duplicate(&claim, &mut stored));
                     repetitions.push(Repetition { claim, record: stored.record });
                 }
-                // Check again later: the key's retry may still come, or the store may answer next time.
+                // Check again later: the key's retry may still come, or the store may answer next
+                // time.
                 Ok(_) | Err(_) => for_later.push(claim),
             }
         }
@@ -74,8 +75,8 @@ impl Driver {
         incidents
     }
 
-    /// Flags the `stored` record as a suspected duplicate of `claim`, which ran earlier and which the store lost.
-    /// Returns the write that stores the flagged record.
+    /// Flags the `stored` record as a suspected duplicate of `claim`, which ran earlier and which
+    /// the store lost. Returns the write that stores the flagged record.
     fn flag_as_duplicate(&self, claim: &TrackedWrite, stored: &mut VersionedRecord) -> Write {
         let record = &mut stored.record;
         let counts = suspect(record, claim.execution, claim.fence);

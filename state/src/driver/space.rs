@@ -1,4 +1,5 @@
-//! Whether the store takes new keys. A full one can still answer pings, and change the entries that it has.
+//! Whether the store takes new keys. A full one can still answer pings, and change the entries that
+//! it has.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,15 +9,16 @@ use super::Driver;
 use crate::stores::StoreRisk;
 use crate::{Collection, Kept, Name, Space, StoreError};
 
-/// The size of the entry that tests for free space. Larger than a claim, but below the 2 kB from which Postgres moves a
-/// value to another table (`TOAST_TUPLE_THRESHOLD` in its `heaptoast.h`).
+/// The size of the entry that tests for free space. Larger than a claim, but below the 2 kB from
+/// which Postgres moves a value to another table (`TOAST_TUPLE_THRESHOLD` in its `heaptoast.h`).
 const PROBE_BYTES: usize = 1500;
 
-/// With less free space, the store counts as full, even if SQLite accepts an occasional entry by reusing a page.
+/// With less free space, the store counts as full, even if SQLite accepts an occasional entry by
+/// reusing a page.
 const FREE_BYTES_MIN: u64 = 64 << 10;
 
-/// Whether the store is known to have free space: it has accepted an insert since this server started, and
-/// since the last failed operation.
+/// Whether the store is known to have free space: it has accepted an insert since this server
+/// started, and since the last failed operation.
 #[derive(Debug, Default)]
 pub(super) struct SpaceProof {
     has_space: AtomicBool,
@@ -72,7 +74,8 @@ impl Driver {
         self.space_proof.invalidate();
     }
 
-    /// Tests the store by adding and deleting an entry. After a success, does nothing until the store may be full.
+    /// Tests the store by adding and deleting an entry. After a success, does nothing until the
+    /// store may be full.
     ///
     /// # Errors
     /// If no part of the store takes a new entry.
@@ -92,8 +95,8 @@ impl Driver {
 
     /// Adds and deletes an entry in the first part of the store that takes it.
     async fn add_probe_entry(&self) -> Result<(), StoreError> {
-        // The probe's entry is harmless among the retry budgets: every release knows that collection, and
-        // never scans it.
+        // The probe's entry is harmless among the retry budgets: every release knows that
+        // collection, and never scans it.
         let collection = Collection::Accounts;
 
         let mut result = Ok(());
@@ -114,7 +117,8 @@ impl Driver {
         result
     }
 
-    /// Why this server cannot write to the store, if more than one [probe](Self::probe) in a row has failed.
+    /// Why this server cannot write to the store, if more than one [probe](Self::probe) in a row
+    /// has failed.
     #[must_use]
     pub fn write_failure(&self) -> Option<String> {
         match &*self.space_proof.failed_probes.lock() {

@@ -1,5 +1,5 @@
-//! Detects data loss by comparing the store's id and last write time ([stamps](latchkey_core::data_loss)) with
-//! those seen before.
+//! Detects data loss by comparing the store's id and last write time
+//! ([stamps](latchkey_core::data_loss)) with those seen before.
 //!
 //! A gateway that may access only some namespaces can report a loss only for these namespaces.
 
@@ -17,11 +17,12 @@ use crate::formats::stamps;
 use crate::tables::side_data::Text;
 use crate::{Collection, Kept, Name, StoreError};
 
-/// The most reports of the store's id and write time that gateways can queue for the next data loss check.
-/// Gateways resend the rest with their next call.
+/// The most reports of the store's id and write time that gateways can queue for the next data loss
+/// check. Gateways resend the rest with their next call.
 const REPORTS_MAX: usize = 256;
 
-/// How many of the latest writes to a part of the store are checked for data loss while a claim waits.
+/// How many of the latest writes to a part of the store are checked for data loss while a claim
+/// waits.
 const WRITES_BEFORE_CLAIM: usize = 4;
 
 /// How long stamp writes to the store must fail to count as an outage, in µs. One ping interval is
@@ -31,9 +32,11 @@ const FAILING_WRITES_US: u64 = SILENCE_US - PING_INTERVAL.as_micros() as u64;
 /// Why the store is checked for lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Inspection {
-    /// A background check for data loss. It verifies all recent writes, and updates the store's last write time.
+    /// A background check for data loss. It verifies all recent writes, and updates the store's
+    /// last write time.
     Regular,
-    /// A data loss check that a claim waits for. It verifies only the latest writes, and writes only after a loss.
+    /// A data loss check that a claim waits for. It verifies only the latest writes, and writes
+    /// only after a loss.
     BeforeClaim,
 }
 
@@ -51,7 +54,8 @@ impl GatewayReport {
     }
 }
 
-/// The earlier observations that a store shard's id and last write time are compared with, to detect data loss.
+/// The earlier observations that a store shard's id and last write time are compared with, to
+/// detect data loss.
 #[derive(Clone, Copy)]
 struct Comparison<'a> {
     inspection: Inspection,
@@ -77,7 +81,8 @@ pub(super) struct Stamps {
 struct Known {
     /// The id and write time that were last seen in each part of the store.
     last: BTreeMap<usize, StoreStamp>,
-    /// For each part of the store: when this server last saw its write time advance, by the server's own clock.
+    /// For each part of the store: when this server last saw its write time advance, by the
+    /// server's own clock.
     advanced_at: BTreeMap<usize, StoreTime>,
     /// For each part of the store: the counts of evictions that were last compared with its stamp.
     evictions: BTreeMap<usize, Evictions>,
@@ -94,7 +99,8 @@ impl Stamps {
         self.known().is_failing
     }
 
-    /// A move begins only after three seconds without a new stamp, so only a paused or cut-off server can miss it.
+    /// A move begins only after three seconds without a new stamp, so only a paused or cut-off
+    /// server can miss it.
     pub(super) fn may_have_moved(&self, now: StoreTime) -> bool {
         let is_stale = self.known().watched_at.is_some_and(|at| now.since(at) > 2 * INTERVAL_US);
         is_stale || self.moved_to.initialized()
@@ -106,8 +112,8 @@ impl Stamps {
 }
 
 impl Driver {
-    /// Compares the store's id and last write time with those seen earlier, records any data loss, and advances
-    /// the write time.
+    /// Compares the store's id and last write time with those seen earlier, records any data loss,
+    /// and advances the write time.
     ///
     /// # Errors
     /// If no part of the store can be reached and written.
@@ -139,7 +145,8 @@ impl Driver {
         self.stamps.moved_to.wait().await
     }
 
-    /// Records an outage if writes of the stamp to `part` keep failing. Pings only read, so they miss that.
+    /// Records an outage if writes of the stamp to `part` keep failing. Pings only read, so they
+    /// miss that.
     fn note_failed_stamp(&self, part: usize) {
         let advanced_at = self.stamps.known().advanced_at.get(&part).copied();
         if advanced_at.is_some_and(|at| self.clocks.local.now().since(at) <= FAILING_WRITES_US) {
@@ -153,8 +160,9 @@ impl Driver {
         }
     }
 
-    /// Takes the store id and write time that a gateway has `seen`, and returns those that it should remember instead.
-    /// With `None`, the gateway keeps `seen`, because this server has not compared it with the store yet.
+    /// Takes the store id and write time that a gateway has `seen`, and returns those that it
+    /// should remember instead. With `None`, the gateway keeps `seen`, because this server has not
+    /// compared it with the store yet.
     pub fn exchange_seen_stamp(
         &self,
         seen: Option<SeenStamp>,
@@ -185,8 +193,8 @@ impl Driver {
         Loss::open_in(self.stamps.known().last.values())
     }
 
-    /// Operators' tokens from before this time may have been revoked in lost data, as of the last check. See
-    /// [`StoreStamp::doubts_tokens_before_us`]. Does not call the store.
+    /// Operators' tokens from before this time may have been revoked in lost data, as of the last
+    /// check. See [`StoreStamp::doubts_tokens_before_us`]. Does not call the store.
     #[must_use]
     pub fn doubts_tokens_before_us(&self) -> u64 {
         let known = self.stamps.known();
@@ -201,7 +209,8 @@ impl Driver {
         stamps::stamps_of(&*self.store).await
     }
 
-    /// Applies `change` to the stamp (id, last write time and known data loss) of each part of the store.
+    /// Applies `change` to the stamp (id, last write time and known data loss) of each part of the
+    /// store.
     ///
     /// # Errors
     /// If a part of the store cannot be reached. The others are changed.
@@ -218,16 +227,16 @@ impl Driver {
         self.side_data.update_all(Collection::Stamps, &names, decide).await.into_iter().collect()
     }
 
-    /// Checks `parts` of the store for lost data, and records each loss in the part's stamp, the entry with its id and
-    /// last write time. Returns the stamps.
+    /// Checks `parts` of the store for lost data, and records each loss in the part's stamp, the
+    /// entry with its id and last write time. Returns the stamps.
     pub(super) async fn inspect_stamps(
         &self,
         parts: &[usize],
         inspection: Inspection,
     ) -> Vec<Result<StoreStamp, StoreError>> {
         let began_at = self.clocks.local.now();
-        // Copy the write times that gateways have seen before reading the store: a time seen after that read
-        // proves no data loss.
+        // Copy the write times that gateways have seen before reading the store: a time seen after
+        // that read proves no data loss.
         let reports = self.stamps.known().reports.clone();
         let last_evictions = self.stamps.known().evictions.clone();
         let evictions = self.store.evictions().await;
@@ -249,8 +258,8 @@ impl Driver {
         for (index, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
             let compared = match lost_write {
                 Ok(None) => compared,
-                // The store has lost a write. The first data loss check did not know that, so repeat it to record
-                // the loss.
+                // The store has lost a write. The first data loss check did not know that, so
+                // repeat it to record the loss.
                 Ok(lost_write_at) => {
                     let comparison = Comparison { lost_write_at, ..comparisons[index] };
                     let compare =
@@ -286,8 +295,8 @@ impl Driver {
             comparisons.push(Comparison {
                 inspection,
                 last_seen: known.last.get(part).map(StoreStamp::as_seen),
-                // Gateways only see the store id and last write time of the first shard, so their reports apply only to
-                // it.
+                // Gateways only see the store id and last write time of the first shard, so their
+                // reports apply only to it.
                 reports: if *part == 0 { reports } else { &[] },
                 evictions,
                 last_evictions: last_evictions.get(part),
@@ -326,8 +335,8 @@ impl Driver {
 
         comparison.record_losses(&mut stamp, moment.now);
 
-        // A server always advances the store's last write time at its start, so that restoring a backup from just
-        // before shows as data loss.
+        // A server always advances the store's last write time at its start, so that restoring a
+        // backup from just before shows as data loss.
         if comparison.inspection == Inspection::Regular && (is_start || stamp.is_due(moment.now)) {
             stamp.advance(moment.now);
             stamp.clock_doubt_left_us = self.clocks.doubt.left_us(local_now);
@@ -344,7 +353,8 @@ impl Driver {
         }
 
         let last = known.last.get(&part);
-        // The store's responses can arrive out of order, so ignore a write time older than the last one seen.
+        // The store's responses can arrive out of order, so ignore a write time older than the last
+        // one seen.
         if last.is_some_and(|last| last.at_us > stamp.at_us) {
             return;
         }

@@ -8,8 +8,8 @@ use super::{Driver, last_of_full_page};
 use crate::expiries::Expiry;
 use crate::{Change, Collection, Name, StoreError, Swapped, Value, Write};
 
-/// With less than `1 / LOW_SPACE_DIVISOR` of its capacity free, a store drops expired entries even while its clock is
-/// distrusted.
+/// With less than `1 / LOW_SPACE_DIVISOR` of its capacity free, a store drops expired entries even
+/// while its clock is distrusted.
 const LOW_SPACE_DIVISOR: u64 = 10;
 
 /// The progress of a sweep.
@@ -17,7 +17,8 @@ const LOW_SPACE_DIVISOR: u64 = 10;
 pub struct Swept {
     /// How many expired store entries this step of the sweep has deleted.
     pub dropped: usize,
-    /// How many keys that wait for a retry were moved from the list of unfinished keys to separate indexes.
+    /// How many keys that wait for a retry were moved from the list of unfinished keys to separate
+    /// indexes.
     pub unlisted: usize,
     /// The cursor for the sweep's next step. `None` after the last step.
     pub next: Option<Name>,
@@ -28,13 +29,15 @@ pub struct Swept {
 impl Driver {
     /// Drops up to `limit` expired entries, such as completed keys, and returns how many.
     ///
-    /// While the store's clock is distrusted after a large jump they stay, because keys that operators resolved are
-    /// among them. Only a store that is nearly full still drops them, since payments would stop otherwise.
+    /// While the store's clock is distrusted after a large jump they stay, because keys that
+    /// operators resolved are among them. Only a store that is nearly full still drops them, since
+    /// payments would stop otherwise.
     ///
     /// # Errors
     /// If the store cannot be reached.
     pub async fn drop_finished(&self, limit: usize) -> Result<usize, StoreError> {
-        // Read the store's clock first: the store deletes by it, and it may have jumped since the last answer.
+        // Read the store's clock first: the store deletes by it, and it may have jumped since the
+        // last answer.
         self.ping().await?;
         if self.moment().is_clock_in_doubt {
             let space = self.store.space().await?.limit;
@@ -46,8 +49,9 @@ impl Driver {
         self.store.drop_expired(limit).await
     }
 
-    /// Reads up to `limit` records after `after` from the store's list of unfinished keys, and drops the expired
-    /// ones. If the page is full, it also moves the records that wait for a retry out of that list.
+    /// Reads up to `limit` records after `after` from the store's list of unfinished keys, and
+    /// drops the expired ones. If the page is full, it also moves the records that wait for a retry
+    /// out of that list.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -60,14 +64,15 @@ impl Driver {
         let dropped = self.drop_expired_records(&mut records).await?;
         self.unlist_past_sessions(&mut records).await?;
 
-        // Move keys that wait for a retry out of the list of open records only if that list is long: a short
-        // list is cheap to read, and older servers miss the moved keys.
+        // Move keys that wait for a retry out of the list of open records only if that list is
+        // long: a short list is cheap to read, and older servers miss the moved keys.
         let unlisted = if next.is_some() { self.unlist_waiting(&records).await? } else { 0 };
         Ok(Swept { dropped, unlisted, next })
     }
 
-    /// Sweeps up to `limit` entries after `after` in the index of keys of `kind` that wait for a retry. Drops the
-    /// entries whose keys no longer wait. Also drops expired keys, whose index entries go in the next sweep.
+    /// Sweeps up to `limit` entries after `after` in the index of keys of `kind` that wait for a
+    /// retry. Drops the entries whose keys no longer wait. Also drops expired keys, whose index
+    /// entries go in the next sweep.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -94,7 +99,8 @@ impl Driver {
         Ok(Swept { dropped: dropped_records + dropped_pointers, unlisted: 0, next })
     }
 
-    /// Takes the expired ones out of `records` and out of the store, and returns how many it deleted.
+    /// Takes the expired ones out of `records` and out of the store, and returns how many it
+    /// deleted.
     async fn drop_expired_records(
         &self,
         records: &mut Vec<DecodedRecord>,
@@ -114,7 +120,8 @@ impl Driver {
 
         self.bookkeeping.before_expired_keys_go(&expiries).await?;
 
-        // Saving the expiries for the audit log took time, so compute the deadlines of the deletions only now.
+        // Saving the expiries for the audit log took time, so compute the deadlines of the
+        // deletions only now.
         let mut writes = Vec::new();
         for (decoded, counts) in deletions {
             writes.push(Write { counts, ..self.deletion(decoded.name, &decoded.value) });

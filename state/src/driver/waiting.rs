@@ -1,11 +1,12 @@
-//! Moves keys that wait for a retry out of the list of open records, so that stuck keys are quick to find.
+//! Moves keys that wait for a retry out of the list of open records, so that stuck keys are quick
+//! to find.
 //!
-//! Every release writes unfinished records into that list. If the list is long, the sweep adds a pointer to
-//! each waiting record to a separate index, and then takes the record off the list. So claims write nothing
-//! extra, and a waiting key is always in the list or in the index.
+//! Every release writes unfinished records into that list. If the list is long, the sweep adds a
+//! pointer to each waiting record to a separate index, and then takes the record off the list. So
+//! claims write nothing extra, and a waiting key is always in the list or in the index.
 //!
-//! A pointer is only the key's storage name. When the key is retried, its record returns to the list or is
-//! completed. Readers skip such a stale pointer, and the sweep deletes it.
+//! A pointer is only the key's storage name. When the key is retried, its record returns to the
+//! list or is completed. Readers skip such a stale pointer, and the sweep deletes it.
 
 use std::collections::HashMap;
 
@@ -22,9 +23,9 @@ use crate::formats::records::{read_record, unlisted_version};
 use crate::tables::side_data::Text;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 
-/// How long after its expiry the store may drop a key with an unknown outcome. The sweep reports the expiry, so
-/// it must see the key first. The store's own deletion is a fallback for older servers, which do not read the
-/// index of keys that wait for a retry.
+/// How long after its expiry the store may drop a key with an unknown outcome. The sweep reports
+/// the expiry, so it must see the key first. The store's own deletion is a fallback for older
+/// servers, which do not read the index of keys that wait for a retry.
 const REPORT_MARGIN_US: u64 = 30 * DAY_US;
 
 /// A key's decoded record, with its storage name and its raw value in the store.
@@ -38,20 +39,22 @@ pub(super) struct DecodedRecord {
 pub(super) struct Pointer {
     pub(super) name: Name,
     pub(super) value: Value,
-    /// The key's record. `None` if the key no longer waits for a retry, or its kind of [`Waiting`] has changed.
+    /// The key's record. `None` if the key no longer waits for a retry, or its kind of [`Waiting`]
+    /// has changed.
     pub(super) target: Option<DecodedRecord>,
 }
 
 impl DecodedRecord {
-    /// Decodes a stored record. `None` if the value is unreadable, or only points to a record stored elsewhere.
+    /// Decodes a stored record. `None` if the value is unreadable, or only points to a record
+    /// stored elsewhere.
     pub(super) fn read((name, value): (Name, Value)) -> Option<Self> {
         let record = read_record(&name, &value)?;
         Some(Self { name, value, record })
     }
 }
 
-/// The collection that indexes keys of `kind` that wait for a retry. Each kind has its own, so that a flood of
-/// keys that got 429 hides no key that may have had an effect.
+/// The collection that indexes keys of `kind` that wait for a retry. Each kind has its own, so that
+/// a flood of keys that got 429 hides no key that may have had an effect.
 pub(super) const fn collection_of(kind: Waiting) -> Collection {
     match kind {
         Waiting::Unconfirmed => Collection::Unconfirmed,
@@ -60,8 +63,8 @@ pub(super) const fn collection_of(kind: Waiting) -> Collection {
 }
 
 impl Driver {
-    /// Moves the `records` that wait for a retry from the list of unfinished keys to separate indexes. Returns how
-    /// many it moved.
+    /// Moves the `records` that wait for a retry from the list of unfinished keys to separate
+    /// indexes. Returns how many it moved.
     pub(super) async fn unlist_waiting(
         &self,
         records: &[DecodedRecord],
@@ -74,8 +77,8 @@ impl Driver {
                 continue;
             }
 
-            // Rewrite a key's index entry with a new version even if it exists, since another server may be
-            // about to delete it.
+            // Rewrite a key's index entry with a new version even if it exists, since another
+            // server may be about to delete it.
             let names: Vec<_> = waiting.iter().map(|decoded| decoded.name).collect();
             let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
             for written in self.side_data().update_all(collection_of(kind), &names, put).await {
@@ -92,8 +95,8 @@ impl Driver {
         Ok(unlisted)
     }
 
-    /// A lost gateway reports nothing, and its customer may never come back. So the sweep adds such a
-    /// request to the list of duplicates.
+    /// A lost gateway reports nothing, and its customer may never come back. So the sweep adds such
+    /// a request to the list of duplicates.
     pub(super) async fn report_unseen_ends(&self, records: &[DecodedRecord]) {
         let now = self.moment().now;
         let mut entries = Vec::new();
@@ -102,7 +105,8 @@ impl Driver {
                 continue;
             }
 
-            // The record may have expired while no server ran, so look at the moment in which its lock ended.
+            // The record may have expired while no server ran, so look at the moment in which its
+            // lock ended.
             let env = Env::new(record.session_ends_at(), StoreTime(0));
             if let Some(entry) = Entry::of_unseen_end(record, &env) {
                 entries.push(Duplicate::in_session(Identity(name.0), record, entry));
@@ -112,7 +116,8 @@ impl Driver {
         self.bookkeeping.duplicates.note(entries).await;
     }
 
-    /// Takes the sessions that have ended out of `records`, and off the list. Nobody looks for them, so they need no pointer.
+    /// Takes the sessions that have ended out of `records`, and off the list. Nobody looks for
+    /// them, so they need no pointer.
     pub(super) async fn unlist_past_sessions(
         &self,
         records: &mut Vec<DecodedRecord>,
@@ -129,8 +134,8 @@ impl Driver {
         Ok(())
     }
 
-    /// The write that takes a record off the list of unfinished keys. The record is not re-encoded, so that fields
-    /// written by newer versions survive.
+    /// The write that takes a record off the list of unfinished keys. The record is not re-encoded,
+    /// so that fields written by newer versions survive.
     fn unlisting(&self, decoded: &DecodedRecord) -> Write {
         let margin_us = if decoded.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
         let kept = Kept::Until(decoded.record.expires_at().plus(margin_us));
@@ -143,8 +148,8 @@ impl Driver {
         Write { change, ..self.deletion(decoded.name, &decoded.value) }
     }
 
-    /// Reads up to `limit` entries after the cursor `after` from the index of keys of `kind` that wait for a
-    /// retry, sorted by name.
+    /// Reads up to `limit` entries after the cursor `after` from the index of keys of `kind` that
+    /// wait for a retry, sorted by name.
     pub(super) async fn pointers(
         &self,
         kind: Waiting,

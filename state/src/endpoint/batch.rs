@@ -1,4 +1,5 @@
-//! Decodes a gateway's call, a protobuf batch of operations on keys, and encodes their results as the reply.
+//! Decodes a gateway's call, a protobuf batch of operations on keys, and encodes their results as
+//! the reply.
 
 use axum::body::Bytes;
 use latchkey_core::data_loss::SeenStamp;
@@ -19,8 +20,9 @@ use super::{CallError, Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, R
 use crate::statistics::{CountedOperation, Note, Waiting};
 use crate::{Applied, StoreError};
 
-/// `BatchRequest` with its operations still encoded, so that an invalid operation fails alone. Operations are counted
-/// before they are decoded, because decoding grows an empty one to 100 times its size.
+/// `BatchRequest` with its operations still encoded, so that an invalid operation fails alone.
+/// Operations are counted before they are decoded, because decoding grows an empty one to 100 times
+/// its size.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
     #[prost(message, optional, tag = "1")]
@@ -36,15 +38,16 @@ pub(super) struct Batch {
     waiting: Vec<Waiting>,
 }
 
-/// What is kept of a batch while the store applies it: each operation's kind and what statistics need about it,
-/// or why it is invalid.
+/// What is kept of a batch while the store applies it: each operation's kind and what statistics
+/// need about it, or why it is invalid.
 pub(super) struct Pending(Vec<Result<PendingOperation, WireError>>);
 
 struct PendingOperation {
     kind: OperationKind,
     counted: CountedOperation,
     waiting: Waiting,
-    /// Whether this server resolves unknown outcomes under the operation's rule by asking the service.
+    /// Whether this server resolves unknown outcomes under the operation's rule by asking the
+    /// service.
     is_rule_asked: bool,
 }
 
@@ -56,8 +59,8 @@ struct EncodedResult {
     note: Option<Note>,
 }
 
-/// The protobuf overhead of one result in a batch's reply: its field tag, and its length in up to four bytes,
-/// which is enough for everything under [`REPLY_BYTES_MAX`].
+/// The protobuf overhead of one result in a batch's reply: its field tag, and its length in up to
+/// four bytes, which is enough for everything under [`REPLY_BYTES_MAX`].
 const FRAME_BYTES: usize = 5;
 
 // === impl Batch ===
@@ -75,8 +78,8 @@ impl Batch {
         Ok((Self { operations, waiting }, envelope.gateway))
     }
 
-    /// Checks that the `gateway` and all keys are in the caller's namespaces. So a gateway with another namespace's
-    /// token fails at its first heartbeat, and not at its first payment.
+    /// Checks that the `gateway` and all keys are in the caller's namespaces. So a gateway with
+    /// another namespace's token fails at its first heartbeat, and not at its first payment.
     pub(super) fn check_namespaces(
         &self,
         gateway: Option<&Gateway>,
@@ -101,7 +104,8 @@ impl Batch {
         Ok(())
     }
 
-    /// Splits the batch into what is needed later to encode the reply, and the valid operations for the store.
+    /// Splits the batch into what is needed later to encode the reply, and the valid operations for
+    /// the store.
     pub(super) fn split(self, asked_rules: &AskedRules) -> (Pending, Vec<Operation>) {
         let mut pending = Vec::with_capacity(self.operations.len());
         let mut valid = Vec::with_capacity(self.operations.len());
@@ -152,8 +156,9 @@ pub(super) fn decode_one(bytes: Bytes) -> (Result<Operation, WireError>, Waiting
 // === impl Pending ===
 
 impl Pending {
-    /// Encodes the reply, and returns it with what the statistics should count. In a batch of several operations, a
-    /// result that exceeds the reply's size limit becomes `Alone`: the filter must resend that operation alone.
+    /// Encodes the reply, and returns it with what the statistics should count. In a batch of
+    /// several operations, a result that exceeds the reply's size limit becomes `Alone`: the filter
+    /// must resend that operation alone.
     pub(super) fn encode(
         self,
         applied: Applied,
@@ -177,7 +182,8 @@ impl Pending {
                 Err(error) => EncodedResult::invalid(&error),
             };
 
-            // Reserve enough bytes to answer each remaining operation with `Alone` ("resend it in its own batch").
+            // Reserve enough bytes to answer each remaining operation with `Alone` ("resend it in
+            // its own batch").
             let reserved_bytes = (count - index) * FRAME_BYTES;
             if used_bytes + result.framed_len() + reserved_bytes > bytes_max {
                 result = result.into_alone();
@@ -217,8 +223,8 @@ impl PendingOperation {
             reply.hold_instead_of_asking();
         }
 
-        // Omit the stored response: a lease renewal has no use for it, and it may be too large for a slow
-        // network.
+        // Omit the stored response: a lease renewal has no use for it, and it may be too large for
+        // a slow network.
         if self.kind == OperationKind::Renew
             && let Reply::Fenced(Verdict::Completed(outcome)) = &mut reply
         {

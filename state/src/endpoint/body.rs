@@ -1,7 +1,7 @@
 //! Reads request bodies within limits of memory and time that the caller sets.
 //!
-//! The sender controls a body's size and speed. So each listener has a memory quota for bodies, called room, and each
-//! body has a timeout.
+//! The sender controls a body's size and speed. So each listener has a memory quota for bodies,
+//! called room, and each body has a timeout.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,13 +41,15 @@ pub enum BodyError {
 // === impl BodyReader ===
 
 impl BodyReader {
-    /// A reader that buffers at most `bytes` at once. `timeout` covers both the wait for memory and the read.
+    /// A reader that buffers at most `bytes` at once. `timeout` covers both the wait for memory and
+    /// the read.
     #[must_use]
     pub fn new(bytes: usize, timeout: Duration) -> Self {
         Self { room: Arc::new(Semaphore::new(bytes)), timeout }
     }
 
-    /// Reads a body of up to `limit` bytes. Reserves memory for the declared length, or for `limit` without one.
+    /// Reads a body of up to `limit` bytes. Reserves memory for the declared length, or for `limit`
+    /// without one.
     ///
     /// # Errors
     /// See [`BodyError`].
@@ -55,7 +57,8 @@ impl BodyReader {
         self.read_within(None, request, limit).await
     }
 
-    /// Reads a body of up to `limit` bytes within both the listener's memory quota and the caller's own, `share`.
+    /// Reads a body of up to `limit` bytes within both the listener's memory quota and the caller's
+    /// own, `share`.
     pub(super) async fn read_within(
         &self,
         share: Option<&Arc<Semaphore>>,

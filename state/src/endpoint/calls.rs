@@ -120,8 +120,8 @@ impl Endpoint {
         Ok(reply)
     }
 
-    /// Takes the stamp (the store's id and last write time) that `gateway` saw last, and returns the stamp that it
-    /// should remember instead.
+    /// Takes the stamp (the store's id and last write time) that `gateway` saw last, and returns
+    /// the stamp that it should remember instead.
     fn exchange_seen_stamp(&self, gateway: &Gateway, access: Option<&Access>) -> Option<SeenStamp> {
         let mut only_namespace = None;
         if let Some(access) = access

@@ -1,4 +1,5 @@
-//! Adds the request counts that gateways send to the statistics, and to the reports that operators read.
+//! Adds the request counts that gateways send to the statistics, and to the reports that operators
+//! read.
 
 use futures_util::future::join_all;
 use latchkey_core::time::StoreTime;
@@ -12,12 +13,13 @@ use crate::reports::refused_events::Refusals;
 use crate::statistics::{NO_RULE, Note, OTHERS, Report, Statistic, seconds};
 use crate::{Name, StoreError};
 
-/// The furthest that reported counts are backdated, in s, because readers of the statistics assume that older time
-/// buckets no longer change.
+/// The furthest that reported counts are backdated, in s, because readers of the statistics assume
+/// that older time buckets no longer change.
 const AGE_MAX_S: u64 = 90;
 
 impl Endpoint {
-    /// The step of [`Self::flush`] that adds up the gateways' counts of request results, and writes the statistics.
+    /// The step of [`Self::flush`] that adds up the gateways' counts of request results, and writes
+    /// the statistics.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
@@ -80,7 +82,8 @@ impl Endpoint {
         let refusals = std::mem::take(&mut reported.refusals);
         let result = self.store_reports(reported, &namespace, &refusals).await;
 
-        // The receipt would hide the gateway's next copy, so this server keeps the refused events itself.
+        // The receipt would hide the gateway's next copy, so this server keeps the refused events
+        // itself.
         if result.is_err() && !id.is_empty() && !refusals.is_empty() {
             self.0.receipts.put(Call {
                 id: fastrand::u128(..).to_be_bytes().to_vec(),
@@ -143,8 +146,8 @@ impl Endpoint {
         self.0.replayed_errors.note(now, notes);
     }
 
-    /// Counts a call with a wrong token. Its gateway can report nothing, so this is the only sign that the gateway's
-    /// clients get errors.
+    /// Counts a call with a wrong token. Its gateway can report nothing, so this is the only sign
+    /// that the gateway's clients get errors.
     pub(super) fn count_rejected_call(&self) {
         if self.0.stores_statistics {
             let now_s = seconds(self.0.driver.moment().now);

@@ -10,8 +10,8 @@ use super::{
     BatchResult, BodyError, OPERATIONS_MAX, PROTOBUF, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, problem,
 };
 
-/// Why a call has failed. Nothing was applied, except with [`CallError::Unavailable`]: then the result is
-/// unknown.
+/// Why a call has failed. Nothing was applied, except with [`CallError::Unavailable`]: then the
+/// result is unknown.
 #[derive(Debug)]
 pub(crate) enum CallError {
     /// The call has an `Origin` header, so it came from a browser.

@@ -25,12 +25,12 @@ const ID_BYTES_MAX: usize = 64;
 /// leases several times within it.
 pub const GATEWAY_LIVE: Duration = Duration::from_secs(60);
 
-/// How long a worker that has stopped calling is still shown to operators. After a night, you can still see
-/// which gateway has stopped.
+/// How long a worker that has stopped calling is still shown to operators. After a night, you can
+/// still see which gateway has stopped.
 const GONE_AFTER: Duration = Duration::from_secs(DAY_S);
 
-/// How long a worker that has stopped calling is still shown to operators if its gateway has a live worker,
-/// instead of [`GONE_AFTER`]. Each restart or listener reload makes new workers.
+/// How long a worker that has stopped calling is still shown to operators if its gateway has a live
+/// worker, instead of [`GONE_AFTER`]. Each restart or listener reload makes new workers.
 const REPLACED_AFTER: Duration = Duration::from_secs(10 * MINUTE_S);
 
 /// The Envoy workers that have called this server.
@@ -72,9 +72,11 @@ pub struct GatewaySeen {
     pub configuration_hash: String,
     /// The namespace of the worker's keys.
     pub namespace: String,
-    /// The worker's rules. `None` until a worker with the same configuration has reported their names.
+    /// The worker's rules. `None` until a worker with the same configuration has reported their
+    /// names.
     pub rules: Option<Arc<RuleModes>>,
-    /// Whether the worker reports how its requests were answered, for the statistics. Filters up to 0.5.0 do not.
+    /// Whether the worker reports how its requests were answered, for the statistics. Filters up to
+    /// 0.5.0 do not.
     pub reports_results: bool,
     /// How many executions the worker had in flight when it last called.
     pub executions_in_flight: u32,
@@ -115,7 +117,8 @@ pub struct LiveGateways {
 // === impl Gateways ===
 
 impl Gateways {
-    /// Records that `gateway` called at `now`. Ignores a gateway whose fields are longer than any filter sends.
+    /// Records that `gateway` called at `now`. Ignores a gateway whose fields are longer than any
+    /// filter sends.
     pub(super) fn note(&self, gateway: Gateway, now: Instant) {
         let Gateway {
             node,

@@ -1,13 +1,14 @@
-//! Uses the result of the last ping to answer heartbeats, and to fail batches fast while the store is down.
+//! Uses the result of the last ping to answer heartbeats, and to fail batches fast while the store
+//! is down.
 //!
-//! * **After a ping that was answered**, a heartbeat gets the time of that ping. So idle gateways cost
-//!   the store nothing, however many there are.
-//! * **After a ping or a whole batch has failed**, batches wait a moment for an extra ping. If the store
-//!   does not answer it, the server says that it has applied nothing. The gateway then need not wait
-//!   for the batch's deadline, and has time to try several other servers.
+//! * **After a ping that was answered**, a heartbeat gets the time of that ping. So idle gateways
+//!   cost the store nothing, however many there are.
+//! * **After a ping or a whole batch has failed**, batches wait a moment for an extra ping. If the
+//!   store does not answer it, the server says that it has applied nothing. The gateway then need
+//!   not wait for the batch's deadline, and has time to try several other servers.
 //!
-//! A heartbeat is an empty batch. Pings write nothing, and neither do other reads on which no reply to a gateway
-//! depends.
+//! A heartbeat is an empty batch. Pings write nothing, and neither do other reads on which no reply
+//! to a gateway depends.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,20 +21,23 @@ use super::{CallError, Endpoint, STORE_TIMEOUT};
 use crate::driver::PING_INTERVAL;
 use crate::{Applied, Driver};
 
-/// For how long gateways' heartbeats are answered from the last ping of the store. The next ping is overdue by then.
+/// For how long gateways' heartbeats are answered from the last ping of the store. The next ping is
+/// overdue by then.
 const REUSED_FOR: Duration = PING_INTERVAL.saturating_mul(2);
 
-/// From this round-trip time on, gateways pace their calls by the latency. Heartbeats must then reach the store, so
-/// that gateways can measure that latency.
+/// From this round-trip time on, gateways pace their calls by the latency. Heartbeats must then
+/// reach the store, so that gateways can measure that latency.
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
 
-/// How long a batch waits for the extra ping that rechecks a failed store, in addition to two round trips.
+/// How long a batch waits for the extra ping that rechecks a failed store, in addition to two round
+/// trips.
 const EXTRA_PING_WAIT: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Default)]
 pub(super) struct LastPing {
     result: watch::Sender<Ping>,
-    /// Locked while a ping rechecks a failed store. All batches share that ping, so a slow store gets no more work.
+    /// Locked while a ping rechecks a failed store. All batches share that ping, so a slow store
+    /// gets no more work.
     extra_ping: Arc<Mutex<()>>,
 }
 
@@ -65,16 +69,18 @@ impl Endpoint {
         }
     }
 
-    /// Treats a failed batch as a failed ping. The next regular ping may be a second away, and a gateway makes only
-    /// three calls for a client's request.
+    /// Treats a failed batch as a failed ping. The next regular ping may be a second away, and a
+    /// gateway makes only three calls for a client's request.
     pub(super) fn note_failed_batch(&self, why: &str) {
-        // Skip sharded stores: if one Redis Cluster master hangs, each ping waits for it, but other keys still work.
+        // Skip sharded stores: if one Redis Cluster master hangs, each ping waits for it, but other
+        // keys still work.
         if self.0.driver.parts() == 1 {
             self.note_ping(Err(why.to_owned()));
         }
     }
 
-    /// Answers a heartbeat from the last ping. `None` if that ping failed or is stale, or the store's latency is high.
+    /// Answers a heartbeat from the last ping. `None` if that ping failed or is stale, or the
+    /// store's latency is high.
     pub(super) fn heartbeat_from_last_ping(&self) -> Option<Applied> {
         let Ping::Answered { store_time, at } = *self.0.last_ping.result.borrow() else {
             return None;
@@ -84,7 +90,8 @@ impl Endpoint {
             return None;
         }
 
-        // Gateways need a lower bound of the store's clock, and the store read its clock before `at`.
+        // Gateways need a lower bound of the store's clock, and the store read its clock before
+        // `at`.
         let now = store_time.plus(age.as_micros() as u64);
         Some(Applied { now, results: Vec::new(), standings: Vec::new(), incidents: Vec::new() })
     }
@@ -92,7 +99,8 @@ impl Endpoint {
     /// Fails if the last ping has failed, and the store still does not answer.
     pub(super) async fn reject_while_store_is_lost(&self) -> Result<(), CallError> {
         let has_failed = matches!(*self.0.last_ping.result.borrow(), Ping::Failed { .. });
-        // A local store fails for all its servers alike, so the gateway gains nothing by failing over.
+        // A local store fails for all its servers alike, so the gateway gains nothing by failing
+        // over.
         if !has_failed || self.0.driver.time_limit().is_none() {
             return Ok(());
         }
@@ -109,8 +117,8 @@ impl Endpoint {
         }
     }
 
-    /// Pings the store in the background. The ping goes on when batches stop waiting for it, so a store that is only
-    /// slow is soon used again.
+    /// Pings the store in the background. The ping goes on when batches stop waiting for it, so a
+    /// store that is only slow is soon used again.
     fn start_extra_ping(&self) {
         let Ok(guard) = Arc::clone(&self.0.last_ping.extra_ping).try_lock_owned() else { return };
         let endpoint = self.clone();

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 
-/// The upper bounds of the histogram of store latency, in ms. One more bucket has the slower batches.
+/// The upper bounds of the histogram of store latency, in ms. One more bucket has the slower
+/// batches.
 pub const STORE_BOUNDS_MS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000];
 const BUCKETS: usize = STORE_BOUNDS_MS.len() + 1;
 
-/// Defines an enum whose variants are counted in metrics, together with each variant's name in those metrics.
+/// Defines an enum whose variants are counted in metrics, together with each variant's name in
+/// those metrics.
 macro_rules! counted {
     ($(#[$doc:meta])* $name:ident { $($(#[$value_doc:meta])* $value:ident = $text:literal,)* }) => {
         $(#[$doc])*
@@ -60,7 +62,8 @@ counted! {
         Exhausted = "exhausted",
         /// The outcome is unknown.
         Held = "held",
-        /// The outcome is unknown, and the server asks the upstream service whether the request took effect.
+        /// The outcome is unknown, and the server asks the upstream service whether the request
+        /// took effect.
         Asking = "asking",
         /// The key was already used for a different request.
         Mismatch = "mismatch",
@@ -82,7 +85,8 @@ counted! {
         Unreadable = "unreadable",
         /// The key was stored under a different configuration of its rule.
         RuleChanged = "rule_changed",
-        /// The gateway must send the claim again, for example under another storage name of the key.
+        /// The gateway must send the claim again, for example under another storage name of the
+        /// key.
         ClaimAgain = "claim_again",
         /// The result did not fit the batch's reply, so the filter must resend the operation alone.
         Alone = "alone",
@@ -105,7 +109,8 @@ counted! {
     }
 }
 
-/// The metrics of the filters' calls since the server started: operations, batches and store latency.
+/// The metrics of the filters' calls since the server started: operations, batches and store
+/// latency.
 #[derive(Debug, Default)]
 pub struct Meters {
     operations: [[AtomicU64; ResultKind::ALL.len()]; OperationKind::ALL.len()],
@@ -118,7 +123,8 @@ pub struct Meters {
 // === impl Meters ===
 
 impl Meters {
-    /// How many operations of `kind` were answered with `result`. Excludes batches that failed as a whole.
+    /// How many operations of `kind` were answered with `result`. Excludes batches that failed as a
+    /// whole.
     #[must_use]
     pub fn operations(&self, kind: OperationKind, result: ResultKind) -> u64 {
         self.operation_counter(kind, result).map_or(0, |count| count.load(Ordering::Relaxed))

@@ -1,4 +1,5 @@
-//! The state endpoint, which filters call: its handlers, its timeouts, and its limits for the size of a batch.
+//! The state endpoint, which filters call: its handlers, its timeouts, and its limits for the size
+//! of a batch.
 //!
 //! `POST /state/v2/batch` gets a protobuf `BatchRequest` and returns a `BatchReply`
 //! (`core/proto/state.proto`). All state is in the store, so any number of servers can use one.
@@ -7,9 +8,9 @@
 //!   nothing is known about any of them. It is always safe to retry.
 //! * **Everything has a limit**: the size of requests and replies, bodies in memory, and the time
 //!   for a body to arrive and for the store to respond.
-//! * **Only filters have access.** Tokens are compared by digest in constant time. They may be limited
-//!   to namespaces. Browsers are rejected, because a web page could otherwise call a server on
-//!   loopback.
+//! * **Only filters have access.** Tokens are compared by digest in constant time. They may be
+//!   limited to namespaces. Browsers are rejected, because a web page could otherwise call a server
+//!   on loopback.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -80,16 +81,18 @@ pub const PROTOBUF: &str = "application/x-protobuf";
 /// The largest request from a filter to this server, in bytes. Filters split larger batches.
 pub const REQUEST_BYTES_MAX: u32 = 4 << 20;
 
-/// The longest reply to more than one operation, in bytes. Envoy drops responses at 32 MiB. A result that does
-/// not fit is replaced by `Alone`, which tells the filter to resend that operation in its own batch.
+/// The longest reply to more than one operation, in bytes. Envoy drops responses at 32 MiB. A
+/// result that does not fit is replaced by `Alone`, which tells the filter to resend that operation
+/// in its own batch.
 pub const REPLY_BYTES_MAX: usize = 4 << 20;
 
 /// The most operations in a batch: twice what a worker may execute at once by default, so that
 /// all its leases can be renewed together.
 pub const OPERATIONS_MAX: usize = 8192;
 
-/// How many bytes of gateways' calls the server buffers at once: a quarter of the Helm chart's memory limit,
-/// because decoding copies the bodies. Further calls wait. The number of batches has no limit.
+/// How many bytes of gateways' calls the server buffers at once: a quarter of the Helm chart's
+/// memory limit, because decoding copies the bodies. Further calls wait. The number of batches has
+/// no limit.
 const BODIES_BYTES_MAX: usize = 128 << 20;
 
 /// The share of [`BODIES_BYTES_MAX`] for one token or certificate that is limited to namespaces.
@@ -101,7 +104,8 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The store's time limit for a batch. Filters have given up by then.
 pub const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The minimum interval between log lines about rejected gateways, because any caller can trigger them.
+/// The minimum interval between log lines about rejected gateways, because any caller can trigger
+/// them.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The HTTP endpoint that filters call to claim keys and report outcomes. Clones share their state.
@@ -125,21 +129,23 @@ struct Inner {
     stores_statistics: bool,
     bodies: BodyReader,
     last_ping: LastPing,
-    /// Each send on this channel ends the filters' open gRPC streams. `true` also ends streams that open later.
+    /// Each send on this channel ends the filters' open gRPC streams. `true` also ends streams that
+    /// open later.
     going_away: watch::Sender<bool>,
 }
 
 // === impl Endpoint ===
 
 impl Endpoint {
-    /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of `tokens`.
+    /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of
+    /// `tokens`.
     #[must_use]
     pub fn new(driver: Arc<Driver>, tokens: Tokens) -> Self {
         Self::with(driver, tokens, true)
     }
 
-    /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of `tokens`. It stores
-    /// statistics only if `stores_statistics` is set.
+    /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of
+    /// `tokens`. It stores statistics only if `stores_statistics` is set.
     #[must_use]
     pub fn with(driver: Arc<Driver>, tokens: Tokens, stores_statistics: bool) -> Self {
         Self(Arc::new(Inner {
@@ -162,8 +168,9 @@ impl Endpoint {
         }))
     }
 
-    /// Sets the rules for which this server resolves unknown outcomes by asking the upstream service. All other
-    /// rules with `on_ambiguous: ask` behave as `hold`: their keys are held for an operator.
+    /// Sets the rules for which this server resolves unknown outcomes by asking the upstream
+    /// service. All other rules with `on_ambiguous: ask` behave as `hold`: their keys are held for
+    /// an operator.
     #[must_use]
     pub fn with_asked_rules(self, asked_rules: AskedRules) -> Self {
         *self.0.asked_rules.write() = asked_rules;
@@ -186,8 +193,8 @@ impl Endpoint {
             .with_state(self.clone())
     }
 
-    /// Asks filters to end their gRPC streams, so that Envoy picks a server again. With `is_last`, also ends all
-    /// streams that open later.
+    /// Asks filters to end their gRPC streams, so that Envoy picks a server again. With `is_last`,
+    /// also ends all streams that open later.
     pub fn end_streams(&self, is_last: bool) {
         self.0.going_away.send_modify(|ends_later_streams| *ends_later_streams |= is_last);
     }
@@ -198,7 +205,8 @@ impl Endpoint {
         self.0.tokens.read().expiries()
     }
 
-    /// Shows whether two servers accept the same callers. It is too short to confirm a guess. `None` without tokens.
+    /// Shows whether two servers accept the same callers. It is too short to confirm a guess.
+    /// `None` without tokens.
     #[must_use]
     pub fn token_checksum(&self) -> Option<u16> {
         self.0.tokens.read().checksum()
@@ -215,7 +223,8 @@ impl Endpoint {
         &self.0.gateways
     }
 
-    /// The retry budgets. Servers flush their deposits every [`DEPOSIT_INTERVAL`](crate::budgets::DEPOSIT_INTERVAL).
+    /// The retry budgets. Servers flush their deposits every
+    /// [`DEPOSIT_INTERVAL`](crate::budgets::DEPOSIT_INTERVAL).
     #[must_use]
     pub fn budgets(&self) -> &Budgets {
         &self.0.budgets
@@ -251,7 +260,8 @@ impl Endpoint {
         &self.0.client_reports
     }
 
-    /// Records unknown outcomes and suspected duplicates in the statistics, and the duplicates in the conflict report.
+    /// Records unknown outcomes and suspected duplicates in the statistics, and the duplicates in
+    /// the conflict report.
     pub fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
         self.0.statistics.note_incidents(now, incidents);
         self.0.conflicts.note_incidents(now, incidents);
@@ -263,8 +273,8 @@ impl Endpoint {
         &self.0.observations
     }
 
-    /// Flushes the buffered statistics, reports and bookkeeping. With `is_last`, also flushes what is not due yet.
-    /// Servers call it every [`FLUSH_INTERVAL`](crate::statistics::FLUSH_INTERVAL).
+    /// Flushes the buffered statistics, reports and bookkeeping. With `is_last`, also flushes what
+    /// is not due yet. Servers call it every [`FLUSH_INTERVAL`](crate::statistics::FLUSH_INTERVAL).
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
@@ -317,7 +327,8 @@ fn log_rejected_gateway(certificate: &[String], has_token: bool) {
     }
 }
 
-/// Checks a request's headers and authenticates its caller. Returns the caller's access, or `None` without tokens.
+/// Checks a request's headers and authenticates its caller. Returns the caller's access, or `None`
+/// without tokens.
 fn authenticate<'a>(
     head: &Parts,
     tokens: &'a Tokens,

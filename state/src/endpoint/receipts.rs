@@ -1,8 +1,10 @@
-//! Deduplicates the calls in which gateways report statistics, so that all servers together count each call once.
+//! Deduplicates the calls in which gateways report statistics, so that all servers together count
+//! each call once.
 //!
-//! A gateway repeats a call whose reply was lost, perhaps to another server. So before a server counts a call, it
-//! adds a receipt with the call's id to the store. If another receipt is there, another copy has counted. Calls wait
-//! in memory, also while the store is away, and one request writes the receipts for many of them.
+//! A gateway repeats a call whose reply was lost, perhaps to another server. So before a server
+//! counts a call, it adds a receipt with the call's id to the store. If another receipt is there,
+//! another copy has counted. Calls wait in memory, also while the store is away, and one request
+//! writes the receipts for many of them.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +16,8 @@ use super::reports::Call;
 use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// How long the store keeps a receipt. A copy that arrives later, because its gateway was cut off, counts again.
+/// How long the store keeps a receipt. A copy that arrives later, because its gateway was cut off,
+/// counts again.
 const RECEIPT_KEPT_US: u64 = 15 * MINUTE_US;
 
 /// The most bytes of waiting calls, as they were sent. Gateways keep further calls.
@@ -71,8 +74,8 @@ impl Receipts {
         self.waiting.lock().calls.keys().copied().collect()
     }
 
-    /// Writes the receipts with these `names`. Takes the calls that no server has counted, and drops the others.
-    /// A call whose receipt has an error goes on waiting.
+    /// Writes the receipts with these `names`. Takes the calls that no server has counted, and
+    /// drops the others. A call whose receipt has an error goes on waiting.
     pub(super) async fn take_new(
         &self,
         driver: &Driver,

@@ -1,4 +1,5 @@
-//! Decodes a gateway's reports: requests in observe mode, webhook events, requests that waited, and result counts.
+//! Decodes a gateway's reports: requests in observe mode, webhook events, requests that waited, and
+//! result counts.
 
 use std::collections::BTreeMap;
 
@@ -15,16 +16,19 @@ use super::error::CallError;
 use crate::reports::observations::Reported;
 use crate::statistics::{MissKind, Note, Report, RequestResult, ResultCount, Statistic, seconds};
 
-/// The most reported requests or webhook events in one call from a filter: more than a filter sends.
+/// The most reported requests or webhook events in one call from a filter: more than a filter
+/// sends.
 const REPORTS_MAX: usize = 4096;
 
 /// The most counters of request results in one call from a filter: more than a filter sends.
 const RESULT_COUNTS_MAX: usize = 32_768;
 
-/// The longest encoded claim and result of a request in observe mode, in bytes: more than a filter sends.
+/// The longest encoded claim and result of a request in observe mode, in bytes: more than a filter
+/// sends.
 const RUN_BYTES_MAX: usize = 128 << 10;
 
-/// A gateway's reports, still encoded so that they can be counted first. Decoding grows an empty report a hundredfold.
+/// A gateway's reports, still encoded so that they can be counted first. Decoding grows an empty
+/// report a hundredfold.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
     #[prost(string, tag = "1")]
@@ -169,8 +173,8 @@ fn with_run(mut observation: Observation) -> Result<(Observation, Option<Observe
     Ok((observation, Some(run)))
 }
 
-/// Decodes the results of requests that waited at the gateway. Skips those outside `namespace`, for which the caller is
-/// authorised.
+/// Decodes the results of requests that waited at the gateway. Skips those outside `namespace`, for
+/// which the caller is authorised.
 fn decode_waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
     if encoded.len() > REPORTS_MAX {
         return Err(CallError::TooMany);
@@ -260,7 +264,8 @@ fn checked_count(requests: u64, names: &[&str]) -> Result<u64, CallError> {
     if names.iter().any(|name| name.len() > TEXT_BYTES_MAX) {
         return Err(invalid("a text is too long"));
     }
-    // No worker handles more requests between two reports, and larger numbers could overflow the sums.
+    // No worker handles more requests between two reports, and larger numbers could overflow the
+    // sums.
     Ok(requests.min(u32::MAX.into()))
 }
 
@@ -290,7 +295,8 @@ fn invalid(error: impl std::fmt::Display) -> CallError {
     CallError::Undecodable(error.to_string())
 }
 
-/// Checks the field lengths of a reported order. An order that is stored without a fingerprint could not be read again.
+/// Checks the field lengths of a reported order. An order that is stored without a fingerprint
+/// could not be read again.
 fn is_valid_order(order: &ObservedOrder) -> bool {
     order.identity.len() == 32
         && order.fingerprint.len() == 32

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
-/// The most filter configurations that are remembered. Workers resend their rules' names every ten seconds.
+/// The most filter configurations that are remembered. Workers resend their rules' names every ten
+/// seconds.
 const CONFIGURATIONS_MAX: usize = 256;
 
 /// The most rules of a configuration.
@@ -28,7 +29,8 @@ struct Configuration {
     hash: Vec<u8>,
 }
 
-/// The rules of each filter configuration, shared by all workers that run it. The latest entry comes last.
+/// The rules of each filter configuration, shared by all workers that run it. The latest entry
+/// comes last.
 #[derive(Debug, Default)]
 pub(super) struct Configurations(VecDeque<(Configuration, Arc<RuleModes>)>);
 

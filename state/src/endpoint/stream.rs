@@ -1,4 +1,5 @@
-//! Serves a filter's calls as messages of one long stream. [`latchkey_core::wire::stream`] has their format.
+//! Serves a filter's calls as messages of one long stream. [`latchkey_core::wire::stream`] has
+//! their format.
 //!
 //! The framing is gRPC's (`PROTOCOL-HTTP2.md` in its sources). Envoy also sends it over
 //! HTTP/1.1, so the cluster needs no setting.
@@ -35,8 +36,8 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// An HTTP request extension that tells whether the listener is near its connection limit.
 ///
-/// An Envoy worker needs more connections with gRPC streams than without. So near the limit, the server
-/// accepts no streams.
+/// An Envoy worker needs more connections with gRPC streams than without. So near the limit, the
+/// server accepts no streams.
 #[derive(Clone)]
 pub struct IsCrowded(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
@@ -84,7 +85,8 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
     // With an async closure, optimised builds fail with a cycle (E0391).
     let replies = unfold(stream, |mut stream| async move { Some((stream.next().await?, stream)) });
     let messages = iter([encode_message(200, &[])]).chain(replies).map(Ok::<_, Infallible>);
-    // A stream ends so that Envoy picks a server again. Behind a load balancer, that needs a new connection.
+    // A stream ends so that Envoy picks a server again. Behind a load balancer, that needs a new
+    // connection.
     ([(CONTENT_TYPE, GRPC), (CONNECTION, "close")], Body::from_stream(messages)).into_response()
 }
 
@@ -117,7 +119,8 @@ impl CallStream {
         Some(match result {
             Ok(reply) => encode_message(200, &reply),
             Err(error) => {
-                // End the stream, since the rest of the request may be unread. Filters end it after a failure anyway.
+                // End the stream, since the rest of the request may be unread. Filters end it after
+                // a failure anyway.
                 self.ends_at = Some(Instant::now());
                 let is_not_applied = matches!(error, CallError::StoreLost(_));
                 let status = if is_not_applied { NOT_APPLIED } else { error.status().as_u16() };

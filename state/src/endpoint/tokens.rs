@@ -13,13 +13,15 @@ use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 use tracing::warn;
 
-/// The minimum length of a gateway's bearer token, in bytes. `openssl rand -hex 32` makes longer ones.
+/// The minimum length of a gateway's bearer token, in bytes. `openssl rand -hex 32` makes longer
+/// ones.
 pub const TOKEN_BYTES_MIN: usize = 16;
 
 /// The most tokens and certificate names. Each request is compared with all of them.
 pub const TOKENS_MAX: usize = 256;
 
-/// The tokens and certificate names with which gateways may call this server. If empty, every caller may.
+/// The tokens and certificate names with which gateways may call this server. If empty, every
+/// caller may.
 #[derive(Clone, Default)]
 pub struct Tokens(Arc<[Access]>);
 
@@ -76,7 +78,8 @@ pub enum TokenError {
 // === impl Tokens ===
 
 impl Tokens {
-    /// The sum of the first two bytes of each entry's digest, so that the order of the lines does not count.
+    /// The sum of the first two bytes of each entry's digest, so that the order of the lines does
+    /// not count.
     pub(super) fn checksum(&self) -> Option<u16> {
         self.0.iter().map(|access| access.proof.checksum()).reduce(u16::wrapping_add)
     }
@@ -121,10 +124,11 @@ impl Tokens {
         self.0.iter().filter_map(|access| Some((access.line, access.expires?))).collect()
     }
 
-    /// Authenticates a caller at `now` by its `Authorization` header or its certificate's `names`, and returns its
-    /// access rights. A token takes precedence over a certificate.
+    /// Authenticates a caller at `now` by its `Authorization` header or its certificate's `names`,
+    /// and returns its access rights. A token takes precedence over a certificate.
     ///
-    /// The token is compared with all tokens in constant time, so a wrong token takes as long as a right one.
+    /// The token is compared with all tokens in constant time, so a wrong token takes as long as a
+    /// right one.
     pub(super) fn admit(
         &self,
         authorization: Option<&[u8]>,
@@ -251,7 +255,8 @@ fn end_of_day(line: usize, date: &str) -> Result<SystemTime, TokenError> {
     Ok(start + Duration::from_secs(DAY_S))
 }
 
-/// Splits a `name=value` setting. A Base64 token is not mistaken for a setting, because it has `=` only at its end.
+/// Splits a `name=value` setting. A Base64 token is not mistaken for a setting, because it has `=`
+/// only at its end.
 fn split_setting(word: &str) -> Option<(&str, &str)> {
     let (name, value) = word.split_once('=')?;
     let is_name = name.bytes().all(|byte| byte.is_ascii_lowercase());

@@ -1,4 +1,5 @@
-//! Reads a key's stored value: its record, or a placeholder, such as a pointer to where the record is.
+//! Reads a key's stored value: its record, or a placeholder, such as a pointer to where the record
+//! is.
 
 use latchkey_core::record::Record;
 use latchkey_core::record::placeholder::Stored;
@@ -20,7 +21,8 @@ impl VersionedRecord {
     }
 }
 
-/// Decodes a key's record or a pointer to another entry, and logs an error if the value is unreadable.
+/// Decodes a key's record or a pointer to another entry, and logs an error if the value is
+/// unreadable.
 pub(crate) fn read(name: &Name, value: &Value) -> Result<Stored, StoreError> {
     decode_stored(&value.bytes).map_err(|error| {
         tracing::error!(identity = ?name, %error, "unreadable record");
@@ -33,9 +35,10 @@ pub(crate) fn read_record(name: &Name, value: &Value) -> Option<Record> {
     read(name, value).ok()?.record()
 }
 
-/// How long the store keeps `record`. Records without a final result are in the list of keys in flight, and the
-/// store does not expire them: the background sweep deletes and counts them, and takes those that wait for a
-/// retry off that list. A request that only ran in observe mode needs no operator, so it is not in that list.
+/// How long the store keeps `record`. Records without a final result are in the list of keys in
+/// flight, and the store does not expire them: the background sweep deletes and counts them, and
+/// takes those that wait for a retry off that list. A request that only ran in observe mode needs
+/// no operator, so it is not in that list.
 pub(crate) fn kept(record: &Record) -> Kept {
     if record.unresolved() && !record.is_only_observed() {
         Kept::Listed
@@ -44,8 +47,9 @@ pub(crate) fn kept(record: &Record) -> Kept {
     }
 }
 
-/// The version that a record gets when it is taken off the list of keys in flight. It follows from the old version, so
-/// that the eviction queues for unauthenticated keys can tell that the record itself has not changed.
+/// The version that a record gets when it is taken off the list of keys in flight. It follows from
+/// the old version, so that the eviction queues for unauthenticated keys can tell that the record
+/// itself has not changed.
 pub(crate) fn unlisted_version(listed: Version) -> Version {
     Version((!listed.0).max(1))
 }

@@ -1,4 +1,5 @@
-//! Stamps (the store's id and last write time) as JSON entries: one for each part of a store that can lose data alone.
+//! Stamps (the store's id and last write time) as JSON entries: one for each part of a store that
+//! can lose data alone.
 
 use latchkey_core::data_loss::StoreStamp;
 

@@ -1,11 +1,12 @@
-//! Three durable lists: requests that may have run twice, retries that ran after their stuck key was released, and
-//! sessions' unknown outcomes.
+//! Three durable lists: requests that may have run twice, retries that ran after their stuck key
+//! was released, and sessions' unknown outcomes.
 //!
-//! An entry's storage name has three parts: its list, its time, and a digest of its attempt. So each list is in
-//! the order of time, and two servers that find the same attempt write one entry.
+//! An entry's storage name has three parts: its list, its time, and a digest of its attempt. So
+//! each list is in the order of time, and two servers that find the same attempt write one entry.
 //!
-//! A server writes an entry after the key's record, and before its reply. If that write fails, the task
-//! `flush_buffers` repeats it. The entries that unauthenticated senders can cause have a daily limit.
+//! A server writes an entry after the key's record, and before its reply. If that write fails, the
+//! task `flush_buffers` repeats it. The entries that unauthenticated senders can cause have a daily
+//! limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,8 @@ use crate::tables::write_buffer::WriteBuffer;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Kept, Name, StoreError, Write};
 
-/// The most suspected duplicates that are buffered while store writes fail. Further ones are only logged.
+/// The most suspected duplicates that are buffered while store writes fail. Further ones are only
+/// logged.
 const UNWRITTEN_MAX: usize = 10_000;
 
 /// How many suspected duplicates are written or deleted at once.
@@ -41,11 +43,11 @@ pub struct ListedDuplicate {
 
 /// The lists of suspected duplicates and of retries that ran after their stuck key was released.
 ///
-/// **Durability: stored.** A server writes an entry after the key's record, and before it replies. If that write
-/// fails, the payment goes on, and the entry waits in memory for `Self::flush`.
+/// **Durability: stored.** A server writes an entry after the key's record, and before it replies.
+/// If that write fails, the payment goes on, and the entry waits in memory for `Self::flush`.
 ///
-/// Retry budgets limit how fast the lists grow. What unauthenticated senders can cause also has a daily limit on
-/// each server.
+/// Retry budgets limit how fast the lists grow. What unauthenticated senders can cause also has a
+/// daily limit on each server.
 #[derive(Debug)]
 pub struct Duplicates {
     side_data: SideData,
@@ -64,7 +66,8 @@ impl Duplicates {
         }
     }
 
-    /// Stores the suspected duplicates that are not stored yet. After a failure, `Self::flush` writes them.
+    /// Stores the suspected duplicates that are not stored yet. After a failure, `Self::flush`
+    /// writes them.
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
         let mut duplicates: Vec<_> =
             duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();
@@ -82,7 +85,8 @@ impl Duplicates {
             }
         }
 
-        // Buffer the duplicates for the next flush first, because the caller can be cancelled during the write.
+        // Buffer the duplicates for the next flush first, because the caller can be cancelled
+        // during the write.
         self.buffer(&duplicates);
         if let Err(error) = self.write(duplicates).await {
             warn!(
@@ -153,7 +157,8 @@ impl Duplicates {
         Ok(added)
     }
 
-    /// Up to `limit` duplicates of `list` after the cursor `after`, the latest first. Only the last page is short.
+    /// Up to `limit` duplicates of `list` after the cursor `after`, the latest first. Only the last
+    /// page is short.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -183,8 +188,8 @@ impl Duplicates {
         self.table().get_all(names).await.into_iter().collect()
     }
 
-    /// Marks suspected duplicates as reviewed by an operator. `names` must be distinct. An entry keeps its first
-    /// review. Returns the updated entries, in the order of `names`.
+    /// Marks suspected duplicates as reviewed by an operator. `names` must be distinct. An entry
+    /// keeps its first review. Returns the updated entries, in the order of `names`.
     ///
     /// # Errors
     /// If the store cannot be reached. Some of the entries may have been marked.
@@ -203,7 +208,8 @@ impl Duplicates {
         self.table().update_all(names, add_check).await.into_iter().collect()
     }
 
-    /// Deletes some of the suspected duplicates from before `oldest_us`. The next call deletes more.
+    /// Deletes some of the suspected duplicates from before `oldest_us`. The next call deletes
+    /// more.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -236,8 +242,9 @@ impl Duplicates {
         Ok(())
     }
 
-    /// Returns `duplicate`, unless its rule is over its daily limit in the list of suspected duplicates. The first
-    /// duplicate above the limit is kept, as a notice that the limit was reached.
+    /// Returns `duplicate`, unless its rule is over its daily limit in the list of suspected
+    /// duplicates. The first duplicate above the limit is kept, as a notice that the limit was
+    /// reached.
     fn within_limit(&self, duplicate: Duplicate) -> Option<Duplicate> {
         if duplicate.is_withdrawn {
             return Some(duplicate);

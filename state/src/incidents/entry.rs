@@ -17,22 +17,26 @@ use sha2::{Digest as _, Sha256};
 
 use crate::Name;
 
-/// How many leading bytes of a suspected duplicate's 32-byte storage name are its id. The other bytes are 0.
+/// How many leading bytes of a suspected duplicate's 32-byte storage name are its id. The other
+/// bytes are 0.
 const ID_BYTES: usize = 16;
 
-/// The lists of possible duplicates. The discriminant is the first byte of each duplicate's storage name.
+/// The lists of possible duplicates. The discriminant is the first byte of each duplicate's storage
+/// name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum List {
     /// Requests that may have run twice.
     Suspected = 0x00,
     /// Retries that ran after their stuck key was released.
     AfterRelease = 0x10,
-    /// Sessions' entries that raise no alarm. They are stored apart, so that a flood of them hides no alarm.
+    /// Sessions' entries that raise no alarm. They are stored apart, so that a flood of them hides
+    /// no alarm.
     Sessions = 0x20,
 }
 
 impl List {
-    /// The cursor from which this list, sorted latest first, returns only duplicates from before `end_us`.
+    /// The cursor from which this list, sorted latest first, returns only duplicates from before
+    /// `end_us`.
     #[must_use]
     pub fn before(self, end_us: u64) -> Name {
         let mut name = [0xff; 32];
@@ -87,8 +91,8 @@ pub struct Duplicate {
     /// The operator's review of this suspected duplicate, if there is one.
     #[serde(default)]
     pub check: Option<Check>,
-    /// The rule's daily limit of suspected duplicates: see [`Finding::daily_limit`]. It only decides whether this
-    /// duplicate is stored.
+    /// The rule's daily limit of suspected duplicates: see [`Finding::daily_limit`]. It only
+    /// decides whether this duplicate is stored.
     #[serde(skip)]
     pub daily_limit: Option<u32>,
     /// Whether [`Duplicates::note`] removes this entry, instead of storing it.
@@ -110,7 +114,8 @@ pub struct Check {
 }
 
 impl Duplicate {
-    /// Builds a suspected duplicate from a key's `record` and the `finding` that its request may have run twice.
+    /// Builds a suspected duplicate from a key's `record` and the `finding` that its request may
+    /// have run twice.
     #[must_use]
     pub fn new(identity: Identity, record: &Record, finding: Finding) -> Self {
         let record = record.try_with_fence(finding.fence);
@@ -178,8 +183,8 @@ impl Duplicate {
     pub(super) fn name(&self) -> Name {
         let mut digest =
             Sha256::new().chain_update(&self.identity).chain_update(self.fence.to_be_bytes());
-        // Store this duplicate under a separate name: one attempt can be both a second run of its key and a second
-        // payment with its label or order.
+        // Store this duplicate under a separate name: one attempt can be both a second run of its
+        // key and a second payment with its label or order.
         if self.cause == Cause::OrderPaidTwice {
             digest.update(b"order");
         }

@@ -1,4 +1,5 @@
-//! *Incidents*, such as an unknown outcome or a suspected duplicate. The driver finds them, and statistics count them.
+//! *Incidents*, such as an unknown outcome or a suspected duplicate. The driver finds them, and
+//! statistics count them.
 
 pub mod duplicates;
 mod entry;
@@ -12,7 +13,8 @@ use tracing::warn;
 /// The most rules that get their own counters. Further rules count under [`NO_RULE`].
 pub const RULES_MAX: usize = 256;
 
-/// The placeholder name for unknown rules, and for rules without their own counters. No real rule may have it.
+/// The placeholder name for unknown rules, and for rules without their own counters. No real rule
+/// may have it.
 pub const NO_RULE: &str = "";
 
 /// Something that went wrong with a request.
@@ -58,7 +60,8 @@ impl Incident {
         }
     }
 
-    /// The unknown outcomes and suspected duplicates that `operation` has revealed in `step`. Usually there are none.
+    /// The unknown outcomes and suspected duplicates that `operation` has revealed in `step`.
+    /// Usually there are none.
     pub(crate) fn all_in_step(operation: &Operation, step: &Step) -> Vec<Self> {
         let mut incidents = Vec::new();
         let Some(record) = &step.record else { return incidents };
@@ -93,12 +96,13 @@ fn reports_unknown_outcome(operation: &Operation) -> bool {
     let Event::Filter { event: FilterEvent::Fail(fail), .. } = &operation.event else {
         return false;
     };
-    // Skip a response that came after the timeout: the timeout has already counted as the unknown outcome.
+    // Skip a response that came after the timeout: the timeout has already counted as the unknown
+    // outcome.
     fail.kind == FailKind::Ambiguous && fail.timing != Timing::Late
 }
 
-/// Whether `step` found an expired lease. No gateway reports that: the next claim takes the key over, or blocks
-/// it because its outcome is unknown.
+/// Whether `step` found an expired lease. No gateway reports that: the next claim takes the key
+/// over, or blocks it because its outcome is unknown.
 fn finds_lost_lease(step: &Step, record: &Record) -> bool {
     let is_held_for_lost_lease =
         step.counts.holds > 0 && matches!(record.state, State::Held { lost_lease: true, .. });

@@ -1,4 +1,5 @@
-//! Finds double payments by comparing the keys that one client has used with the same label, such as an order number.
+//! Finds double payments by comparing the keys that one client has used with the same label, such
+//! as an order number.
 //!
 //! The label's history lists these keys, and their records give each key's current state.
 
@@ -20,8 +21,9 @@ use crate::{Collection, Name, StoreError, Swapped, Write};
 
 /// Detects that two keys with the same label have both paid.
 ///
-/// **Durability: buffered in memory.** A server adds a second payment to the list of duplicates within 1 s.
-/// After a crash in that time the payment is missing there, unless another payment with the label follows.
+/// **Durability: buffered in memory.** A server adds a second payment to the list of duplicates
+/// within 1 s. After a crash in that time the payment is missing there, unless another payment with
+/// the label follows.
 #[derive(Debug)]
 pub struct LabelGroups {
     side_data: SideData,
@@ -47,7 +49,8 @@ impl LabelGroups {
         self.paid_twice.load(Ordering::Relaxed)
     }
 
-    /// The other keys that were used with the same label as the key `own`. `subject` describes the request of `own`.
+    /// The other keys that were used with the same label as the key `own`. `subject` describes the
+    /// request of `own`.
     pub(crate) async fn other_keys(
         &self,
         own: Identity,
@@ -81,7 +84,8 @@ impl LabelGroups {
 
         let mut keys = Vec::new();
         for ((identity, note), record) in notes.into_iter().zip(records) {
-            // The record is more recent than the label's history, unless the key has since got another label.
+            // The record is more recent than the label's history, unless the key has since got
+            // another label.
             let record = record.filter(|record| record.subject.has_label_of(subject));
             let peer = match &record {
                 Some(record) => LabelPeer {

@@ -1,12 +1,14 @@
-//! Keeps the [history of each label](latchkey_core::label): the keys that were used with it, as with one order number.
+//! Keeps the [history of each label](latchkey_core::label): the keys that were used with it, as
+//! with one order number.
 //!
-//! A labelled request runs only after the store has its key in the label's history, so a history has no
-//! gaps. How the request ended is written in the background. If a crash loses that note, the key's record
-//! still says it, and after the record has expired the key counts as unknown.
+//! A labelled request runs only after the store has its key in the label's history, so a history
+//! has no gaps. How the request ended is written in the background. If a crash loses that note, the
+//! key's record still says it, and after the record has expired the key counts as unknown.
 //!
-//! Usually both the key and the label are new. The history then goes to the store as an [`Addition`] to the key's
-//! record, and costs no round trip. If the label has a history already, or the store skips the addition, the claim
-//! waits for a separate write. If the label's shared history is full, a second write goes to a per-client history.
+//! Usually both the key and the label are new. The history then goes to the store as an
+//! [`Addition`] to the key's record, and costs no round trip. If the label has a history already,
+//! or the store skips the addition, the claim waits for a separate write. If the label's shared
+//! history is full, a second write goes to a per-client history.
 //!
 //! [`Addition`]: crate::Addition
 
@@ -38,14 +40,15 @@ const UNWRITTEN_MAX: usize = 100_000;
 /// The most label updates in a request to the store. Claims wait while it writes them.
 const WRITTEN_AT_ONCE: usize = 100;
 
-// Each key changes its label's history about twice until the history is full. Each change can cost another server
-// one compare-and-swap round, so the round limit must cover them all.
+// Each key changes its label's history about twice until the history is full. Each change can cost
+// another server one compare-and-swap round, so the round limit must cover them all.
 const _: () = assert!(2 * KEYS_MAX < UPDATE_ROUNDS_MAX);
 
 /// How many new key histories of labels a server caches: 6 seconds of 5,000 payments per second.
 const CREATED_MAX: usize = 1 << 15;
 
-/// The largest key history of a label that a server caches. A history with one key usually has 250 bytes.
+/// The largest key history of a label that a server caches. A history with one key usually has 250
+/// bytes.
 const CREATED_BYTES_MAX: usize = 1024;
 
 /// An unauthenticated sender's key that has left the store.
@@ -58,17 +61,19 @@ pub(crate) struct DroppedKey {
 
 /// The history of each label: the keys that were used with it.
 ///
-/// **Durability: a key's claim is stored, its result is buffered.** The stored history has a key before its
-/// request runs. Later updates wait in memory for the next [flush](Self::flush). A crash loses them, and a full
-/// buffer drops and counts them.
+/// **Durability: a key's claim is stored, its result is buffered.** The stored history has a key
+/// before its request runs. Later updates wait in memory for the next [flush](Self::flush). A crash
+/// loses them, and a full buffer drops and counts them.
 #[derive(Debug)]
 pub struct Labels {
     side_data: SideData,
     /// The buffered label updates, which no request waits for.
     unwritten: Mutex<WriteBuffer<Vec<LabelNote>, UNWRITTEN_MAX>>,
-    /// A cache of the label histories that this server has created, so that their first update needs no read.
+    /// A cache of the label histories that this server has created, so that their first update
+    /// needs no read.
     created: Mutex<HashMap<Name, Value>>,
-    /// The succeeded keys to check for a double payment, because another key with their label may have succeeded too.
+    /// The succeeded keys to check for a double payment, because another key with their label may
+    /// have succeeded too.
     to_compare: Mutex<WriteBuffer<BTreeSet<Identity>, UNWRITTEN_MAX>>,
 }
 
@@ -87,7 +92,8 @@ impl Labels {
         self.to_compare.lock().take()
     }
 
-    /// Buffers a succeeded key, to check its label for a second payment later. A full buffer drops the key.
+    /// Buffers a succeeded key, to check its label for a second payment later. A full buffer drops
+    /// the key.
     pub(crate) fn compare_later(&self, identity: Identity) {
         if let Some(successes) = self.to_compare.lock().admit() {
             successes.insert(identity);
@@ -111,7 +117,8 @@ impl Labels {
 
         let mut created = self.created();
         if created.len() >= CREATED_MAX {
-            // Clear the full cache. Most entries are never used, because their keys' results went to other servers.
+            // Clear the full cache. Most entries are never used, because their keys' results went
+            // to other servers.
             created.clear();
         }
         created.insert(name, history);
@@ -149,7 +156,8 @@ impl Labels {
         result
     }
 
-    /// Takes evicted `keys` out of their labels' histories, and deletes the histories that have no other key.
+    /// Takes evicted `keys` out of their labels' histories, and deletes the histories that have no
+    /// other key.
     pub(crate) async fn remove_dropped(&self, keys: &[DroppedKey]) -> Result<(), StoreError> {
         let mut by_history = BTreeMap::<Name, Vec<&DroppedKey>>::new();
         for key in keys {

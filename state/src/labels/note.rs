@@ -36,7 +36,8 @@ impl LabelNote {
         [&self.history].into_iter().chain(&self.aliases)
     }
 
-    /// The key, if its request has succeeded and its label, such as an order number, is unique to one payment.
+    /// The key, if its request has succeeded and its label, such as an order number, is unique to
+    /// one payment.
     pub(crate) fn success_to_compare(&self) -> Option<Identity> {
         if self.key.standing != Standing::Succeeded || self.label_repeats {
             return None;
@@ -44,8 +45,8 @@ impl LabelNote {
         Identity::from_hex(&self.key.identity)
     }
 
-    /// A new key history for the label, with only this key. The store creates it together with the record's write
-    /// at index `write`. `None` if the key belongs in several histories.
+    /// A new key history for the label, with only this key. The store creates it together with the
+    /// record's write at index `write`. `None` if the key belongs in several histories.
     pub(crate) fn to_addition(&self, write: usize) -> Option<Addition> {
         if !self.aliases.is_empty() {
             return None;

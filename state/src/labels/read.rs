@@ -36,14 +36,16 @@ impl Labels {
         self.histories_in_batch(subjects, &SeenHistories::default()).await
     }
 
-    /// Prefetches the labels' key histories with these `names`, for a batch that may need them later.
+    /// Prefetches the labels' key histories with these `names`, for a batch that may need them
+    /// later.
     pub(crate) async fn read_ahead(&self, mut names: Vec<Name>, seen: &SeenHistories) {
         names.sort_unstable();
         names.dedup();
         seen.read_ahead(&self.side_data, &names).await;
     }
 
-    /// The key histories of the labels of `subjects`. Reads only those that the batch has not `seen` yet.
+    /// The key histories of the labels of `subjects`. Reads only those that the batch has not
+    /// `seen` yet.
     pub(super) async fn histories_in_batch(
         &self,
         subjects: &[&Subject],
@@ -81,7 +83,8 @@ impl Labels {
         groups
     }
 
-    /// Reads the labels' key histories with the `wanted` names, in their order. `None` gives an empty history.
+    /// Reads the labels' key histories with the `wanted` names, in their order. `None` gives an
+    /// empty history.
     async fn read(
         &self,
         wanted: &[Option<Name>],

@@ -1,4 +1,5 @@
-//! Caches which keys each label, such as an order number, has had, so that one batch reads no such *history* twice.
+//! Caches which keys each label, such as an order number, has had, so that one batch reads no such
+//! *history* twice.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,14 +8,14 @@ use tokio::sync::Mutex;
 use crate::tables::side_data::SideData;
 use crate::{Collection, Name, StoreError, Value};
 
-/// A batch's cache of labels' key histories, with `None` for a label that has no history. A stale entry cannot
-/// overwrite a newer one, because each write compares the cached version.
+/// A batch's cache of labels' key histories, with `None` for a label that has no history. A stale
+/// entry cannot overwrite a newer one, because each write compares the cached version.
 #[derive(Default)]
 pub(crate) struct SeenHistories(Mutex<HashMap<Name, Option<Value>>>);
 
 impl SeenHistories {
-    /// Prefetches the labels' key histories with these `names`, which must be distinct. Other readers wait
-    /// for the prefetch, and retry a read that failed.
+    /// Prefetches the labels' key histories with these `names`, which must be distinct. Other
+    /// readers wait for the prefetch, and retry a read that failed.
     pub(super) async fn read_ahead(&self, side_data: &SideData, names: &[Name]) {
         let mut cache = self.0.lock().await;
         let values = side_data.values(Collection::Labels, names).await;

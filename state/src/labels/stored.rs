@@ -29,8 +29,8 @@ pub(super) fn new_history(key: &LabelledKey) -> Option<(Value, StoreTime)> {
     Some((side_data::value(&text), end))
 }
 
-/// The change that adds `keys` to the label's history in `text`, and the updated history. The change is `None` if
-/// the history is already up to date. Both are `None` if `text` is unreadable.
+/// The change that adds `keys` to the label's history in `text`, and the updated history. The
+/// change is `None` if the history is already up to date. Both are `None` if `text` is unreadable.
 pub(super) fn with_keys<'a>(
     text: Option<&str>,
     keys: impl Iterator<Item = &'a LabelledKey>,
@@ -47,7 +47,8 @@ pub(super) fn with_keys<'a>(
     (change, Some(history))
 }
 
-/// The label's history in `text` without `keys`. `None` if it has none of them, or if `text` is unreadable.
+/// The label's history in `text` without `keys`. `None` if it has none of them, or if `text` is
+/// unreadable.
 pub(super) fn without_keys(text: Option<&str>, keys: &[&DroppedKey]) -> Option<Text> {
     let mut history = parse(text).ok()?;
 

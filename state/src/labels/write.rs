@@ -19,11 +19,13 @@ pub(super) enum Expect {
 /// The updates to write, grouped by the label's key history that they change.
 type NotesByHistory<'a> = BTreeMap<Name, Vec<&'a LabelNote>>;
 
-/// The updates for one client's own key history, which is used once a label's shared history is full.
+/// The updates for one client's own key history, which is used once a label's shared history is
+/// full.
 #[derive(Default)]
 struct ClientNotes<'a> {
     notes: Vec<&'a LabelNote>,
-    /// The keys being updated, plus this client's keys from the label's history that all clients share.
+    /// The keys being updated, plus this client's keys from the label's history that all clients
+    /// share.
     keys: Vec<LabelledKey>,
 }
 
@@ -52,8 +54,8 @@ impl<'a> NotesByClient<'a> {
 type Results = BTreeMap<Name, Result<(), StoreError>>;
 
 impl Labels {
-    /// Adds `notes` to their labels' key histories, and returns one result for each update. `known` has the
-    /// histories that this batch has already read.
+    /// Adds `notes` to their labels' key histories, and returns one result for each update. `known`
+    /// has the histories that this batch has already read.
     pub(super) async fn write(
         &self,
         notes: &[LabelNote],
@@ -76,8 +78,8 @@ impl Labels {
         notes.iter().map(|note| result_of(note, &results)).collect()
     }
 
-    /// Tries to create each label's key history. If a history exists already, its updates stay in `pending`, and
-    /// its stored value is cached in `known`.
+    /// Tries to create each label's key history. If a history exists already, its updates stay in
+    /// `pending`, and its stored value is cached in `known`.
     async fn create_histories(
         &self,
         pending: &mut NotesByHistory<'_>,
@@ -86,8 +88,8 @@ impl Labels {
     ) {
         let mut entries = Vec::new();
         for (name, notes) in &*pending {
-            // Leave a label with several updates to `extend_histories`: they can overflow its key history, or show a
-            // double payment.
+            // Leave a label with several updates to `extend_histories`: they can overflow its key
+            // history, or show a double payment.
             let is_known = known.contains_key(name) || self.created().contains_key(name);
             if !is_known
                 && let [note] = notes.as_slice()
@@ -116,7 +118,8 @@ impl Labels {
         }
     }
 
-    /// Adds the updates in `pending` to each label's key history, which is cached or read from the store.
+    /// Adds the updates in `pending` to each label's key history, which is cached or read from the
+    /// store.
     async fn extend_histories(
         &self,
         pending: &NotesByHistory<'_>,
@@ -151,8 +154,8 @@ impl Labels {
         }
     }
 
-    /// Writes the per-client key histories of labels whose shared history is full. A failed write is recorded
-    /// in `results` under the shared history's name.
+    /// Writes the per-client key histories of labels whose shared history is full. A failed write
+    /// is recorded in `results` under the shared history's name.
     async fn extend_client_histories(
         &self,
         NotesByClient(by_client): &NotesByClient<'_>,
@@ -194,7 +197,8 @@ impl Labels {
 fn result_of(note: &LabelNote, results: &Results) -> Result<(), StoreError> {
     for history in note.histories() {
         match results.get(history) {
-            // Skip the update if the label's history is unreadable: operators are warned about all its keys.
+            // Skip the update if the label's history is unreadable: operators are warned about all
+            // its keys.
             Some(Ok(()) | Err(StoreError::Unreadable(_))) => {}
             Some(Err(error)) => return Err(error.clone()),
             None => return Err(busy()),

@@ -1,5 +1,6 @@
-//! Converts the data of the first release (`ee00a7c`) to current entries. SQLite and Redis each read their own layout.
-//! The same data always give the same entries, so a migration can be repeated.
+//! Converts the data of the first release (`ee00a7c`) to current entries. SQLite and Redis each
+//! read their own layout. The same data always give the same entries, so a migration can be
+//! repeated.
 
 #[cfg(feature = "remote")]
 mod redis;
@@ -33,7 +34,8 @@ pub(crate) fn failed(why: impl std::fmt::Display) -> StoreError {
 pub(crate) struct Migration<'a> {
     secrets: &'a [String],
     now: StoreTime,
-    /// The new sequence number of each migrated audit log entry. The old format numbered the entries from 1.
+    /// The new sequence number of each migrated audit log entry. The old format numbered the
+    /// entries from 1.
     audit_numbers: Vec<u64>,
     /// How many records have been converted.
     pub(crate) keys: u64,
@@ -51,7 +53,8 @@ impl<'a> Migration<'a> {
         }
     }
 
-    /// Converts the old record of the key `identity` to a current entry. `None` if the key has expired.
+    /// Converts the old record of the key `identity` to a current entry. `None` if the key has
+    /// expired.
     pub(crate) fn record(
         &mut self,
         identity: &str,
@@ -119,8 +122,8 @@ impl<'a> Migration<'a> {
     }
 }
 
-/// Migrates an operator's token, but does not sign it. Otherwise anyone who can write to the store could plant
-/// an old-format token, and get it signed with the right to read stored responses.
+/// Migrates an operator's token, but does not sign it. Otherwise anyone who can write to the store
+/// could plant an old-format token, and get it signed with the right to read stored responses.
 pub(crate) fn token(id: &str, text: &str) -> Result<Entry, StoreError> {
     let name = hex::decode(&format!("{id:0<64}")).and_then(|bytes| bytes.try_into().ok());
     let name = name.ok_or_else(|| failed(format_args!("the token {id} is damaged")))?;

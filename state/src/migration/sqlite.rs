@@ -1,4 +1,5 @@
-//! Migrates a SQLite file of the first release: makes a backup copy, and then converts in one transaction.
+//! Migrates a SQLite file of the first release: makes a backup copy, and then converts in one
+//! transaction.
 
 use std::error::Error;
 use std::fs::File;
@@ -37,9 +38,9 @@ fn into_store_error(error: Box<dyn Error>) -> StoreError {
     }
 }
 
-/// Waits until no other process has a lock on the `-shm` file (sqlite.org/walformat.html). Old servers keep that lock,
-/// but lose their lock on the database file, so SQLite would delete their WAL. Another new server holds the `-shm` lock
-/// only briefly.
+/// Waits until no other process has a lock on the `-shm` file (sqlite.org/walformat.html). Old
+/// servers keep that lock, but lose their lock on the database file, so SQLite would delete their
+/// WAL. Another new server holds the `-shm` lock only briefly.
 fn wait_until_unused(path: &Path) -> MigrationResult<()> {
     let shm_file = match File::options().write(true).open(format!("{}-shm", path.display())) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),

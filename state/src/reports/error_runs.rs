@@ -1,7 +1,9 @@
-//! Detects runs (bursts) of one stored error among a rule's results, before any retry gets that error replayed.
+//! Detects runs (bursts) of one stored error among a rule's results, before any retry gets that
+//! error replayed.
 //!
-//! Each error adds two points, and each other result takes one away. So ten errors in a row make a run, and so do
-//! twenty among forty results. A status that fewer than a third of the results have does not.
+//! Each error adds two points, and each other result takes one away. So ten errors in a row make a
+//! run, and so do twenty among forty results. A status that fewer than a third of the results have
+//! does not.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +12,8 @@ use latchkey_core::time::{HOUR_US, StoreTime};
 const POINTS_OF_ERROR: u32 = 2;
 const POINTS_OF_RUN: u32 = 20;
 
-/// Caps the score that detects a burst of one error status. Each other result subtracts a point, so even a long
-/// burst ends within this many other results.
+/// Caps the score that detects a burst of one error status. Each other result subtracts a point, so
+/// even a long burst ends within this many other results.
 const POINTS_MAX: u32 = 40;
 
 /// The longest gap between two errors of one burst, in µs.
@@ -35,13 +37,14 @@ struct RuleStatus {
     status: u16,
 }
 
-/// Detects bursts among the errors that this server has recently stored, by namespace, rule and status.
+/// Detects bursts among the errors that this server has recently stored, by namespace, rule and
+/// status.
 #[derive(Debug, Default)]
 pub(super) struct ErrorRuns(BTreeMap<RuleStatus, Watched>);
 
 impl ErrorRuns {
-    /// Tracks a stored outcome of `rule`, with its status if it is an `error`. Returns how many errors newly count
-    /// as part of an error burst.
+    /// Tracks a stored outcome of `rule`, with its status if it is an `error`. Returns how many
+    /// errors newly count as part of an error burst.
     pub(super) fn note(
         &mut self,
         namespace: &str,

@@ -1,4 +1,5 @@
-//! The webhook events that gateways have refused for good. They have no record, so the store keeps a list of them.
+//! The webhook events that gateways have refused for good. They have no record, so the store keeps
+//! a list of them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,14 +13,16 @@ use crate::clocks::Moment;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// The most refused webhooks kept for a namespace, and the most pairs of rule and reason that are counted.
+/// The most refused webhooks kept for a namespace, and the most pairs of rule and reason that are
+/// counted.
 const EVENTS_MAX: usize = 200;
 const COUNTS_MAX: usize = 1024;
 
 /// The most namespaces whose refused webhooks are read. A deployment has only a few namespaces.
 const NAMESPACES_MAX: usize = 256;
 
-/// How long a refused webhook stays in the list: a week, so that Friday night's are still there after a holiday.
+/// How long a refused webhook stays in the list: a week, so that Friday night's are still there
+/// after a holiday.
 const LISTED_US: u64 = 7 * DAY_US;
 
 /// The webhook events that gateways have refused.
@@ -148,8 +151,8 @@ impl Refusals {
         }
     }
 
-    /// Drops old and surplus events from the list of refused webhooks. Each pair of rule and reason gets an equal
-    /// share of the list, so a flood of one pair cannot hide another.
+    /// Drops old and surplus events from the list of refused webhooks. Each pair of rule and reason
+    /// gets an equal share of the list, so a flood of one pair cannot hide another.
     fn trim(&mut self, now: StoreTime) {
         self.events.retain(|event| now.0.saturating_sub(event.last_at_us) <= LISTED_US);
         self.events.sort_by_key(|event| Reverse(event.last_at_us));

@@ -1,6 +1,8 @@
-//! How often a stored error or redirect was replayed, by rule and status, and which errors were stored in bursts.
+//! How often a stored error or redirect was replayed, by rule and status, and which errors were
+//! stored in bursts.
 //!
-//! These numbers only show operators where to look. Which keys may run again is decided from their records.
+//! These numbers only show operators where to look. Which keys may run again is decided from their
+//! records.
 
 use latchkey_core::time::{SECOND_US, StoreTime};
 use latchkey_core::transition::stored_error::is_error_or_redirect;
@@ -13,8 +15,8 @@ use crate::tables::buffered::{Buffered, Mergeable};
 use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};
 
-/// The most pairs of rule and status whose replayed errors are counted. A further pair evicts the one that
-/// changed longest ago.
+/// The most pairs of rule and status whose replayed errors are counted. A further pair evicts the
+/// one that changed longest ago.
 pub const GROUPS_MAX: usize = 256;
 
 /// How long the replay count of a rule and status is kept after its last change.
@@ -113,7 +115,8 @@ impl Mergeable for Groups {
     }
 }
 
-/// The stored errors that all servers have replayed, including counts that this server has not written yet.
+/// The stored errors that all servers have replayed, including counts that this server has not
+/// written yet.
 #[derive(Debug, Default)]
 pub struct ReplayedErrors {
     groups: Buffered<Groups>,
@@ -157,7 +160,8 @@ impl ReplayedErrors {
         }
     }
 
-    /// Records that an operator has let the keys of `rule` that stored the error `status` run again.
+    /// Records that an operator has let the keys of `rule` that stored the error `status` run
+    /// again.
     pub fn note_rerun(&self, now: StoreTime, namespace: &str, rule: &str, status: u16) {
         let rerun = Replays { rerun_at_us: now.0, ..Replays::empty(namespace, rule, status) };
         self.groups.add(&[], now, |groups| groups.add(&rerun));

@@ -9,8 +9,8 @@ use super::SearchIndex;
 use crate::{Collection, Name, StoreError};
 
 impl SearchIndex {
-    /// The identities that versions without the search index have recorded for the webhook event id `key` in
-    /// `namespace`.
+    /// The identities that versions without the search index have recorded for the webhook event id
+    /// `key` in `namespace`.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -1,8 +1,8 @@
 //! The entries of the search index in the store.
 //!
-//! An entry's name consists of its partition, the time at which its last key expires, and a random number. So a
-//! range scan returns one partition's entries in the order of their expiry. An entry's value is [`FORMAT`],
-//! followed by pairs of a hashed search term and a key's identity.
+//! An entry's name consists of its partition, the time at which its last key expires, and a random
+//! number. So a range scan returns one partition's entries in the order of their expiry. An entry's
+//! value is [`FORMAT`], followed by pairs of a hashed search term and a key's identity.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version,
 
 const TAG_BYTES: usize = 5;
 
-/// A prefix of a search term's digest. Terms are hashed, because a term may be a client's idempotency key,
-/// which can decrypt the stored response.
+/// A prefix of a search term's digest. Terms are hashed, because a term may be a client's
+/// idempotency key, which can decrypt the stored response.
 pub(super) type Tag = [u8; TAG_BYTES];
 
 /// A hashed search term, and then the identity of a key that has this term.
@@ -24,10 +24,12 @@ pub(super) type ItemBytes = [u8; TAG_BYTES + 32];
 /// The format version, which is the first byte of an index entry.
 const FORMAT: u8 = 1;
 
-/// The most search index entries in a request to the store. Claims wait while the store writes them.
+/// The most search index entries in a request to the store. Claims wait while the store writes
+/// them.
 pub(super) const CHUNK: usize = 32;
 
-/// Search terms share an index entry if their keys expire within the same 2^36 µs, which is 19 hours.
+/// Search terms share an index entry if their keys expire within the same 2^36 µs, which is 19
+/// hours.
 const PERIOD_BITS: u32 = 36;
 
 /// Maps one search term to one key.
@@ -48,7 +50,8 @@ pub(super) struct IndexEntry {
     pub(super) value: Value,
 }
 
-/// A change to an entry of the search index. It applies only if the entry has the version `expected`.
+/// A change to an entry of the search index. It applies only if the entry has the version
+/// `expected`.
 struct EntryChange {
     name: Name,
     expected: Option<Version>,
@@ -90,7 +93,8 @@ impl Partition {
         Self::sorted(tag[0])
     }
 
-    /// The cursor from which a scan returns this index partition's entries that expire at `until` or later.
+    /// The cursor from which a scan returns this index partition's entries that expire at `until`
+    /// or later.
     pub(super) fn start(self, until: StoreTime) -> Name {
         self.entry_name(until, 0)
     }
@@ -114,8 +118,8 @@ impl IndexEntry {
         self.value.bytes.starts_with(&[FORMAT])
     }
 
-    /// This index entry's pairs of search term and key, each with the expiry of the whole entry. Empty if a newer
-    /// version wrote the entry.
+    /// This index entry's pairs of search term and key, each with the expiry of the whole entry.
+    /// Empty if a newer version wrote the entry.
     pub(super) fn items(&self) -> impl Iterator<Item = Item> {
         let until = self.until();
         let bytes = self.value.bytes.strip_prefix(&[FORMAT]).unwrap_or_default();
@@ -129,7 +133,8 @@ impl IndexEntry {
 pub(super) struct Entries(pub(super) SideData);
 
 impl Entries {
-    /// Up to `limit` entries of the search index that follow the cursor `after`, within the cursor's partition.
+    /// Up to `limit` entries of the search index that follow the cursor `after`, within the
+    /// cursor's partition.
     pub(super) async fn list(
         &self,
         after: Name,
@@ -145,7 +150,8 @@ impl Entries {
         Ok(entries)
     }
 
-    /// Writes `items` as one new index entry for each partition and expiry period. Returns how many entries that took.
+    /// Writes `items` as one new index entry for each partition and expiry period. Returns how many
+    /// entries that took.
     pub(super) async fn add(
         &self,
         items: &[Item],

@@ -26,7 +26,8 @@ pub struct Indexed {
 struct Matches(BTreeSet<(StoreTime, Identity)>);
 
 impl Matches {
-    /// Adds a search result. Keeps up to `most + 1` keys: the extra key shows that the results are truncated.
+    /// Adds a search result. Keeps up to `most + 1` keys: the extra key shows that the results are
+    /// truncated.
     fn add(&mut self, item: &Item, most: usize) {
         self.0.insert((item.until, Identity(item.identity())));
         if self.0.len() > most + 1 {
@@ -41,8 +42,8 @@ impl Matches {
 }
 
 impl SearchIndex {
-    /// The completed keys that expire after `since`, and have one of these `names`: key, label, request id or
-    /// the upstream's key. Case does not matter.
+    /// The completed keys that expire after `since`, and have one of these `names`: key, label,
+    /// request id or the upstream's key. Case does not matter.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -59,7 +60,8 @@ impl SearchIndex {
         Ok(matches.indexed(most, is_truncated))
     }
 
-    /// Searches the completed keys for each search term in `names` separately. An empty term matches no key.
+    /// Searches the completed keys for each search term in `names` separately. An empty term
+    /// matches no key.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -81,8 +83,8 @@ impl SearchIndex {
         Ok(results)
     }
 
-    /// Calls `add` with each search index item that has one of the hashed search terms in `tags`. Returns whether
-    /// the search reached its limit of bytes to read.
+    /// Calls `add` with each search index item that has one of the hashed search terms in `tags`.
+    /// Returns whether the search reached its limit of bytes to read.
     pub(super) async fn visit(
         &self,
         tags: &BTreeSet<Tag>,

@@ -1,9 +1,9 @@
-//! The search index, which maps search terms to the identities of completed keys. A term is the client's key,
-//! the label, the request id or the upstream key.
+//! The search index, which maps search terms to the identities of completed keys. A term is the
+//! client's key, the label, the request id or the upstream key.
 //!
-//! A store entry for each term would triple a payment's writes. So a server writes each second's terms as one
-//! unsorted entry, and later sorts such entries into 256 partitions. A search reads the unsorted entries and
-//! one partition.
+//! A store entry for each term would triple a payment's writes. So a server writes each second's
+//! terms as one unsorted entry, and later sorts such entries into 256 partitions. A search reads
+//! the unsorted entries and one partition.
 //!
 //! A crash loses the terms of the last second.
 
@@ -37,18 +37,20 @@ const ITEMS_MAX: usize = 1_000;
 /// How many new index entries are sorted into partitions at once.
 const SORTED_AT_ONCE: usize = 256;
 
-/// How many of an index partition's oldest entries the sweep reads at once. They are large, and few have expired.
+/// How many of an index partition's oldest entries the sweep reads at once. They are large, and few
+/// have expired.
 const SWEPT_AT_ONCE: usize = 2;
 
-/// The most replayed keys that a server adds to the search index within [`REPLAYED_PERIOD_US`]. Without a
-/// limit, clients could fill the store with retries.
+/// The most replayed keys that a server adds to the search index within [`REPLAYED_PERIOD_US`].
+/// Without a limit, clients could fill the store with retries.
 const REPLAYED_MAX: usize = 50_000;
 const REPLAYED_PERIOD_US: u64 = HOUR_US;
 
 /// The search index of completed keys.
 ///
-/// **Durability: buffered in memory.** Search terms wait for the next [flush](Self::flush). A crash loses them,
-/// and a full buffer drops and counts them. So a key that a search does not find may still exist.
+/// **Durability: buffered in memory.** Search terms wait for the next [flush](Self::flush). A crash
+/// loses them, and a full buffer drops and counts them. So a key that a search does not find may
+/// still exist.
 #[derive(Debug)]
 pub struct SearchIndex {
     entries: Entries,
@@ -58,12 +60,13 @@ pub struct SearchIndex {
     replayed: Mutex<Replayed>,
 }
 
-/// The keys that this server added to the search index when they were replayed. Each is identified by its first
-/// search term.
+/// The keys that this server added to the search index when they were replayed. Each is identified
+/// by its first search term.
 #[derive(Debug, Default)]
 struct Replayed {
     keys: BTreeSet<Item>,
-    /// The set of keys that were added to the search index on replay is not cleared before this time, even if full.
+    /// The set of keys that were added to the search index on replay is not cleared before this
+    /// time, even if full.
     kept_until_us: u64,
 }
 
@@ -83,7 +86,8 @@ impl SearchIndex {
         }
     }
 
-    /// Indexes a replayed key that a version without the search index may have completed, once for all its replays.
+    /// Indexes a replayed key that a version without the search index may have completed, once for
+    /// all its replays.
     pub(crate) fn add_replayed(&self, names: SearchTerms, now: StoreTime) {
         let Some(first_term) = names.0.first() else { return };
 
@@ -112,7 +116,8 @@ impl SearchIndex {
 
         let chunks = self.unwritten.lock().items().len().div_ceil(ITEMS_MAX);
         for _ in 0..chunks {
-            // The search terms stay in memory until the store has them, so that searches find them meanwhile.
+            // The search terms stay in memory until the store has them, so that searches find them
+            // meanwhile.
             let chunk: Vec<_> =
                 self.unwritten.lock().items().iter().take(ITEMS_MAX).copied().collect();
             *unsorted_entries += self.entries.add(&chunk, |_| Partition::UNSORTED).await?;
@@ -126,7 +131,8 @@ impl SearchIndex {
         Ok(())
     }
 
-    /// Moves the search terms from all servers' unsorted index entries to the search index's hash partitions.
+    /// Moves the search terms from all servers' unsorted index entries to the search index's hash
+    /// partitions.
     async fn sort_entries(&self) -> Result<(), StoreError> {
         loop {
             let start = Partition::UNSORTED.start(StoreTime(0));

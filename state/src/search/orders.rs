@@ -9,8 +9,8 @@ use crate::formats::records;
 use crate::{Collection, Name, StoreError, Swapped, Write};
 
 impl SearchIndex {
-    /// The record stored under `name`, with its identity. If `name` holds a pointer to an order, returns the
-    /// order's record and identity instead.
+    /// The record stored under `name`, with its identity. If `name` holds a pointer to an order,
+    /// returns the order's record and identity instead.
     ///
     /// # Errors
     /// If the store cannot be reached, or a record is unreadable.
@@ -28,8 +28,8 @@ impl SearchIndex {
         Ok(stored.and_then(Stored::record).map(|record| (identity, record)))
     }
 
-    /// Reads a key's record, or the pointer stored in its place. Returns an expired pointer too: the order that it
-    /// points to may still include the key.
+    /// Reads a key's record, or the pointer stored in its place. Returns an expired pointer too:
+    /// the order that it points to may still include the key.
     async fn stored(&self, Identity(name): Identity) -> Result<Option<Stored>, StoreError> {
         let name = Name(name);
         let (moment, result) =

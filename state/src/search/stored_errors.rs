@@ -1,6 +1,7 @@
 //! Finds the keys of a rule whose stored outcome is an error with a given status.
 //!
-//! The store cannot list completed keys. So each stored error adds one more term to the [search index](super).
+//! The store cannot list completed keys. So each stored error adds one more term to the [search
+//! index](super).
 
 use std::collections::BTreeSet;
 
@@ -14,21 +15,22 @@ use super::entries::{Item, tag};
 use super::find::Indexed;
 use crate::StoreError;
 
-/// The index item that finds the key by its rule and status. `None` unless the key has a stored error.
+/// The index item that finds the key by its rule and status. `None` unless the key has a stored
+/// error.
 pub(super) fn item(identity: &[u8; 32], record: &Record) -> Option<Item> {
     let term = search_term(&record.subject.rule, stored_error::status_of(record)?);
     Some(Item::new(&term, identity, record.expires_at()))
 }
 
-/// The internal search term for a rule's stored errors with `status`. Its line breaks keep it apart from every
-/// key, label and request id, so a user's search never finds it.
+/// The internal search term for a rule's stored errors with `status`. Its line breaks keep it apart
+/// from every key, label and request id, so a user's search never finds it.
 fn search_term(rule: &str, status: u16) -> String {
     format!("error\n{status}\n{rule}")
 }
 
 impl SearchIndex {
-    /// The first `most` keys that follow `after` and have stored `status` under `rule`, in the order of their
-    /// identities. A key may have changed since, so read its record.
+    /// The first `most` keys that follow `after` and have stored `status` under `rule`, in the
+    /// order of their identities. A key may have changed since, so read its record.
     ///
     /// # Errors
     /// If the store cannot be reached.

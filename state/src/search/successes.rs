@@ -1,10 +1,10 @@
 //! Remembers for a long time that a request with a label has succeeded.
 //!
-//! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's key history. On Friday its
-//! refund gets stuck, and the payment provider's export says "1001, paid", which may mean Monday's payment.
-//! To keep every history for a month would make the store several times as large. So a success leaves one item
-//! of 37 bytes in the [search index](super). Like all of the index, it is lost if its server crashes within a
-//! second.
+//! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's key history. On
+//! Friday its refund gets stuck, and the payment provider's export says "1001, paid", which may
+//! mean Monday's payment. To keep every history for a month would make the store several times as
+//! large. So a success leaves one item of 37 bytes in the [search index](super). Like all of the
+//! index, it is lost if its server crashes within a second.
 
 use latchkey_core::key::identity::{Identity, framed_digest};
 use latchkey_core::label::{self, Standing};
@@ -14,8 +14,8 @@ use latchkey_core::time::StoreTime;
 use super::SearchIndex;
 use crate::StoreError;
 
-/// The search index's trace of a successful request, whose key may have expired since. The key's identity,
-/// client and rule are kept as truncated digests.
+/// The search index's trace of a successful request, whose key may have expired since. The key's
+/// identity, client and rule are kept as truncated digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PastSuccess {
     identity: [u8; 8],
@@ -44,7 +44,8 @@ impl PastSuccess {
         self.rule == short_digest(rule)
     }
 
-    /// Encodes this success as 32 bytes, which the search index stores where it usually has a key's identity.
+    /// Encodes this success as 32 bytes, which the search index stores where it usually has a key's
+    /// identity.
     fn to_bytes(self) -> [u8; 32] {
         let mut bytes = [0; 32];
         let parts = [self.identity, self.client, self.rule, self.at.0.to_be_bytes()];
@@ -67,8 +68,8 @@ pub(super) struct IndexedSuccess {
 }
 
 impl IndexedSuccess {
-    /// What the search index keeps of a successful request. `None` unless the key has a label, and has
-    /// either succeeded or got a redirect that may lead to a confirmation page.
+    /// What the search index keeps of a successful request. `None` unless the key has a label, and
+    /// has either succeeded or got a redirect that may lead to a confirmation page.
     pub(super) fn of(identity: &[u8; 32], record: &Record) -> Option<Self> {
         let term = search_term(&record.subject)?;
         if Standing::of(record) != Standing::Succeeded && !record.may_have_stored_receipt() {
@@ -86,8 +87,8 @@ impl IndexedSuccess {
     }
 }
 
-/// The internal search term for a label's successes. Its line break keeps it apart from every key, label
-/// and request id, so a user's search never finds it.
+/// The internal search term for a label's successes. Its line break keeps it apart from every key,
+/// label and request id, so a user's search never finds it.
 fn search_term(subject: &Subject) -> Option<String> {
     let history = label::history_name(subject)?;
     Some(format!("succeeded\n{}", latchkey_core::hex::encode(&history)))

@@ -11,14 +11,15 @@ use crate::Name;
 pub(crate) struct SearchTerms(pub(super) Vec<Item>);
 
 impl SearchTerms {
-    /// The search terms of a completed `record`. It no longer has the client's `key`, so the caller supplies that.
+    /// The search terms of a completed `record`. It no longer has the client's `key`, so the caller
+    /// supplies that.
     pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
         let Subject { label, request_id, .. } = &record.subject;
         let mut terms = vec![key, label, request_id, &record.candidate.derived_key];
 
-        // Also index the previous key that tried to pay the order: if that key ended without a result, it is not
-        // indexed yet. A paid order outlives its older keys' search terms, so index all its keys again. Doing that
-        // after every key would take quadratic space.
+        // Also index the previous key that tried to pay the order: if that key ended without a
+        // result, it is not indexed yet. A paid order outlives its older keys' search terms, so
+        // index all its keys again. Doing that after every key would take quadratic space.
         let earlier_max = if record.has_stored_success() { usize::MAX } else { 1 };
         for earlier in record.tries().rev().skip(1).take(earlier_max) {
             let Subject { key, request_id, .. } = &earlier.subject;
@@ -38,8 +39,8 @@ impl SearchTerms {
         Self(items)
     }
 
-    /// The record's search terms, plus the keys and ids of the observe mode `requests`, which need not be the record's
-    /// latest attempt.
+    /// The record's search terms, plus the keys and ids of the observe mode `requests`, which need
+    /// not be the record's latest attempt.
     pub(crate) fn with_observed<'s>(
         identity: Name,
         record: &Record,
@@ -57,7 +58,8 @@ impl SearchTerms {
         Self(items)
     }
 
-    /// Only the search term for the key's rule and status. `None` unless the key has a stored error.
+    /// Only the search term for the key's rule and status. `None` unless the key has a stored
+    /// error.
     pub(crate) fn of_stored_error(identity: Name, record: &Record) -> Option<Self> {
         stored_errors::item(&identity.0, record).map(|item| Self(vec![item]))
     }

@@ -3,12 +3,14 @@
 use latchkey_statistics::Statistic;
 use serde::{Deserialize, Serialize};
 
-/// The request statistics of one rule and client: from one server for ten seconds, or from all for an hour.
+/// The request statistics of one rule and client: from one server for ten seconds, or from all for
+/// an hour.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted<'a> {
     /// The start of the time bucket that these statistics cover, in s.
     pub at_s: u64,
-    /// The namespace of the counted requests, which tells apart deployments that share a store. Empty if unknown.
+    /// The namespace of the counted requests, which tells apart deployments that share a store.
+    /// Empty if unknown.
     pub namespace: &'a str,
     /// The rule.
     pub rule: &'a str,

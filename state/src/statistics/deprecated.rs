@@ -1,4 +1,5 @@
-//! Filters up to 0.5.0 do not report their clients' results. So the server infers the results from its replies.
+//! Filters up to 0.5.0 do not report their clients' results. So the server infers the results from
+//! its replies.
 
 use latchkey_core::time::StoreTime;
 
@@ -15,8 +16,8 @@ impl Statistics {
         }
     }
 
-    /// Counts the requests without a claim that an old filter reports: those without a key, and those whose call to the
-    /// server failed.
+    /// Counts the requests without a claim that an old filter reports: those without a key, and
+    /// those whose call to the server failed.
     pub(crate) fn infer_results_without_claim(
         &self,
         now: StoreTime,

@@ -1,8 +1,8 @@
 //! One server's request statistics of the last minutes.
 //!
-//! The store has one entry for each server and minute, with this server's totals. So writes are idempotent, and servers
-//! never compete for an entry. Cardinality is bounded: clients over the limit count under their rule's [`OTHERS`], and
-//! rules over the limit under [`NO_RULE`].
+//! The store has one entry for each server and minute, with this server's totals. So writes are
+//! idempotent, and servers never compete for an entry. Cardinality is bounded: clients over the
+//! limit count under their rule's [`OTHERS`], and rules over the limit under [`NO_RULE`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,21 +23,23 @@ use crate::{Driver, Incident, IncidentKind, StoreError};
 /// The most minutes of statistics in memory. Hardly anything is counted while the store is down.
 pub const SPANS_MAX: usize = 10;
 
-/// The most requests without a claim that a worker can report in one call. It is far more than a worker can handle
-/// between two calls.
+/// The most requests without a claim that a worker can report in one call. It is far more than a
+/// worker can handle between two calls.
 pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
 
 /// This server's request statistics, which it counts in memory and flushes to the store.
 #[derive(Debug)]
 pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
-    /// Locked by the flush that is writing. Otherwise a slow flush could overwrite the newer totals of the next one.
+    /// Locked by the flush that is writing. Otherwise a slow flush could overwrite the newer totals
+    /// of the next one.
     flushing: tokio::sync::Mutex<()>,
     hours: Buffered<Hour>,
     incidents: Incidents,
     pub(super) totals: Mutex<BTreeMap<String, super::RuleTotals>>,
     dropped_minutes: DropCounter,
-    /// An id that separates this server's stored statistics from other servers', and from its own before a restart.
+    /// An id that separates this server's stored statistics from other servers', and from its own
+    /// before a restart.
     server: u64,
 }
 
@@ -56,7 +58,8 @@ impl Default for Statistics {
 }
 
 impl Statistics {
-    /// Writes the per-minute statistics that have changed to the store. The next call retries a failed write.
+    /// Writes the per-minute statistics that have changed to the store. The next call retries a
+    /// failed write.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -82,7 +85,8 @@ impl Statistics {
             && !spans.values().any(|span| span.has_flushed_clients)
     }
 
-    /// Writes the hourly totals that [`Self::flush`] has buffered. With `is_last`, also those that are not due yet.
+    /// Writes the hourly totals that [`Self::flush`] has buffered. With `is_last`, also those that
+    /// are not due yet.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -90,8 +94,8 @@ impl Statistics {
         self.hours.flush(driver.side_data(), is_last).await
     }
 
-    /// Takes one minute of statistics with unflushed changes, and returns its start time and encoded totals. Also
-    /// adds the new counts to the hourly totals.
+    /// Takes one minute of statistics with unflushed changes, and returns its start time and
+    /// encoded totals. Also adds the new counts to the hourly totals.
     fn take_changed_minute(&self, now: StoreTime) -> Option<(u64, String)> {
         let mut spans = self.lock();
         let (start_s, span) = spans.iter_mut().find(|(_, span)| span.changed)?;
@@ -106,7 +110,8 @@ impl Statistics {
         Some((*start_s, text))
     }
 
-    /// Adds a batch of operations, answered at `now`, to the statistics. `took` is the store's latency.
+    /// Adds a batch of operations, answered at `now`, to the statistics. `took` is the store's
+    /// latency.
     pub(crate) fn note(&self, now: StoreTime, took: Duration, notes: &[Note]) {
         if notes.is_empty() {
             return;
@@ -139,7 +144,8 @@ impl Statistics {
         }
     }
 
-    /// Adds to the statistics the results of requests that waited at their gateway for their key's outcome.
+    /// Adds to the statistics the results of requests that waited at their gateway for their key's
+    /// outcome.
     pub(crate) fn note_waits(&self, now: StoreTime, notes: &[Note]) {
         for note in notes {
             let Some((who, what)) = note.seen_by_client() else { continue };
@@ -169,8 +175,8 @@ impl Statistics {
         self.count_for_metrics(&[], incidents);
     }
 
-    /// Counts granted claims, unknown outcomes and suspected duplicates in memory, for [`Self::incidents`]. A
-    /// server that stores no statistics calls only this method.
+    /// Counts granted claims, unknown outcomes and suspected duplicates in memory, for
+    /// [`Self::incidents`]. A server that stores no statistics calls only this method.
     pub(crate) fn count_for_metrics(&self, notes: &[Note], incidents: &[Incident]) {
         for Note { counted, what, .. } in notes {
             if let CountedOperation::Claim(who) = counted {
@@ -188,7 +194,8 @@ impl Statistics {
         [self.dropped_minutes.named("statistics"), self.hours.dropped("hourly_statistics")]
     }
 
-    /// The granted claims, unknown outcomes and suspected duplicates since this server started, by rule.
+    /// The granted claims, unknown outcomes and suspected duplicates since this server started, by
+    /// rule.
     #[must_use]
     pub fn incidents(&self) -> Vec<(String, IncidentCounts)> {
         self.incidents.list()
@@ -220,12 +227,14 @@ impl Statistics {
         let at_s = seconds(now);
         let names = [namespace, NO_RULE, OTHERS];
 
-        // Cap the reported request counts. The cap is more than any gateway can count between two calls to the server.
+        // Cap the reported request counts. The cap is more than any gateway can count between two
+        // calls to the server.
         self.add(at_s, names, Statistic::Unkeyed, unkeyed.min(UNGUARDED_MAX));
         self.add(at_s, names, Statistic::StateFailures, state_failures.min(UNGUARDED_MAX));
     }
 
-    /// The counters of the minute that `at_s` is in. At [`SPANS_MAX`], a new minute evicts the oldest.
+    /// The counters of the minute that `at_s` is in. At [`SPANS_MAX`], a new minute evicts the
+    /// oldest.
     fn span_at<'s>(&self, spans: &'s mut BTreeMap<u64, Span>, at_s: u64) -> &'s mut Span {
         let start_s = SPAN.start(at_s);
 

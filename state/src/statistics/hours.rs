@@ -1,8 +1,8 @@
 //! Hourly totals of the request statistics, which charts show for 30 days.
 //!
-//! All servers add to one expiring store entry per hour. The entry's name is derived from its hour, so reading
-//! any time range takes one round trip. The entries are [`Buffered`](crate::tables::buffered::Buffered), and so
-//! approximate.
+//! All servers add to one expiring store entry per hour. The entry's name is derived from its hour,
+//! so reading any time range takes one round trip. The entries are
+//! [`Buffered`](crate::tables::buffered::Buffered), and so approximate.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,14 +17,16 @@ use crate::collections::HOURS_KEPT_US;
 use crate::tables::buffered::{Mergeable, read_stored};
 use crate::{Collection, Driver, StoreError};
 
-/// The most clients with their own row in an hour's statistics. The rest count in their rule's row [`OTHERS`].
+/// The most clients with their own row in an hour's statistics. The rest count in their rule's row
+/// [`OTHERS`].
 const NAMED_MAX: usize = 100;
 
 /// The statistics of one hour.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Hour {
-    /// The size of the hour's largest per-minute statistics entry, so that readers can choose their page size.
+    /// The size of the hour's largest per-minute statistics entry, so that readers can choose their
+    /// page size.
     pub(super) minute_bytes_max: usize,
     /// The hour's counts, sorted by namespace, rule and client.
     rows: Vec<Row>,
@@ -40,8 +42,8 @@ struct Row {
 }
 
 impl Hour {
-    /// Adds counts, keyed by each statistic's numeric id, to the row for the namespace, rule and client in `names`.
-    /// Call [`Self::trim`] after the last row.
+    /// Adds counts, keyed by each statistic's numeric id, to the row for the namespace, rule and
+    /// client in `names`. Call [`Self::trim`] after the last row.
     pub(super) fn add(&mut self, names: Names<'_>, numbers: impl IntoIterator<Item = (u8, u64)>) {
         let index = match self.rows.binary_search_by(|row| row.names().cmp(&names)) {
             Ok(index) => index,
@@ -58,8 +60,8 @@ impl Hour {
         }
     }
 
-    /// Merges surplus clients into overflow rows. The clients with the most errors keep their own rows, and then the
-    /// busiest ones. No sum changes.
+    /// Merges surplus clients into overflow rows. The clients with the most errors keep their own
+    /// rows, and then the busiest ones. No sum changes.
     pub(super) fn trim(&mut self) {
         let mut named: Vec<_> = self.rows.extract_if(.., |row| row.client() != OTHERS).collect();
         named.sort_by_cached_key(|row| Reverse(row.weight()));
@@ -69,7 +71,8 @@ impl Hour {
             self.add([namespace, rule, client], row.numbers);
         }
 
-        // Merge surplus rows into one overflow row, because gateways can report any number of rules.
+        // Merge surplus rows into one overflow row, because gateways can report any number of
+        // rules.
         for row in self.rows.split_off(self.rows.len().min(PAIRS_MAX)) {
             self.add(["", NO_RULE, OTHERS], row.numbers);
         }
@@ -141,7 +144,8 @@ pub(super) async fn read(
     Ok(starts.into_iter().zip(hours).filter_map(|(start_s, hour)| Some((start_s, hour?))).collect())
 }
 
-/// Calls `visit` with each row of statistics of the hours that overlap `range`, the oldest hour first.
+/// Calls `visit` with each row of statistics of the hours that overlap `range`, the oldest hour
+/// first.
 ///
 /// # Errors
 /// If the store cannot be reached.

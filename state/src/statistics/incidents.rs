@@ -1,4 +1,5 @@
-//! Counts granted claims, unknown outcomes and suspected duplicates since the server started, by rule, for metrics.
+//! Counts granted claims, unknown outcomes and suspected duplicates since the server started, by
+//! rule, for metrics.
 
 use std::collections::BTreeMap;
 
@@ -29,8 +30,8 @@ impl Incidents {
         });
     }
 
-    /// Counts the claim if it was granted, and starts the rule's other metrics at 0. Prometheus misses the first
-    /// increase of a series that starts above 0.
+    /// Counts the claim if it was granted, and starts the rule's other metrics at 0. Prometheus
+    /// misses the first increase of a series that starts above 0.
     pub(super) fn claim(&self, rule: &str, is_granted: bool) {
         self.count(rule, |counts| counts.claims += u64::from(is_granted));
     }

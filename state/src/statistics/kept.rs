@@ -83,8 +83,8 @@ pub(super) async fn write(
     driver.side_data().update(Collection::Statistics, name(start_s, server), put).await
 }
 
-/// The store entry for one minute of statistics, as if one server had counted all `rows` in the minute's first
-/// ten seconds.
+/// The store entry for one minute of statistics, as if one server had counted all `rows` in the
+/// minute's first ten seconds.
 pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
     let mut pairs = BTreeMap::<_, Vec<_>>::new();
     for Row { rule, client, what, n, .. } in rows {
@@ -99,7 +99,8 @@ pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
     (name(start_s, 0), text(&pairs))
 }
 
-/// The name of one server's statistics for one minute. Names sort by minute, and the expiry sweep reads it from them.
+/// The name of one server's statistics for one minute. Names sort by minute, and the expiry sweep
+/// reads it from them.
 pub(super) fn name(start_s: u64, server: u64) -> Name {
     let mut name = [0; 32];
     name[..8].copy_from_slice(&start_s.to_be_bytes());

@@ -1,11 +1,13 @@
 //! Request outcomes by rule, client and time span, for operators.
 //!
 //! Claims do not wait for statistics. The server counts each batch in memory once its results are
-//! known ([`Statistics`]), and a task of the server writes the totals to the store. The store keeps minutes for a
-//! day (`kept`), and hours for a month (`hours`). What clients got comes from the gateways' reports (`results`).
+//! known ([`Statistics`]), and a task of the server writes the totals to the store. The store keeps
+//! minutes for a day (`kept`), and hours for a month (`hours`). What clients got comes from the
+//! gateways' reports (`results`).
 //!
-//! * Take-overs of expired leases, newly blocked keys and restored records are not here. The writes that
-//!   cause them count them, for all rules together ([`Counter`](latchkey_core::record::counter::Counter)).
+//! * Take-overs of expired leases, newly blocked keys and restored records are not here. The writes
+//!   that cause them count them, for all rules together
+//!   ([`Counter`](latchkey_core::record::counter::Counter)).
 //! * Requests without a key and those that could not claim their key count under
 //!   [`NO_RULE`].
 //! * Which keys and clients were rejected is in [`reports`](crate::reports).
@@ -47,11 +49,13 @@ pub use span::PAIRS_MAX;
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The placeholder client name under which statistics group a rule's clients that have no row of their own. No
-/// real client has an empty name: a request without a client is rejected, or passes without a claim.
+/// The placeholder client name under which statistics group a rule's clients that have no row of
+/// their own. No real client has an empty name: a request without a client is rejected, or passes
+/// without a claim.
 pub const OTHERS: &str = "";
 
-/// The dimensions of a statistic: namespace, rule and client. The namespace is empty if it is unknown.
+/// The dimensions of a statistic: namespace, rule and client. The namespace is empty if it is
+/// unknown.
 pub type Names<'a> = [&'a str; 3];
 
 /// The width of a time bucket.

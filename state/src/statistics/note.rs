@@ -23,7 +23,8 @@ const STATUS_ONLY_PLAINTEXT_BYTES: usize = 5;
 /// What ChaCha20-Poly1305 adds to the length of a plaintext.
 const AUTHENTICATION_TAG_BYTES: usize = 16;
 
-/// The details of an operation that statistics need. They are kept while the store applies the operation.
+/// The details of an operation that statistics need. They are kept while the store applies the
+/// operation.
 #[derive(Debug)]
 pub(crate) enum CountedOperation {
     /// A claim.
@@ -36,7 +37,8 @@ pub(crate) enum CountedOperation {
     Other,
 }
 
-/// The key, rule and client of an operation. The request's details and the rule's settings are set only for claims.
+/// The key, rule and client of an operation. The request's details and the rule's settings are set
+/// only for claims.
 #[derive(Debug)]
 pub(crate) struct Who {
     pub(crate) identity: Identity,
@@ -51,20 +53,21 @@ pub(crate) struct Who {
     pub(crate) held_ttl_us: u64,
     /// The rule's limits, if the sender may be unauthenticated.
     pub(crate) unauthenticated: Option<Strangers>,
-    /// The status of a final error other than a declined payment, or of an attempt that was not done.
+    /// The status of a final error other than a declined payment, or of an attempt that was not
+    /// done.
     pub(crate) error_status: Option<u16>,
     pub(crate) is_not_done_without_error: bool,
 }
 
-/// Whether the gateway keeps a claim's client waiting for the key's outcome. Statistics count a request once,
-/// under the result that its client finally gets.
+/// Whether the gateway keeps a claim's client waiting for the key's outcome. Statistics count a
+/// request once, under the result that its client finally gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waiting {
     No,
     /// The gateway will keep the client's request waiting if its key has no outcome yet.
     IfUndecided,
-    /// The request is already waiting at the gateway for its key's outcome. Unless this claim is granted, the
-    /// gateway reports later what the client got.
+    /// The request is already waiting at the gateway for its key's outcome. Unless this claim is
+    /// granted, the gateway reports later what the client got.
     Already,
 }
 
@@ -93,7 +96,8 @@ impl CountedOperation {
             FilterEvent::Complete { ticket, outcome } => {
                 Self::of_completion(operation.identity, ticket, outcome)
             }
-            // Skip a failure that came after the timeout: the timeout has already counted as the failure.
+            // Skip a failure that came after the timeout: the timeout has already counted as the
+            // failure.
             FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
             FilterEvent::Fail(fail) => Self::of_failure(operation.identity, fail),
             FilterEvent::Renew(_) => Self::Other,
@@ -102,8 +106,8 @@ impl CountedOperation {
 
     fn of_claim(identity: Identity, claim: &Claim) -> Self {
         let Subject { key, label, request, request_id, .. } = &claim.subject;
-        // A rule without the setting `store.request` stores no request details, so omit even the key's
-        // prefix.
+        // A rule without the setting `store.request` stores no request details, so omit even the
+        // key's prefix.
         let key = if request.is_empty() { "" } else { key };
 
         Self::Claim(Who {
@@ -119,8 +123,8 @@ impl CountedOperation {
     }
 
     fn of_completion(identity: Identity, ticket: &Ticket, outcome: &Sealed) -> Self {
-        // Do not flag error responses that need no operator: the upstream is expected to reject forged
-        // webhooks, and a `one_at_a_time` rule never replays an error to a retry.
+        // Do not flag error responses that need no operator: the upstream is expected to reject
+        // forged webhooks, and a `one_at_a_time` rule never replays an error to a retry.
         let is_error = is_other_error(outcome)
             && !ticket.terms.allows_forged_events()
             && !ticket.subject.is_session;
@@ -238,7 +242,8 @@ impl Note {
         Self { counted, what, stored_status, detail }
     }
 
-    /// Leaves a claim's reply out of the statistics if the gateway does not pass it on to its `waiting` client.
+    /// Leaves a claim's reply out of the statistics if the gateway does not pass it on to its
+    /// `waiting` client.
     pub(crate) fn with_waiting(self, waiting: Waiting) -> Self {
         let Some(what) = self.what else { return self };
 
@@ -250,7 +255,8 @@ impl Note {
         Self { what: counts_now.then_some(what), ..self }
     }
 
-    /// The statistics for a `claim` whose client waited for its key's outcome, and got `result` with `status`.
+    /// The statistics for a `claim` whose client waited for its key's outcome, and got `result`
+    /// with `status`.
     pub(crate) fn after_waiting(
         claim: &Operation,
         result: WaitResult,
@@ -272,7 +278,8 @@ impl Note {
         };
 
         let stored_status = (result == WaitResult::Replay).then_some(status);
-        // Only a client's own retry budget answers 429, so any other status means the rule's budget.
+        // Only a client's own retry budget answers 429, so any other status means the rule's
+        // budget.
         let is_over_rule_budget = result == WaitResult::OverBudget && status != 429;
 
         Some(Self {
@@ -288,7 +295,8 @@ impl Note {
         self.what.and(self.detail)
     }
 
-    /// Logs the reply to a claim at debug level. Omits key and client, which together can decrypt the response.
+    /// Logs the reply to a claim at debug level. Omits key and client, which together can decrypt
+    /// the response.
     pub(crate) fn log(&self) {
         if let (CountedOperation::Claim(who), Some(verdict)) = (&self.counted, self.what) {
             let Who { identity, rule, request_id, .. } = who;
@@ -296,7 +304,8 @@ impl Note {
         }
     }
 
-    /// If the client got a replay, the request's key, rule and client, and the replayed HTTP status.
+    /// If the client got a replay, the request's key, rule and client, and the replayed HTTP
+    /// status.
     pub(crate) fn replay(&self) -> Option<(&Who, u16)> {
         let (who, _) = self.seen_by_client()?;
         Some((who, self.stored_status?))
@@ -308,7 +317,8 @@ impl Note {
         (self.what == Some(Statistic::Completions)).then_some(who)
     }
 
-    /// The client, and the statistic for its result, if the operation was a claim or reported an upstream failure.
+    /// The client, and the statistic for its result, if the operation was a claim or reported an
+    /// upstream failure.
     pub(crate) fn seen_by_client(&self) -> Option<(&Who, Statistic)> {
         let what = self.what?;
         match &self.counted {
@@ -319,8 +329,9 @@ impl Note {
         }
     }
 
-    /// The statistics for a reply that is not sent, so that the filter resends the operation. Only a granted claim
-    /// counts now, because the reply to the resent claim is marked as repeated, and is not counted.
+    /// The statistics for a reply that is not sent, so that the filter resends the operation. Only
+    /// a granted claim counts now, because the reply to the resent claim is marked as repeated, and
+    /// is not counted.
     pub(crate) fn unanswered(self) -> Self {
         Self { what: self.what.filter(|what| GRANTED.contains(what)), ..self }
     }
@@ -359,8 +370,8 @@ fn upstream_error(status: Option<u16>) -> Option<Statistic> {
 
 fn upstream_failure(fail: &Fail) -> Option<Statistic> {
     match fail.kind {
-        // Count an unsent request only if its claim was granted, which gave it a fencing token. Otherwise the
-        // gateway gave up before it tried the upstream.
+        // Count an unsent request only if its claim was granted, which gave it a fencing token.
+        // Otherwise the gateway gave up before it tried the upstream.
         FailKind::NeverSent => fail.fence.map(|_| Statistic::NotSent),
         FailKind::NotDone
         | FailKind::NeedsHeader
@@ -370,7 +381,8 @@ fn upstream_failure(fail: &Fail) -> Option<Statistic> {
     }
 }
 
-/// The statistic for a granted claim. `None` if the claim was resent after a lost reply, so it counts once.
+/// The statistic for a granted claim. `None` if the claim was resent after a lost reply, so it
+/// counts once.
 fn granted(claimed: &Claimed) -> Option<Statistic> {
     if claimed.repeated {
         return None;
@@ -397,7 +409,8 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
     })
 }
 
-/// The key's prefix: up to 16 letters and a separator. Empty if the prefix may be part of a random key.
+/// The key's prefix: up to 16 letters and a separator. Empty if the prefix may be part of a random
+/// key.
 fn key_start(key: &str) -> &str {
     let letters = key.bytes().take_while(u8::is_ascii_lowercase).count();
     let Some((start, rest)) = key.split_at_checked(letters + 1) else { return "" };

@@ -8,17 +8,20 @@ use super::kept::{self, MinuteRow};
 use super::{Row, Sources, Width, hours, seconds};
 use crate::{Collection, Driver, StoreError};
 
-/// About how many bytes of statistics are read at once. Usually that is a whole day, so a time range needs one read.
+/// About how many bytes of statistics are read at once. Usually that is a whole day, so a time
+/// range needs one read.
 const PAGE_BYTES: usize = 8 << 20;
 
-/// The most statistics entries that are read at once. At one per server and minute, a day of 22 servers.
+/// The most statistics entries that are read at once. At one per server and minute, a day of 22
+/// servers.
 const PAGE_ENTRIES_MAX: usize = 32_768;
 
-/// The assumed size of one server's statistics for a minute, until a real size is known. It fits 1,000 clients.
+/// The assumed size of one server's statistics for a minute, until a real size is known. It fits
+/// 1,000 clients.
 const UNKNOWN_ENTRY_BYTES: usize = 128 << 10;
 
-/// The number of servers that the first page of statistics is sized for. The store's `list` takes no end
-/// cursor, so a larger page would read past the wanted time range.
+/// The number of servers that the first page of statistics is sized for. The store's `list` takes
+/// no end cursor, so a larger page would read past the wanted time range.
 const USUAL_SERVERS: usize = 8;
 
 /// A part of a stored minute.
@@ -140,7 +143,8 @@ fn visit_minute(start_s: u64, text: &str, range: &Range<u64>, visit: &mut impl F
     }
 }
 
-/// The size of the largest stored minute of statistics within a long `range`. Servers up to 0.5.0 do not record it.
+/// The size of the largest stored minute of statistics within a long `range`. Servers up to 0.5.0
+/// do not record it.
 async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usize>, StoreError> {
     if range.end.saturating_sub(range.start) <= Width::Hour.seconds() {
         return Ok(None);
@@ -150,8 +154,8 @@ async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usi
     Ok(hours.iter().map(|(_, hour)| hour.minute_bytes_max).max())
 }
 
-/// All servers' statistics in `from_s..to_s`, summed in time buckets of `width`, the oldest first. Buckets past
-/// their retention are left out.
+/// All servers' statistics in `from_s..to_s`, summed in time buckets of `width`, the oldest first.
+/// Buckets past their retention are left out.
 ///
 /// # Errors
 /// If the store cannot be reached.

@@ -1,4 +1,5 @@
-//! Counts what a gateway reports: what its clients got, such as a replay, and *misses*, requests that no rule guarded.
+//! Counts what a gateway reports: what its clients got, such as a replay, and *misses*, requests
+//! that no rule guarded.
 
 use std::collections::BTreeMap;
 

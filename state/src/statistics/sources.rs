@@ -1,4 +1,5 @@
-//! Per-minute statistics on the paths of requests that no rule guarded (*misses*), and on the workers that reported.
+//! Per-minute statistics on the paths of requests that no rule guarded (*misses*), and on the
+//! workers that reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +52,8 @@ pub struct Sources {
     pub workers: BTreeMap<String, BTreeMap<u32, WorkerActivity>>,
     /// The rules that give one name to all of their callers.
     pub rules_with_fixed_client: BTreeSet<String>,
-    /// When the first request passed because its gateway reached no server, in s. It can be long before this minute.
+    /// When the first request passed because its gateway reached no server, in s. It can be long
+    /// before this minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub passed_since_s: Option<u64>,
     #[serde(skip)]
@@ -59,7 +61,8 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// Each count of the minute that begins at `start_s`: its kind, its method and path, its time, and its requests.
+    /// Each count of the minute that begins at `start_s`: its kind, its method and path, its time,
+    /// and its requests.
     pub fn misses(&self, start_s: u64) -> impl Iterator<Item = (&(MissKind, String), u64, u64)> {
         self.misses.iter().flat_map(move |(miss, parts)| {
             let counted = (0..).zip(*parts).filter(|(_, requests)| *requests > 0);

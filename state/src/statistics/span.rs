@@ -6,12 +6,12 @@ use std::sync::Arc;
 use super::hours::Hour;
 use super::{NO_RULE, Names, OTHERS, Sources, Statistic, Width, kept};
 
-/// The most pairs of rule and client that are counted separately in a minute. Pairs with a rejection get a second quota
-/// of the same size.
+/// The most pairs of rule and client that are counted separately in a minute. Pairs with a
+/// rejection get a second quota of the same size.
 pub const PAIRS_MAX: usize = 512;
 
-/// How many of the [`PAIRS_MAX`] rows of statistics are for single clients. The rest is for each rule's overflow row,
-/// [`OTHERS`].
+/// How many of the [`PAIRS_MAX`] rows of statistics are for single clients. The rest is for each
+/// rule's overflow row, [`OTHERS`].
 const NAMED_MAX: usize = PAIRS_MAX - 64;
 
 /// The most namespaces whose sources are kept in a minute.
@@ -42,7 +42,8 @@ pub(super) struct Span {
     sources: ByName<Sources>,
     /// How many pairs of rule and client use the regular quota of rows.
     pairs: usize,
-    /// How many pairs of rule and client use the extra quota of rows for clients with a rejected request.
+    /// How many pairs of rule and client use the extra quota of rows for clients with a rejected
+    /// request.
     rejected_pairs: usize,
     /// Whether the minute's counts have changed since the last write.
     pub(super) changed: bool,
@@ -122,7 +123,8 @@ impl Span {
         kept::text(&rows)
     }
 
-    /// The row that counts a namespace, rule and client: their own, or an overflow row if the minute has too many rows.
+    /// The row that counts a namespace, rule and client: their own, or an overflow row if the
+    /// minute has too many rows.
     fn row_for<'n>(&self, names: Names<'n>) -> Names<'n> {
         if self.has_row(names) || self.pairs < NAMED_MAX {
             return names;
@@ -163,7 +165,8 @@ impl Span {
 // === impl Tally ===
 
 impl Tally {
-    /// Takes the counts that are not in the hourly totals yet, as pairs of a statistic's id and its increase.
+    /// Takes the counts that are not in the hourly totals yet, as pairs of a statistic's id and its
+    /// increase.
     fn take_increments(&mut self) -> Vec<(u8, u64)> {
         let mut increments = Vec::new();
         for (position, added) in self.added_to_hour.iter_mut().enumerate() {

@@ -3,19 +3,19 @@
 /// Why a store did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// The store cannot be reached, or takes no requests now, for example because it is full or fails over.
-    /// Whether it made the change is unknown.
+    /// The store cannot be reached, or takes no requests now, for example because it is full or
+    /// fails over. Whether it made the change is unknown.
     #[error("the store is unavailable: {0}")]
     Down(String),
-    /// The store did not answer in time, or got a write after its deadline. Whether it made the change is
-    /// unknown.
+    /// The store did not answer in time, or got a write after its deadline. Whether it made the
+    /// change is unknown.
     #[error("the store is unavailable: {0}")]
     Late(String),
     /// The store works, but other servers or programs keep changing the same entries.
     #[error("the store is unavailable: {0}")]
     Busy(String),
-    /// An entry is damaged, or a newer version of Latchkey wrote it. Nothing was changed, and it will
-    /// not help to ask again.
+    /// An entry is damaged, or a newer version of Latchkey wrote it. Nothing was changed, and it
+    /// will not help to ask again.
     #[error("the entry is unreadable: {0}")]
     Unreadable(String),
     /// The store cannot be used with its present settings. Only opening a store returns this.
@@ -63,7 +63,8 @@ impl StoreError {
         ))
     }
 
-    /// The error for a write that reached the store after its deadline ([`Swapped::Void`](super::Swapped::Void)).
+    /// The error for a write that reached the store after its deadline
+    /// ([`Swapped::Void`](super::Swapped::Void)).
     pub(crate) fn void_write() -> Self {
         Self::Late("it answered too late".to_owned())
     }
@@ -75,8 +76,8 @@ impl StoreError {
         Self::Unfit(why.to_owned())
     }
 
-    /// Turns a configuration error (`Unfit`) into the temporary `Down`: the store was usable when it
-    /// was opened, and may recover.
+    /// Turns a configuration error (`Unfit`) into the temporary `Down`: the store was usable when
+    /// it was opened, and may recover.
     pub(crate) fn while_open(self) -> Self {
         if let Self::Unfit(why) = self { Self::Down(why) } else { self }
     }

@@ -5,7 +5,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::Path;
 
-/// Creates an empty file that only its owner can read, and its folders. An existing file is not even opened.
+/// Creates an empty file that only its owner can read, and its folders. An existing file is not
+/// even opened.
 ///
 /// # Errors
 /// If the file is missing, and cannot be created.
@@ -39,7 +40,8 @@ pub fn copy_owner(model: &Path, new: &Path) {
     if rustix::process::geteuid().is_root()
         && let Ok(model) = model.metadata()
     {
-        // Root lacks this right in some containers and file systems, and can still use the file itself.
+        // Root lacks this right in some containers and file systems, and can still use the file
+        // itself.
         let _refused = lchown(new, Some(model.uid()), Some(model.gid()));
     }
 }

@@ -1,12 +1,12 @@
 //! The contract that every store keeps: named, versioned values, and one clock.
 //!
-//! A store decides nothing. [`Driver`](crate::Driver) reads, lets the core decide, and writes with a compare-and-swap
-//! ("swap"). A store promises:
+//! A store decides nothing. [`Driver`](crate::Driver) reads, lets the core decide, and writes with
+//! a compare-and-swap ("swap"). A store promises:
 //!
 //! 1. A write is atomic: its checks, its value, its place in the list and its counts.
 //! 2. Answers to a swap are current, never from a replica or an older snapshot.
-//! 3. A write cannot appear after its `void_after`, by the store's own clock. A swap waits for writes
-//!    in progress on the same name, except with [`Change::Read`].
+//! 3. A write cannot appear after its `void_after`, by the store's own clock. A swap waits for
+//!    writes in progress on the same name, except with [`Change::Read`].
 //! 4. Nothing is sent twice. A request that was sent before a failover never runs after it.
 //! 5. Only entries with an expiry time are dropped, at the earliest [`KEPT_LONGER_US`] after it.
 //! 6. The clock runs at normal speed.
@@ -41,14 +41,15 @@ use network::TimeLimit;
 pub use error::StoreError;
 pub use risks::StoreRisk;
 
-/// How long an entry stays after its expiry time, in µs. This margin exceeds the clock skew between servers.
+/// How long an entry stays after its expiry time, in µs. This margin exceeds the clock skew between
+/// servers.
 pub const KEPT_LONGER_US: u64 = MINUTE_US;
 
 /// A key-value store with compare-and-swap.
 #[async_trait]
 pub trait Store: Debug + Send + Sync + 'static {
-    /// Applies each of `writes` as an atomic compare-and-swap, independently of the others, and answers in their order.
-    /// `writes` must not repeat a name.
+    /// Applies each of `writes` as an atomic compare-and-swap, independently of the others, and
+    /// answers in their order. `writes` must not repeat a name.
     ///
     /// This method has no default, because the default of [`Self::swap_and_add`] calls it. With two
     /// defaults, a store that implements neither method would compile, and recurse forever.
@@ -58,11 +59,12 @@ pub trait Store: Debug + Send + Sync + 'static {
         writes: Vec<Write>,
     ) -> Vec<Result<SwapResult, StoreError>>;
 
-    /// Applies `writes` as [compare-and-swaps](Self::swap), and creates extra entries (`additions`) in the same
-    /// request, which saves a round trip and a commit.
+    /// Applies `writes` as [compare-and-swaps](Self::swap), and creates extra entries (`additions`)
+    /// in the same request, which saves a round trip and a commit.
     ///
-    /// A store makes an addition only if its write is done and its name is free. Of two additions with one
-    /// name, it makes at most one. A store may skip any addition, so the caller needs another way to write it.
+    /// A store makes an addition only if its write is done and its name is free. Of two additions
+    /// with one name, it makes at most one. A store may skip any addition, so the caller needs
+    /// another way to write it.
     async fn swap_and_add(
         &self,
         collection: Collection,
@@ -73,8 +75,9 @@ pub trait Store: Debug + Send + Sync + 'static {
         Answers::without_additions(results, additions)
     }
 
-    /// Up to `limit` entries without an expiry ([`Kept::Listed`]) after `after`, by name. A page is short only if it is
-    /// the last one. Entries that change meanwhile may be missing, or have either value.
+    /// Up to `limit` entries without an expiry ([`Kept::Listed`]) after `after`, by name. A page is
+    /// short only if it is the last one. Entries that change meanwhile may be missing, or have
+    /// either value.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -85,8 +88,9 @@ pub trait Store: Debug + Send + Sync + 'static {
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError>;
 
-    /// The entries with these `names` that exist, with or without an expiry, in any order. `names` are sorted. Like
-    /// [`Self::list`], it does not wait for writes in progress, so do not use it to decide whether a request may run.
+    /// The entries with these `names` that exist, with or without an expiry, in any order. `names`
+    /// are sorted. Like [`Self::list`], it does not wait for writes in progress, so do not use it
+    /// to decide whether a request may run.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -113,8 +117,8 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// If the store cannot be reached.
     async fn counts(&self) -> Result<Counts, StoreError>;
 
-    /// Drops up to `limit` expired entries, and returns how many. A store that expires entries on its own keeps this
-    /// default implementation.
+    /// Drops up to `limit` expired entries, and returns how many. A store that expires entries on
+    /// its own keeps this default implementation.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -141,7 +145,8 @@ pub trait Store: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// How many keys the store's nodes have evicted. This asks them only while they are known to evict.
+    /// How many keys the store's nodes have evicted. This asks them only while they are known to
+    /// evict.
     async fn evictions(&self) -> Evictions {
         Evictions::new()
     }
@@ -155,14 +160,15 @@ pub trait Store: Debug + Send + Sync + 'static {
 /// Full scans and integrity checks of a store, for administrators. Claims need none of this.
 #[async_trait]
 pub trait Inventory: Store {
-    /// About `limit` entries of any collection, and where the next page begins. An entry that exists
-    /// all the time is on at least one page.
+    /// About `limit` entries of any collection, and where the next page begins. An entry that
+    /// exists all the time is on at least one page.
     ///
     /// # Errors
     /// If the store cannot be reached, or an entry is unreadable.
     async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError>;
 
-    /// Looks for damage, and if `thorough` also compares indexes. Database servers check their own files.
+    /// Looks for damage, and if `thorough` also compares indexes. Database servers check their own
+    /// files.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if there is some.
@@ -171,8 +177,8 @@ pub trait Inventory: Store {
         Ok(())
     }
 
-    /// Runs the integrity check that a server needs before it serves. The store may continue checking in the
-    /// background, and fails all requests once it finds damage.
+    /// Runs the integrity check that a server needs before it serves. The store may continue
+    /// checking in the background, and fails all requests once it finds damage.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if there is some.
@@ -227,8 +233,8 @@ pub struct Entry {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(pub [u8; 32]);
 
-/// The version that a compare-and-swap compares. It is random, so a name never reuses a version, even after its entry
-/// was deleted.
+/// The version that a compare-and-swap compares. It is random, so a name never reuses a version,
+/// even after its entry was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Version(pub u64);
 
@@ -246,7 +252,8 @@ pub struct Value {
 pub struct Write {
     /// The name of the entry to write.
     pub name: Name,
-    /// The version that the store entry must have for the write to apply; `None` if the entry must not exist.
+    /// The version that the store entry must have for the write to apply; `None` if the entry must
+    /// not exist.
     pub expected: Option<Version>,
     /// What to do to the store entry if it has the expected version.
     pub change: Change,
@@ -259,10 +266,12 @@ pub struct Write {
 /// What a conditional write does to a store entry.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// Leaves the store entry unchanged. The write only checks that the entry has the expected version.
+    /// Leaves the store entry unchanged. The write only checks that the entry has the expected
+    /// version.
     Nothing,
-    /// Only compares versions. Unlike with [`Self::Nothing`], the store need not wait for writes in progress. The
-    /// answer has every write that was acknowledged. It does not prove that a write without an answer has failed.
+    /// Only compares versions. Unlike with [`Self::Nothing`], the store need not wait for writes in
+    /// progress. The answer has every write that was acknowledged. It does not prove that a write
+    /// without an answer has failed.
     Read,
     /// Sets the store entry to this value.
     Put(Value, Kept),
@@ -279,13 +288,14 @@ pub enum Kept {
     Until(StoreTime),
 }
 
-/// An extra entry with an expiry, which is created only if a write succeeds: see [`Store::swap_and_add`].
+/// An extra entry with an expiry, which is created only if a write succeeds: see
+/// [`Store::swap_and_add`].
 #[derive(Clone, Debug)]
 pub struct Addition {
     /// The index of the write that must succeed for this entry to be created.
     pub write: usize,
-    /// The collection (table) in which to create the entry. The writes of the same request must go to another
-    /// collection.
+    /// The collection (table) in which to create the entry. The writes of the same request must go
+    /// to another collection.
     pub collection: Collection,
     /// The storage name under which the store creates the entry.
     pub name: Name,
@@ -300,8 +310,8 @@ pub struct Addition {
 pub struct Answers {
     /// One result for each write, in the order of the writes.
     pub results: Vec<Result<SwapResult, StoreError>>,
-    /// For each extra store entry that was sent along with a write, whether the store confirms creating it. If that
-    /// write returned an error, the entry may exist although this is `false`.
+    /// For each extra store entry that was sent along with a write, whether the store confirms
+    /// creating it. If that write returned an error, the entry may exist although this is `false`.
     pub added: Vec<bool>,
 }
 
@@ -319,7 +329,8 @@ pub struct SwapResult {
 pub enum Swapped {
     /// The store entry had the expected version, so the write was applied.
     Done,
-    /// The comparison failed, and nothing was changed. Holds the current value, or `None` if the entry is missing.
+    /// The comparison failed, and nothing was changed. Holds the current value, or `None` if the
+    /// entry is missing.
     Changed(Option<Value>),
     /// The write missed its deadline. Nothing was changed.
     Void,
@@ -328,7 +339,8 @@ pub enum Swapped {
 // === impl Collection ===
 
 impl Collection {
-    /// The first collection (table) that matches the predicate. Fails with `Unreadable` if there is none.
+    /// The first collection (table) that matches the predicate. Fails with `Unreadable` if there is
+    /// none.
     pub(crate) fn find(predicate: impl Fn(&Self) -> bool) -> Result<Self, StoreError> {
         Self::ALL.into_iter().find(predicate).ok_or_else(|| {
             StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned())
@@ -339,8 +351,8 @@ impl Collection {
 // === impl Name ===
 
 impl Name {
-    /// How many shards there are. A store may keep each of them on a machine of its own, with a clock
-    /// of its own.
+    /// How many shards there are. A store may keep each of them on a machine of its own, with a
+    /// clock of its own.
     pub const SHARDS: usize = 16;
 
     /// The lowest entry name in `shard`.
@@ -394,8 +406,8 @@ impl Debug for Value {
 // === impl Addition ===
 
 impl Addition {
-    /// The write that creates this extra entry unless it exists. It has no deadline, so apply it atomically with
-    /// the write that it depends on.
+    /// The write that creates this extra entry unless it exists. It has no deadline, so apply it
+    /// atomically with the write that it depends on.
     pub(crate) fn to_write(&self) -> Write {
         let change = Change::Put(self.value.clone(), Kept::Until(self.end));
         Write { change, ..Write::check(self.name, None) }
@@ -434,7 +446,8 @@ impl Write {
             && self.void_after == StoreTime(u64::MAX)
     }
 
-    /// A write of `change`, which the caller chose at `now`. The write's deadline is [`WRITE_LIVES_US`] later.
+    /// A write of `change`, which the caller chose at `now`. The write's deadline is
+    /// [`WRITE_LIVES_US`] later.
     pub(crate) fn decided_at(
         now: StoreTime,
         name: Name,
@@ -450,8 +463,9 @@ impl Write {
         Self { change: Change::Read, ..Self::check(name, known) }
     }
 
-    /// A write that waits for writes in progress, compares versions, and changes nothing. If the entry is missing, that
-    /// costs Postgres a dead row, so use it only where a reply to a gateway depends on the answer.
+    /// A write that waits for writes in progress, compares versions, and changes nothing. If the
+    /// entry is missing, that costs Postgres a dead row, so use it only where a reply to a gateway
+    /// depends on the answer.
     #[must_use]
     pub fn check(name: Name, expected: Option<Version>) -> Self {
         Self {

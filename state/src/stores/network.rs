@@ -16,10 +16,12 @@ use crate::StoreError;
 /// How often the store's host name is resolved.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often to reconnect even if DNS has not changed. Behind a proxy, a store moves without a new address.
+/// How often to reconnect even if DNS has not changed. Behind a proxy, a store moves without a new
+/// address.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// After this many failed reconnects in a row, the server logs a warning and reports a risk. A failover ends sooner.
+/// After this many failed reconnects in a row, the server logs a warning and reports a risk. A
+/// failover ends sooner.
 const FAILURES_MIN: u64 = 3;
 
 /// The advice in timeout errors.
@@ -38,7 +40,8 @@ impl TimeLimit {
         Self { in_url_ms, gateways_ms: AtomicU32::new(TIMEOUT_MS) }
     }
 
-    /// Derives the timeout from the gateways' timeout. A timeout in the store's URL takes precedence.
+    /// Derives the timeout from the gateways' timeout. A timeout in the store's URL takes
+    /// precedence.
     pub fn follow(&self, gateways_ms: u32) {
         self.gateways_ms.store(gateways_ms.clamp(TIMEOUT_MS, TIMEOUT_MAX_MS), Ordering::Relaxed);
     }
@@ -67,9 +70,10 @@ impl std::fmt::Display for Address {
     }
 }
 
-/// Renews connections periodically, and at once when `hosts` resolve to other addresses, until `renew` returns
-/// `None`. `renew` gets `true` if none of the old addresses is left: it must then close the old connections,
-/// even if reconnecting fails. Returns the warnings for operators that failed renewals raise.
+/// Renews connections periodically, and at once when `hosts` resolve to other addresses, until
+/// `renew` returns `None`. `renew` gets `true` if none of the old addresses is left: it must then
+/// close the old connections, even if reconnecting fails. Returns the warnings for operators that
+/// failed renewals raise.
 pub(crate) fn keep_renewing<F>(
     hosts: Vec<Address>,
     renew: impl Fn(bool) -> Option<F> + Send + 'static,

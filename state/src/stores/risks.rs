@@ -1,10 +1,12 @@
-//! Risks of data loss or outage that a store's checks have found. The status shows each risk while it lasts.
+//! Risks of data loss or outage that a store's checks have found. The status shows each risk while
+//! it lasts.
 
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-/// The most servers of a store for which risks are remembered. A failover can bring any number of addresses.
+/// The most servers of a store for which risks are remembered. A failover can bring any number of
+/// addresses.
 const SERVERS_MAX: usize = 256;
 
 /// Why a store may lose keys, or may soon be out of reach. The worst comes first.
@@ -16,7 +18,8 @@ pub enum StoreRisk {
     HasEvicted,
     /// Redis does not show its `maxmemory-policy`, and its URL does not state it.
     UnknownPolicy,
-    /// New connections fail with this error, as after a change of the password. Old connections may still work.
+    /// New connections fail with this error, as after a change of the password. Old connections may
+    /// still work.
     CannotReconnect(String),
     /// A single Redis has neither an append-only file nor a replica.
     MemoryOnly,
@@ -45,7 +48,8 @@ impl Risks {
         }
     }
 
-    /// Drops the risks of data loss or outage whose source is gone, such as a Redis server after a failover.
+    /// Drops the risks of data loss or outage whose source is gone, such as a Redis server after a
+    /// failover.
     pub(crate) fn retain(&self, is_present: impl Fn(&str) -> bool) {
         self.0.lock().retain(|source, _| is_present(source));
     }

@@ -1,7 +1,8 @@
 //! TLS to a store: which certificates we accept, and what we advise when we reject one.
 //!
-//! rustls verifies every signature. Its own verifier is made for the web, and refuses certificates that are
-//! usual for databases. This one also accepts what libpq does (Postgres' manual, "SSL Support").
+//! rustls verifies every signature. Its own verifier is made for the web, and refuses certificates
+//! that are usual for databases. This one also accepts what libpq does (Postgres' manual, "SSL
+//! Support").
 
 use std::sync::Arc;
 
@@ -27,14 +28,16 @@ pub(super) const OPTIONS: [&str; 6] = ["ca", "cert", "key", "sslrootcert", "sslc
 
 /// The settings for a connection to the store at `url`. Reads the files that the URL names.
 ///
-/// A server may show the certificate of the host that we connect to, or that of any host in `aliases`.
+/// A server may show the certificate of the host that we connect to, or that of any host in
+/// `aliases`.
 pub(super) fn config(url: &StoreUrl, aliases: &[&str]) -> Result<ClientConfig, StoreError> {
     let files = url.certificates()?;
     let mut verifier = Verifier::trusting_nobody();
     if let Some(pem) = &files.ca {
         verifier.roots = authorities(pem).map_err(unusable("ca"))?;
         verifier.private_authorities = certificates(pem).map_err(unusable("ca"))?;
-        // Anybody can get a certificate from a public CA, so only a CA file can turn off hostname verification.
+        // Anybody can get a certificate from a public CA, so only a CA file can turn off hostname
+        // verification.
         verifier.checks_name = url.option("sslmode") != Some("verify-ca");
     } else {
         verifier.roots.add_parsable_certificates(system_authorities());
@@ -49,7 +52,8 @@ pub(super) fn config(url: &StoreUrl, aliases: &[&str]) -> Result<ClientConfig, S
     config.with_client_auth_cert(chain, key).map_err(|error| unusable("cert")(error.to_string()))
 }
 
-/// A configuration that trusts no server. The Postgres client needs one even for a connection without TLS.
+/// A configuration that trusts no server. The Postgres client needs one even for a connection
+/// without TLS.
 pub(super) fn unused_config() -> Result<ClientConfig, StoreError> {
     Ok(builder(Verifier::trusting_nobody())?.with_no_client_auth())
 }
@@ -124,8 +128,9 @@ impl Verifier {
         }
     }
 
-    /// Whether a [legacy name](has_legacy_name), such as a certificate's common name, may match the host. rustls does
-    /// not check such names against name constraints, so they need a private CA and a chain without constraints.
+    /// Whether a [legacy name](has_legacy_name), such as a certificate's common name, may match the
+    /// host. rustls does not check such names against name constraints, so they need a private CA
+    /// and a chain without constraints.
     fn allows_legacy_names(&self, intermediates: &[CertificateDer<'_>]) -> bool {
         !self.private_authorities.is_empty()
             && self.private_authorities.iter().chain(intermediates).all(has_no_name_constraints)
@@ -155,8 +160,8 @@ impl ServerCertVerifier for Verifier {
             self.algorithms.all,
         );
         match verified_chain {
-            // Accept a self-signed certificate that is in the CA file, although `openssl req -x509` marks it as an
-            // authority. webpki has checked its dates before it objects to that.
+            // Accept a self-signed certificate that is in the CA file, although `openssl req -x509`
+            // marks it as an authority. webpki has checked its dates before it objects to that.
             Err(Error::InvalidCertificate(why))
                 if is_webpki_error(&why, &webpki::Error::CaUsedAsEndEntity)
                     && self.private_authorities.contains(certificate) => {}
@@ -168,7 +173,8 @@ impl ServerCertVerifier for Verifier {
                 || (self.allows_legacy_names(intermediates) && has_legacy_name(certificate, name))
         };
         if self.checks_name && !has_name(host) && !self.aliases.iter().any(has_name) {
-            // Repeat the failed host name check to get its error, which lists the names in the certificate.
+            // Repeat the failed host name check to get its error, which lists the names in the
+            // certificate.
             verify_server_name(&parsed, host)?;
         }
         Ok(ServerCertVerified::assertion())
@@ -197,8 +203,9 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Whether `certificate` names `host` in a way that libpq reads, and rustls does not: as its common name, if it
-/// has no alternative name of the host's kind, or with an IP address in the place of a DNS name.
+/// Whether `certificate` names `host` in a way that libpq reads, and rustls does not: as its common
+/// name, if it has no alternative name of the host's kind, or with an IP address in the place of a
+/// DNS name.
 fn has_legacy_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
     let Ok(Certificate { tbs_certificate: fields, .. }) = Certificate::from_der(certificate) else {
         return false;

@@ -1,7 +1,7 @@
 //! Where a store is, and how to log in: one URL format for SQLite, Postgres and Redis.
 //!
-//! `scheme://user:password@host:port,host:port/path?option=value`. Secrets can be in files, which the
-//! options `user_file` and `password_file` name. Errors and logs never show a secret.
+//! `scheme://user:password@host:port,host:port/path?option=value`. Secrets can be in files, which
+//! the options `user_file` and `password_file` name. Errors and logs never show a secret.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -136,7 +136,8 @@ impl StoreUrl {
         (self.scheme == "sqlite").then(|| Path::new(&self.path))
     }
 
-    /// Whether the URL contains a password. A URL in a command-line flag must not, because other users can see flags.
+    /// Whether the URL contains a password. A URL in a command-line flag must not, because other
+    /// users can see flags.
     #[must_use]
     pub const fn has_password(&self) -> bool {
         self.password.is_some()
@@ -256,7 +257,8 @@ impl FromStr for StoreUrl {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (scheme, rest) = text.split_once(':').ok_or("it has no scheme")?;
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        // An unescaped `?` in a password makes its rest look like a query, which later errors would leak.
+        // An unescaped `?` in a password makes its rest look like a query, which later errors would
+        // leak.
         if scheme != "sqlite" && query.split('&').any(ends_a_login) {
             return Err("it has an `@` after a `?`. In a password, write `?` as `%3F`");
         }
@@ -271,7 +273,8 @@ impl FromStr for StoreUrl {
         let rest = rest.strip_prefix("//").ok_or("it has no `//` after the scheme")?;
         // A password may hold a slash or an `@`, so the last `@` counts.
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-        // Messages show the hosts and the path, so a connection string of another format must not end up there.
+        // Messages show the hosts and the path, so a connection string of another format must not
+        // end up there.
         if rest.to_ascii_lowercase().contains("password=") {
             return Err("it has `password=` before any `?`. Use the option `password_file`");
         }
@@ -313,7 +316,8 @@ fn parse_options(query: &str) -> Result<BTreeMap<String, String>, &'static str> 
     Ok(options)
 }
 
-/// Whether this query option has an `@` outside a file path, and so may be the end of `user:password@`.
+/// Whether this query option has an `@` outside a file path, and so may be the end of
+/// `user:password@`.
 fn ends_a_login(option: &str) -> bool {
     let name = option.split_once('=').map_or(option, |(name, _)| name);
     option.contains('@') && !COMMON.contains(&name) && !OTHER_PATHS.contains(&name)

@@ -1,7 +1,9 @@
-//! Finds out whether a rule has reached its limit of webhook events that are blocked by an unknown outcome.
+//! Finds out whether a rule has reached its limit of webhook events that are blocked by an unknown
+//! outcome.
 //!
-//! A queue tracks these events, but still lists those that an operator has since resolved or released. So when
-//! the queue reaches the limit, the events' records are read to count those that are still blocked.
+//! A queue tracks these events, but still lists those that an operator has since resolved or
+//! released. So when the queue reaches the limit, the events' records are read to count those that
+//! are still blocked.
 
 use std::collections::BTreeSet;
 
@@ -16,12 +18,12 @@ use super::queue::{Item, Queue, QueueId, StoredBatch};
 use super::records::{STEP_ITEMS, name_from};
 use crate::StoreError;
 
-/// How often a rule's webhook events with an unknown outcome are recounted while they are at their limit, in
-/// µs. Counting reads all of their records.
+/// How often a rule's webhook events with an unknown outcome are recounted while they are at their
+/// limit, in µs. Counting reads all of their records.
 const RECOUNT_INTERVAL_US: u64 = 5 * SECOND_US;
 
-/// The storage name and version of each webhook event whose record has changed or expired since it was queued
-/// for eviction.
+/// The storage name and version of each webhook event whose record has changed or expired since it
+/// was queued for eviction.
 #[derive(Default)]
 pub(super) struct Outdated(BTreeSet<(Vec<u8>, u64)>);
 
@@ -36,7 +38,8 @@ impl Outdated {
     }
 }
 
-/// When a rule was found at its limit of webhook events with an unknown outcome, and how many it had.
+/// When a rule was found at its limit of webhook events with an unknown outcome, and how many it
+/// had.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct HeldCount {
     at: StoreTime,
@@ -44,8 +47,8 @@ pub(super) struct HeldCount {
 }
 
 impl Strangers {
-    /// Whether the rule has too many webhook events with an unknown outcome for `claim` to create a key. Uses the
-    /// claim's limit, which may have been raised since the events were counted.
+    /// Whether the rule has too many webhook events with an unknown outcome for `claim` to create a
+    /// key. Uses the claim's limit, which may have been raised since the events were counted.
     pub(crate) fn is_full(&self, claim: &Claim) -> bool {
         let Some(limits) = claim.terms.strangers else { return false };
         if !limits.refuses_when_full(Leftover::Held) {
@@ -56,13 +59,15 @@ impl Strangers {
         self.lock().full.get(&id).is_some_and(|count| count.held >= limits.keys_max)
     }
 
-    /// Whether a recent count found this queue of webhook events with an unknown outcome at its limit.
+    /// Whether a recent count found this queue of webhook events with an unknown outcome at its
+    /// limit.
     pub(super) fn was_just_full(&self, id: QueueId, now: StoreTime) -> bool {
         self.lock().full.get(&id).is_some_and(|count| now.since(count.at) < RECOUNT_INTERVAL_US)
     }
 
-    /// Records whether a rule's queue of webhook events with an unknown outcome is at its limit. Returns the
-    /// events that no longer count towards the limit, because their records have changed or expired.
+    /// Records whether a rule's queue of webhook events with an unknown outcome is at its limit.
+    /// Returns the events that no longer count towards the limit, because their records have
+    /// changed or expired.
     pub(super) async fn count_held(
         &self,
         id: QueueId,

@@ -1,5 +1,5 @@
-//! Deletes the keys of unauthenticated senders that leave an eviction queue, so that forged webhooks
-//! cannot fill the store. Also takes them out of the index of keys by label.
+//! Deletes the keys of unauthenticated senders that leave an eviction queue, so that forged
+//! webhooks cannot fill the store. Also takes them out of the index of keys by label.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
@@ -26,7 +26,8 @@ impl Strangers {
         for key in keys {
             let now = self.side_data.clocks.estimate(&key.name).now;
 
-            // Leave expired records to the expiry sweep, which tells operators of keys that expired unresolved.
+            // Leave expired records to the expiry sweep, which tells operators of keys that expired
+            // unresolved.
             let live = records.get(&key.name).filter(|stored| now <= stored.record.expires_at());
             let Some(VersionedRecord { version, record }) = live else {
                 leaving_labels.extend(key.label_entry(now));
@@ -45,8 +46,8 @@ impl Strangers {
                 continue;
             }
 
-            // Never evict a webhook event that is blocked by an unknown outcome, even if an older server
-            // version has queued it for eviction.
+            // Never evict a webhook event that is blocked by an unknown outcome, even if an older
+            // server version has queued it for eviction.
             if record.is_held_event() {
                 continue;
             }

@@ -1,13 +1,15 @@
-//! Evicts the keys of unauthenticated senders (*strangers*) that the upstream has not confirmed with a success
-//! ([leftovers](latchkey_core::retention::strangers)), so that each rule stays within its limit.
+//! Evicts the keys of unauthenticated senders (*strangers*) that the upstream has not confirmed
+//! with a success ([leftovers](latchkey_core::retention::strangers)), so that each rule stays
+//! within its limit.
 //!
-//! A server remembers each such key that it writes, and appends these keys to a `queue` in the store every
-//! second. All servers share the queues, and a restart keeps them. If a queue is too long, any server
-//! evicts the keys of its oldest items. An item has the version of its record, so a key that has changed
-//! since, for example because the real webhook event succeeded, is never evicted for that item.
+//! A server remembers each such key that it writes, and appends these keys to a `queue` in the
+//! store every second. All servers share the queues, and a restart keeps them. If a queue is too
+//! long, any server evicts the keys of its oldest items. An item has the version of its record, so
+//! a key that has changed since, for example because the real webhook event succeeded, is never
+//! evicted for that item.
 //!
-//! Webhook events that are blocked by an unknown outcome are never evicted. While their queue is `full`, the
-//! server refuses the rule's new events.
+//! Webhook events that are blocked by an unknown outcome are never evicted. While their queue is
+//! `full`, the server refuses the rule's new events.
 //!
 //! An evicted key also leaves the index of keys by label.
 //!
@@ -43,23 +45,26 @@ use crate::tables::write_buffer::{ItemCount, WriteBuffer};
 use crate::{Name, StoreError, Version};
 use queue::{Batch, Item, ItemLabel, Queue, QueueId};
 
-/// The most eviction queue items that wait in memory for a flush. Few arrive during an outage, because a
-/// failing store accepts no new keys either.
+/// The most eviction queue items that wait in memory for a flush. Few arrive during an outage,
+/// because a failing store accepts no new keys either.
 const UNWRITTEN_MAX: usize = 200_000;
 
-/// A server checks an eviction queue's length again once it has added `1 / GROWTH_DIVISOR` of the queue's limit.
+/// A server checks an eviction queue's length again once it has added `1 / GROWTH_DIVISOR` of the
+/// queue's limit.
 const GROWTH_DIVISOR: usize = 20;
 
 /// How long after a key's expiry its record has surely left the store, in µs.
 const GONE_US: u64 = 2 * KEPT_LONGER_US;
 
-/// How many keys of unauthenticated senders this server has evicted, for one rule and one kind of key, to keep
-/// their number within its limit.
+/// How many keys of unauthenticated senders this server has evicted, for one rule and one kind of
+/// key, to keep their number within its limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DroppedKeys {
-    /// The rule whose keys were evicted. All rules after the first 256 are counted together under an empty name.
+    /// The rule whose keys were evicted. All rules after the first 256 are counted together under
+    /// an empty name.
     pub rule: String,
-    /// The kind of unauthenticated key, such as refused or failed, whose count limit caused the evictions.
+    /// The kind of unauthenticated key, such as refused or failed, whose count limit caused the
+    /// evictions.
     pub leftover: Leftover,
     /// How many keys of unauthenticated senders were evicted.
     pub count: u64,
@@ -67,9 +72,9 @@ pub struct DroppedKeys {
 
 /// The eviction queues for the keys and key pointers of unauthenticated senders.
 ///
-/// **Durability: buffered in memory.** New queue items wait for the next [flush](Self::flush). A crash loses
-/// them, and a full buffer drops and counts them. Their keys are then never evicted, and stay until they
-/// expire.
+/// **Durability: buffered in memory.** New queue items wait for the next [flush](Self::flush). A
+/// crash loses them, and a full buffer drops and counts them. Their keys are then never evicted,
+/// and stay until they expire.
 #[derive(Debug)]
 pub struct Strangers {
     side_data: SideData,
@@ -83,11 +88,13 @@ pub struct Strangers {
 #[derive(Debug, Default)]
 struct EvictionState {
     unwritten: WriteBuffer<Batches, UNWRITTEN_MAX>,
-    /// How many items this server has appended to each eviction queue since it last scheduled a trim of it.
+    /// How many items this server has appended to each eviction queue since it last scheduled a
+    /// trim of it.
     growth: BTreeMap<QueueId, usize>,
     /// The eviction queues that may be over their limits.
     due: BTreeSet<QueueId>,
-    /// The per-rule queues of webhook events with an unknown outcome that were at their limit at the last check.
+    /// The per-rule queues of webhook events with an unknown outcome that were at their limit at
+    /// the last check.
     full: BTreeMap<QueueId, full::HeldCount>,
     /// How many keys this server has evicted, by rule and kind.
     dropped: BTreeMap<String, BTreeMap<Leftover, u64>>,
@@ -108,8 +115,8 @@ impl Strangers {
         Self { side_data, labels, state: Mutex::default(), index_quota: Allowances::default() }
     }
 
-    /// Adds an unauthenticated sender's record to its eviction queue while the record is being written. If the
-    /// write fails, the queued version matches no record.
+    /// Adds an unauthenticated sender's record to its eviction queue while the record is being
+    /// written. If the write fails, the queued version matches no record.
     pub(crate) fn note_record(&self, name: Name, version: Version, record: &Record) {
         let Some(leftover) = record.leftover() else { return };
         let Some(limits) = record.terms.strangers else { return };
@@ -137,8 +144,8 @@ impl Strangers {
         state.count_dropped(&record.subject.rule, leftover, 0);
     }
 
-    /// Queues for eviction a pointer that `claim` has written: the store entry `name`, which points to the key
-    /// `moved_to`.
+    /// Queues for eviction a pointer that `claim` has written: the store entry `name`, which points
+    /// to the key `moved_to`.
     pub(crate) fn note_placeholder(
         &self,
         claim: &Claim,
@@ -159,15 +166,15 @@ impl Strangers {
             label: None,
         };
 
-        // Allow three times the key limit: that limit applies to each of three kinds of unauthenticated keys,
-        // and the pointers of all kinds share one eviction queue.
+        // Allow three times the key limit: that limit applies to each of three kinds of
+        // unauthenticated keys, and the pointers of all kinds share one eviction queue.
         let items_max = 3 * limits.keys_max;
         let id = QueueId::of(&claim.subject, Queue::Placeholders);
         self.lock().add(id, items_max, item);
     }
 
-    /// Whether a completed key may enter the search index. A quota applies to unauthenticated senders' keys that
-    /// the upstream has not confirmed with a success.
+    /// Whether a completed key may enter the search index. A quota applies to unauthenticated
+    /// senders' keys that the upstream has not confirmed with a success.
     pub(crate) fn may_index(&self, name: Name, record: &Record) -> bool {
         if record.leftover().is_none() {
             return true;
@@ -203,7 +210,8 @@ impl Strangers {
         result
     }
 
-    /// Trims the eviction queues that this server has made longer. Without such queues, it does not ask the store.
+    /// Trims the eviction queues that this server has made longer. Without such queues, it does not
+    /// ask the store.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call goes on.
@@ -221,7 +229,8 @@ impl Strangers {
         result
     }
 
-    /// Trims all eviction queues, also those of servers that have stopped, and removes their expired items.
+    /// Trims all eviction queues, also those of servers that have stopped, and removes their
+    /// expired items.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -231,7 +240,8 @@ impl Strangers {
         self.trim_grown().await
     }
 
-    /// How many keys of unauthenticated senders this server has evicted since its start, by rule and kind.
+    /// How many keys of unauthenticated senders this server has evicted since its start, by rule
+    /// and kind.
     #[must_use]
     pub fn dropped_keys(&self) -> Vec<DroppedKeys> {
         let mut all = Vec::new();

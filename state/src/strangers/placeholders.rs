@@ -1,5 +1,5 @@
-//! Requests of unauthenticated senders can store *placeholders*: pointers to a key's record. This file
-//! deletes those that leave their eviction queue, unless their keys still need them.
+//! Requests of unauthenticated senders can store *placeholders*: pointers to a key's record. This
+//! file deletes those that leave their eviction queue, unless their keys still need them.
 
 use std::collections::BTreeMap;
 
@@ -17,20 +17,22 @@ use crate::{Change, Name, StoreError, Swapped, Version, Write};
 /// How long eviction waits at least before it rechecks a key pointer that was still needed, in µs.
 const PLACEHOLDER_PAUSE_US: u64 = 5 * SECOND_US;
 
-/// For how long a key still needs its pointer: a store entry that points to the key, as from an old namespace.
+/// For how long a key still needs its pointer: a store entry that points to the key, as from an old
+/// namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum PlaceholderUse {
     /// The keys that needed this pointer in the store are gone, so the pointer can be deleted.
     None,
-    /// The key is still running or can still be evicted, so check at this time whether it still needs its pointer.
+    /// The key is still running or can still be evicted, so check at this time whether it still
+    /// needs its pointer.
     Until(StoreTime),
     /// The key is not evicted and stays for its whole retention, so the pointer to it stays too.
     Lasting,
 }
 
 impl Strangers {
-    /// Deletes unused key pointers. Returns the pointers to put back into the eviction queue, each with the time of
-    /// its next check.
+    /// Deletes unused key pointers. Returns the pointers to put back into the eviction queue, each
+    /// with the time of its next check.
     pub(super) async fn drop_placeholders(
         &self,
         placeholders: &[&DequeuedItem],
@@ -38,7 +40,8 @@ impl Strangers {
         let keys = placeholders.iter().flat_map(|placeholder| &placeholder.item.keys);
         let records = self.read_records(keys.filter_map(|key| name_from(key)).collect()).await?;
 
-        // A key pointer may be queued several times, but only its latest version can still be in the store.
+        // A key pointer may be queued several times, but only its latest version can still be in
+        // the store.
         let latest: BTreeMap<Name, &DequeuedItem> =
             placeholders.iter().map(|placeholder| (placeholder.name, *placeholder)).collect();
 

@@ -1,7 +1,8 @@
-//! Eviction queues for unauthenticated senders' keys that the upstream has not confirmed as genuine.
+//! Eviction queues for unauthenticated senders' keys that the upstream has not confirmed as
+//! genuine.
 //!
-//! A store entry holds a batch of items. Its storage name is the queue's id, the time and a random number,
-//! so the store lists one queue's entries in the order in which they were written.
+//! A store entry holds a batch of items. Its storage name is the queue's id, the time and a random
+//! number, so the store lists one queue's entries in the order in which they were written.
 //!
 //! A crash loses the items that were queued in the last second. Their keys stay until they expire.
 
@@ -15,8 +16,8 @@ use super::Strangers;
 use crate::formats::records::unlisted_version;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
 
-/// The format version, which is the first byte of an eviction queue's store entry. A server skips entries with
-/// another version.
+/// The format version, which is the first byte of an eviction queue's store entry. A server skips
+/// entries with another version.
 const FORMAT: u8 = 1;
 
 /// The most eviction queue items in one store entry, which keeps the entry below
@@ -35,21 +36,23 @@ pub(super) enum Queue {
     Placeholders,
 }
 
-/// Identifies an eviction queue. The names of the queue's entries in the store begin with these bytes.
+/// Identifies an eviction queue. The names of the queue's entries in the store begin with these
+/// bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueueId([u8; ID_BYTES]);
 
 /// The items of an eviction queue that are stored together in one entry.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Batch {
-    /// The eviction queue's size limit. Each stored batch of the queue has a copy, and the newest copy applies.
+    /// The eviction queue's size limit. Each stored batch of the queue has a copy, and the newest
+    /// copy applies.
     #[prost(uint32, tag = "1")]
     pub(super) items_max: u32,
     /// The records or key pointers that are queued for eviction, oldest first.
     #[prost(message, repeated, tag = "2")]
     pub(super) items: Vec<Item>,
-    /// Whether a full eviction queue refuses new keys, instead of evicting old ones. Each stored batch of the
-    /// queue has a copy of this flag, and the newest copy applies.
+    /// Whether a full eviction queue refuses new keys, instead of evicting old ones. Each stored
+    /// batch of the queue has a copy of this flag, and the newest copy applies.
     #[prost(bool, tag = "3")]
     pub(super) refuses_when_full: bool,
 }
@@ -61,22 +64,26 @@ pub(super) struct Item {
     pub(super) name: Vec<u8>,
     #[prost(fixed64, tag = "2")]
     pub(super) version: u64,
-    /// The queued record or key pointer is not evicted before this time, however long the eviction queue is.
+    /// The queued record or key pointer is not evicted before this time, however long the eviction
+    /// queue is.
     #[prost(uint64, tag = "3")]
     pub(super) droppable_from_us: u64,
-    /// After this time the item leaves the eviction queue, even if the queue is within its size limit.
+    /// After this time the item leaves the eviction queue, even if the queue is within its size
+    /// limit.
     #[prost(uint64, tag = "4")]
     pub(super) due_at_us: u64,
-    /// If the queued item is a key pointer, the identities of the keys that need it. Empty if it is a record.
+    /// If the queued item is a key pointer, the identities of the keys that need it. Empty if it is
+    /// a record.
     #[prost(bytes = "vec", repeated, tag = "5")]
     pub(super) keys: Vec<Vec<u8>>,
-    /// Locates the key in the index of keys by label. `None` for a key pointer, or a record without a label.
+    /// Locates the key in the index of keys by label. `None` for a key pointer, or a record without
+    /// a label.
     #[prost(message, optional, tag = "6")]
     pub(super) label: Option<ItemLabel>,
 }
 
-/// Locates a key that awaits eviction in the index of keys by label. Copied into the eviction queue,
-/// because the expiry sweep may delete the key's record first.
+/// Locates a key that awaits eviction in the index of keys by label. Copied into the eviction
+/// queue, because the expiry sweep may delete the key's record first.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ItemLabel {
     #[prost(bytes = "vec", tag = "1")]
@@ -85,8 +92,8 @@ pub(super) struct ItemLabel {
     pub(super) fence: u64,
     #[prost(uint64, tag = "3")]
     pub(super) revision: u64,
-    /// Whether the key stays in the index of keys by label after a normal expiry, because its request may
-    /// have had an effect.
+    /// Whether the key stays in the index of keys by label after a normal expiry, because its
+    /// request may have had an effect.
     #[prost(bool, tag = "4")]
     pub(super) outlives_key: bool,
 }
@@ -135,7 +142,8 @@ impl Item {
 }
 
 impl Batch {
-    /// The store change that saves this batch of eviction queue items, or deletes its entry if it is empty.
+    /// The store change that saves this batch of eviction queue items, or deletes its entry if it
+    /// is empty.
     fn change(&self) -> Change {
         if self.items.is_empty() {
             return Change::Delete;
@@ -149,7 +157,8 @@ impl Batch {
 }
 
 impl Strangers {
-    /// Appends the items of `batch` to the queue. After an error, `batch` keeps the unwritten items.
+    /// Appends the items of `batch` to the queue. After an error, `batch` keeps the unwritten
+    /// items.
     pub(super) async fn append_to_queue(
         &self,
         id: QueueId,
@@ -174,7 +183,8 @@ impl Strangers {
         Ok(())
     }
 
-    /// Rewrites entries of an eviction queue. Returns for each whether it did: another server may have been first.
+    /// Rewrites entries of an eviction queue. Returns for each whether it did: another server may
+    /// have been first.
     pub(super) async fn replace_batches(
         &self,
         entries: &[StoredBatch],

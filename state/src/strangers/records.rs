@@ -1,4 +1,5 @@
-//! Reads and writes the records of unauthenticated senders, and pointers to them, for their eviction.
+//! Reads and writes the records of unauthenticated senders, and pointers to them, for their
+//! eviction.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
-//! Limits what unauthenticated senders leave in the store. Takes the oldest and the expired items out of
-//! an eviction queue, and deletes their records or placeholders (pointers to records).
+//! Limits what unauthenticated senders leave in the store. Takes the oldest and the expired items
+//! out of an eviction queue, and deletes their records or placeholders (pointers to records).
 //!
-//! Every delete compares the item's version, so several servers can trim one queue at once. Items leave
-//! the queue only after these deletes, so the next trim finishes a trim that has failed.
+//! Every delete compares the item's version, so several servers can trim one queue at once. Items
+//! leave the queue only after these deletes, so the next trim finishes a trim that has failed.
 
 use futures_util::future::try_join_all;
 use latchkey_core::time::StoreTime;
@@ -13,22 +13,24 @@ use super::queue::{Item, QueueId, StoredBatch};
 use super::records::{STEP_ITEMS, name_from};
 use crate::{Name, StoreError};
 
-/// How many requests to the store run at once. Eviction must keep up with the new keys of many gateways.
+/// How many requests to the store run at once. Eviction must keep up with the new keys of many
+/// gateways.
 const STEPS_AT_ONCE: usize = 4;
 
 /// Whether an eviction queue is within its limit after a trim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Length {
     WithinLimit,
-    /// The eviction queue's oldest items cannot all be evicted yet, or the queue is full of webhook events with
-    /// an unknown outcome, which are never evicted.
+    /// The eviction queue's oldest items cannot all be evicted yet, or the queue is full of webhook
+    /// events with an unknown outcome, which are never evicted.
     TooLong,
 }
 
 /// An item that leaves its eviction queue.
 #[derive(Debug)]
 pub(super) struct DequeuedItem {
-    /// The index in [`Plan::changed_entries`] of the stored batch that contained this eviction queue item.
+    /// The index in [`Plan::changed_entries`] of the stored batch that contained this eviction
+    /// queue item.
     pub(super) entry_index: usize,
     pub(super) name: Name,
     pub(super) item: Item,
@@ -43,7 +45,8 @@ struct Plan {
 }
 
 impl Plan {
-    /// Plans which items leave an eviction queue: the expired or `outdated`, and the oldest beyond `items_max`.
+    /// Plans which items leave an eviction queue: the expired or `outdated`, and the oldest beyond
+    /// `items_max`.
     fn new(entries: Vec<StoredBatch>, items_max: u32, outdated: &Outdated, now: StoreTime) -> Self {
         let item_count: usize = entries.iter().map(|entry| entry.batch.items.len()).sum();
         let mut excess = item_count.saturating_sub(items_max as usize);
@@ -113,8 +116,8 @@ impl Strangers {
         let are_replaced = self.replace_batches(&plan.changed_entries).await?;
         let mut state = self.lock();
         for placeholder in needed_placeholders {
-            // Queue the key pointer again only if this server removed it from the eviction queue. If another
-            // server was first, that server queues the pointer.
+            // Queue the key pointer again only if this server removed it from the eviction queue.
+            // If another server was first, that server queues the pointer.
             if are_replaced.get(placeholder.entry_index) == Some(&true) {
                 state.add(id, items_max, placeholder.item);
             }
@@ -123,7 +126,8 @@ impl Strangers {
         Ok(if state.full.contains_key(&id) { Length::TooLong } else { plan.length })
     }
 
-    /// Evicts the records and key pointers in `step`. Returns the pointers that their keys still need.
+    /// Evicts the records and key pointers in `step`. Returns the pointers that their keys still
+    /// need.
     async fn drop_items(&self, step: &[DequeuedItem]) -> Result<Vec<DequeuedItem>, StoreError> {
         let (keys, placeholders): (Vec<_>, Vec<_>) =
             step.iter().partition(|dequeued| dequeued.item.is_record());

@@ -1,9 +1,10 @@
-//! Statistics and diagnostics that servers buffer in memory, and merge into the store in the background.
+//! Statistics and diagnostics that servers buffer in memory, and merge into the store in the
+//! background.
 //!
-//! **Durability: best effort.** No request waits for the store, and a clean restart loses nothing. A full
-//! buffer drops further entries, and counts them. A crash loses the updates that were not flushed yet. A
-//! write whose answer is lost is repeated, and then counts twice. So the numbers are approximate, and no
-//! decision about money may rest on them.
+//! **Durability: best effort.** No request waits for the store, and a clean restart loses nothing.
+//! A full buffer drops further entries, and counts them. A crash loses the updates that were not
+//! flushed yet. A write whose answer is lost is repeated, and then counts twice. So the numbers are
+//! approximate, and no decision about money may rest on them.
 
 use std::collections::BTreeMap;
 
@@ -22,18 +23,22 @@ use crate::{Collection, Kept, Name, StoreError};
 /// The most unflushed store entries in one write buffer. Further entries are dropped.
 const UNWRITTEN_MAX: usize = 20_000;
 
-/// The most store entries that one flush of a write buffer writes. The others keep accumulating in memory.
+/// The most store entries that one flush of a write buffer writes. The others keep accumulating in
+/// memory.
 const WRITTEN_AT_ONCE: usize = 200;
 
-/// A value, such as a statistic, that several servers update. Their updates merge into one store entry.
+/// A value, such as a statistic, that several servers update. Their updates merge into one store
+/// entry.
 pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
-    /// A tag that goes into each store entry's name, so that value types that share a collection do not collide.
+    /// A tag that goes into each store entry's name, so that value types that share a collection do
+    /// not collide.
     const KIND: &str;
 
     /// The store's collection for values of this type. Several types can share a collection.
     const COLLECTION: Collection = Collection::Rejections;
 
-    /// Merges the `later` value into this value, and drops data that has expired or exceeds a size limit.
+    /// Merges the `later` value into this value, and drops data that has expired or exceeds a size
+    /// limit.
     fn merge(&mut self, later: &Self, now: StoreTime);
 
     /// When the store entry that holds this value expires.
@@ -45,11 +50,13 @@ pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
     }
 }
 
-/// A best-effort write-behind buffer, with one value `T` for each subject, such as a key or a client.
+/// A best-effort write-behind buffer, with one value `T` for each subject, such as a key or a
+/// client.
 #[derive(Debug, Default)]
 pub(crate) struct Buffered<T> {
     unwritten: Mutex<WriteBuffer<BySubject<T>, UNWRITTEN_MAX>>,
-    /// Blocks readers during a flush, when values have left the buffer but may not be in the store yet.
+    /// Blocks readers during a flush, when values have left the buffer but may not be in the store
+    /// yet.
     flushing: tokio::sync::RwLock<()>,
 }
 
@@ -74,13 +81,14 @@ impl<T: Mergeable> Buffered<T> {
         }
     }
 
-    /// How many updates were dropped, because the buffer was full or their write failed permanently.
+    /// How many updates were dropped, because the buffer was full or their write failed
+    /// permanently.
     pub(crate) fn dropped(&self, buffer: &'static str) -> Dropped {
         self.unwritten.lock().dropped(buffer)
     }
 
-    /// Writes the oldest buffered values that are due to the store. The final flush (`is_last`) writes all
-    /// values. After an error, the next flush tries again.
+    /// Writes the oldest buffered values that are due to the store. The final flush (`is_last`)
+    /// writes all values. After an error, the next flush tries again.
     pub(crate) async fn flush(
         &self,
         side_data: &SideData,
@@ -101,8 +109,8 @@ impl<T: Mergeable> Buffered<T> {
         Ok(self.read_all(side_data, &[subject]).await?.pop().unwrap_or_default())
     }
 
-    /// The stored values of distinct `subjects`, such as keys or clients, read in one round trip and merged with
-    /// unflushed updates.
+    /// The stored values of distinct `subjects`, such as keys or clients, read in one round trip
+    /// and merged with unflushed updates.
     pub(crate) async fn read_all(
         &self,
         side_data: &SideData,
@@ -156,7 +164,8 @@ impl<T: Mergeable> Buffered<T> {
         result
     }
 
-    /// Returns the `earlier` updates to the buffer after their flush has failed, and merges newer updates on top.
+    /// Returns the `earlier` updates to the buffer after their flush has failed, and merges newer
+    /// updates on top.
     fn put_back(&self, subject: &[u8], earlier: &Unwritten<T>) {
         self.add(subject, earlier.since, |value| {
             let later = std::mem::replace(value, earlier.value.clone());
@@ -164,7 +173,8 @@ impl<T: Mergeable> Buffered<T> {
         });
     }
 
-    /// Takes the entries that are due for a flush out of the buffer. If there are too many, takes the oldest.
+    /// Takes the entries that are due for a flush out of the buffer. If there are too many, takes
+    /// the oldest.
     fn take_due(&self, now: StoreTime, is_last: bool) -> Vec<(Vec<u8>, Unwritten<T>)> {
         let mut unwritten = self.unwritten.lock();
         let mut due = Vec::new();
@@ -184,8 +194,8 @@ impl<T: Mergeable> Buffered<T> {
     }
 }
 
-/// Reads the stored value for each of `subjects`, such as keys or clients, in one round trip. An unreadable
-/// entry counts as missing.
+/// Reads the stored value for each of `subjects`, such as keys or clients, in one round trip. An
+/// unreadable entry counts as missing.
 pub(crate) async fn read_stored<T: Mergeable>(
     side_data: &SideData,
     subjects: impl Iterator<Item = impl AsRef<[u8]>>,

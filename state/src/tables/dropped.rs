@@ -1,4 +1,5 @@
-//! Counts the updates, such as statistics, that write buffers have dropped instead of writing them to the store.
+//! Counts the updates, such as statistics, that write buffers have dropped instead of writing them
+//! to the store.
 //!
 //! Keys and their outcomes never wait in such a buffer.
 

@@ -5,8 +5,8 @@ use serde::de::DeserializeOwned;
 
 use crate::Name;
 
-/// Turns a row into its stored text, and back. An encoding gets the row's name, so that it can bind a
-/// signature or a cipher to that name.
+/// Turns a row into its stored text, and back. An encoding gets the row's name, so that it can bind
+/// a signature or a cipher to that name.
 pub trait Encoding<T> {
     /// Serialises `row` into the string that is stored under `name`.
     fn encode(&self, name: Name, row: &T) -> String;
@@ -15,8 +15,8 @@ pub trait Encoding<T> {
     fn decode(&self, name: Name, text: &str) -> Option<T>;
 }
 
-/// The default encoding of table rows. A table uses another only to stay compatible with an earlier release, or
-/// to sign or encrypt rows.
+/// The default encoding of table rows. A table uses another only to stay compatible with an earlier
+/// release, or to sign or encrypt rows.
 #[derive(Clone, Copy, Debug)]
 pub struct Json;
 

@@ -1,5 +1,6 @@
-//! Computes when a store entry without a TTL expires, by its collection's expiry rule. Table reads and the
-//! expiry sweep share this code, so the sweep deletes only what reads already treat as missing.
+//! Computes when a store entry without a TTL expires, by its collection's expiry rule. Table reads
+//! and the expiry sweep share this code, so the sweep deletes only what reads already treat as
+//! missing.
 
 use latchkey_core::time::{SECOND_US, StoreTime};
 use serde_json::{Map, Value};
@@ -13,7 +14,8 @@ pub(super) enum EntryEnd {
     At(StoreTime),
     /// The store entry lacks a timestamp field from which its collection computes the expiry time.
     Unknown,
-    /// The store entry's collection does not derive expiry times from its entries' storage names or fields.
+    /// The store entry's collection does not derive expiry times from its entries' storage names or
+    /// fields.
     NotDeclared,
 }
 

@@ -1,10 +1,10 @@
 //! A log: numbered texts, listed from the latest to the earliest.
 //!
-//! **Durable and append-only.** The store has a row before the call returns, a row never changes, and only the
-//! trimming of old rows deletes any.
+//! **Durable and append-only.** The store has a row before the call returns, a row never changes,
+//! and only the trimming of old rows deletes any.
 //!
-//! There are two logs: the entries of the audit log, and the blocks of the chain that signs them. The admin API
-//! knows what their texts mean.
+//! There are two logs: the entries of the audit log, and the blocks of the chain that signs them.
+//! The admin API knows what their texts mean.
 
 use std::sync::atomic::Ordering;
 
@@ -24,7 +24,8 @@ pub struct Log {
 /// A stored row of an append-only log, such as the audit log.
 #[derive(Debug)]
 pub struct LogRow {
-    /// The log row's name in the store, which begins with its sequence number. Several rows can share a number.
+    /// The log row's name in the store, which begins with its sequence number. Several rows can
+    /// share a number.
     pub name: Name,
     /// The row's sequence number in the log.
     pub number: u64,
@@ -33,14 +34,15 @@ pub struct LogRow {
 }
 
 impl LogRow {
-    /// Whether the row is stored under the usual name for its sequence number, which is [`Log::name`].
+    /// Whether the row is stored under the usual name for its sequence number, which is
+    /// [`Log::name`].
     #[must_use]
     pub fn has_plain_name(&self) -> bool {
         self.name == Log::name(self.number)
     }
 
-    /// Whether this log row has the alternative storage name that [`Log::add_displaced`] gives a row from a backup
-    /// whose sequence number was already in use.
+    /// Whether this log row has the alternative storage name that [`Log::add_displaced`] gives a
+    /// row from a backup whose sequence number was already in use.
     #[must_use]
     pub fn has_displaced_name(&self) -> bool {
         self.name == displaced_name(self.number, &self.text)
@@ -69,8 +71,8 @@ impl Log {
         Self { side_data: side_data.clone(), collection }
     }
 
-    /// Encodes a log row's sequence number as its name in the store. Stores list entries by name, so the bits are
-    /// inverted to list the latest row first.
+    /// Encodes a log row's sequence number as its name in the store. Stores list entries by name,
+    /// so the bits are inverted to list the latest row first.
     #[must_use]
     pub fn name(number: u64) -> Name {
         let mut name = [0; 32];
@@ -83,7 +85,8 @@ impl Log {
         name.first_chunk().map_or(0, |number| !u64::from_be_bytes(*number))
     }
 
-    /// Appends `texts` to the log. Returns their sequence numbers: the time in µs, increased to avoid collisions.
+    /// Appends `texts` to the log. Returns their sequence numbers: the time in µs, increased to
+    /// avoid collisions.
     ///
     /// # Errors
     /// If the store cannot be reached. Some of the rows may have been written.
@@ -124,15 +127,15 @@ impl Log {
         self.side_data.add(self.collection, Self::name(number), text, Kept::Listed).await
     }
 
-    /// Restores a log row from a backup although another row has taken its sequence number. That happens if a
-    /// store has lost the latest blocks of the audit log's hash chain, and servers have continued the chain from
-    /// an earlier block.
+    /// Restores a log row from a backup although another row has taken its sequence number. That
+    /// happens if a store has lost the latest blocks of the audit log's hash chain, and servers
+    /// have continued the chain from an earlier block.
     ///
     /// # Errors
     /// If the store cannot be reached.
     pub async fn add_displaced(&self, row: &Entry) -> Result<(), StoreError> {
-        // Skip a damaged block of the audit log's hash chain: it must not stop the restore of keys. Verifying the
-        // audit log later flags the audit entries that the block covered.
+        // Skip a damaged block of the audit log's hash chain: it must not stop the restore of keys.
+        // Verifying the audit log later flags the audit entries that the block covered.
         let Ok(text) = read(&row.value) else { return Ok(()) };
 
         let name = displaced_name(Self::number(&row.name), text);
@@ -153,8 +156,8 @@ impl Log {
         Ok(rows.collect())
     }
 
-    /// The numbers and texts of up to `limit` rows, the latest first. With `before`, only those with a lower
-    /// number.
+    /// The numbers and texts of up to `limit` rows, the latest first. With `before`, only those
+    /// with a lower number.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -229,8 +232,8 @@ impl Log {
     }
 }
 
-/// The name in the store for a log row from a backup whose sequence number another row has taken. It sorts
-/// right after that other row.
+/// The name in the store for a log row from a backup whose sequence number another row has taken.
+/// It sorts right after that other row.
 fn displaced_name(number: u64, text: &str) -> Name {
     let mut name = Log::name(number);
     name.0[8..].copy_from_slice(&Sha256::digest(text)[8..]);

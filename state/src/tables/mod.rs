@@ -1,6 +1,7 @@
 //! Side data: everything in the store that is not a key's record.
 //!
-//! A crash may lose a counter's latest updates, but no audit entry. So there are three kinds of storage:
+//! A crash may lose a counter's latest updates, but no audit entry. So there are three kinds of
+//! storage:
 //!
 //! | kind | guarantee |
 //! |---|---|
@@ -8,8 +9,9 @@
 //! | `Buffered` | Best effort. No request waits for the store, and what is dropped is counted. |
 //! | [`Log`] | Append only. A row never changes, and only old rows are dropped. |
 //!
-//! Each collection declares its kind and its expiry in [`crate::collections`], and one [`Sweep`] serves all.
-//! All three kinds are built on the untyped texts of [`SideData`]. Nothing here knows the driver or a record.
+//! Each collection declares its kind and its expiry in [`crate::collections`], and one [`Sweep`]
+//! serves all. All three kinds are built on the untyped texts of [`SideData`]. Nothing here knows
+//! the driver or a record.
 
 pub(crate) mod buffered;
 pub mod dropped;

@@ -1,7 +1,7 @@
 //! The operators' tokens that were revoked.
 //!
-//! The store has a list of their ids, and each server caches it. If the store is rolled back, servers write the missing
-//! ids again.
+//! The store has a list of their ids, and each server caches it. If the store is rolled back,
+//! servers write the missing ids again.
 
 use super::{Encoding, RowChange, SideData, Table};
 use crate::{Collection, Kept, Name, StoreError};
@@ -9,7 +9,8 @@ use crate::{Collection, Kept, Name, StoreError};
 /// The name of the one store entry that has the ids of all revoked tokens.
 const NAME: Name = Name([0; 32]);
 
-/// How many revoked ids are kept: enough to replace each of 256 tokens every three months for four years.
+/// How many revoked ids are kept: enough to replace each of 256 tokens every three months for four
+/// years.
 const REVOKED_MAX: usize = 4_096;
 
 /// The operators' revoked access tokens, kept in the store and cached in this server's memory.
@@ -26,7 +27,8 @@ impl RevokedTokens {
         Self(side_data.clone())
     }
 
-    /// The ids of the operators' revoked tokens. Writes back any cached ids that the store has lost.
+    /// The ids of the operators' revoked tokens. Writes back any cached ids that the store has
+    /// lost.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -37,7 +39,8 @@ impl RevokedTokens {
 
         let all_ids = self.remember(stored_ids);
         if all_ids.len() > stored_count {
-            // Ignore a failed write: a full store must not lock operators out. The next call tries again.
+            // Ignore a failed write: a full store must not lock operators out. The next call tries
+            // again.
             let _is_written = self.add(&all_ids[stored_count..]).await;
         }
         Ok(all_ids)
@@ -67,8 +70,8 @@ impl RevokedTokens {
     fn remember(&self, stored_ids: Vec<String>) -> Vec<String> {
         let mut remembered = self.0.remembered().revoked_token_ids.lock();
         if *remembered != stored_ids {
-            // Keep the revoked token ids in the store's order, so that all servers drop the same ids from a full
-            // list.
+            // Keep the revoked token ids in the store's order, so that all servers drop the same
+            // ids from a full list.
             let mut missing_ids = std::mem::replace(&mut *remembered, stored_ids);
             if remembered.len() < REVOKED_MAX {
                 missing_ids.retain(|id| !remembered.contains(id));

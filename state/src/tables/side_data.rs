@@ -1,5 +1,5 @@
-//! Reads and writes store entries as plain strings. Typed tables, write buffers, logs and collections with a
-//! custom layout are built on this layer.
+//! Reads and writes store entries as plain strings. Typed tables, write buffers, logs and
+//! collections with a custom layout are built on this layer.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,21 +14,23 @@ use super::update::EntryUpdate;
 use crate::clocks::{Clocks, Moment};
 use crate::{Change, Collection, Kept, Name, Store, StoreError, SwapResult, Swapped, Value, Write};
 
-/// The format version, which is the first byte of every string value in the store. A server treats any other
-/// version as unreadable.
+/// The format version, which is the first byte of every string value in the store. A server treats
+/// any other version as unreadable.
 const FORMAT: u8 = 1;
 
-/// The most compare-and-swap rounds before an entry is reported as busy. Each lost round is another server's success.
+/// The most compare-and-swap rounds before an entry is reported as busy. Each lost round is another
+/// server's success.
 pub(crate) const ROUNDS_MAX: usize = 8;
 
-/// The most compare-and-swap rounds for an entry other than a key's record. All servers can write one such entry at
-/// once, such as a retry budget's account, and the last of them loses one round to each write of the others. Its caller
-/// often cannot repeat the update: a gateway knows nothing of a refunded retry token. These rounds are enough for 32
-/// servers that each write twice, after one round to read.
+/// The most compare-and-swap rounds for an entry other than a key's record. All servers can write
+/// one such entry at once, such as a retry budget's account, and the last of them loses one round
+/// to each write of the others. Its caller often cannot repeat the update: a gateway knows nothing
+/// of a refunded retry token. These rounds are enough for 32 servers that each write twice, after
+/// one round to read.
 pub(crate) const UPDATE_ROUNDS_MAX: usize = 2 * 32 + 1;
 
-/// A handle to the stored data other than keys' records. A clone is cheap, and shares the store and this
-/// server's estimates of the store's clocks.
+/// A handle to the stored data other than keys' records. A clone is cheap, and shares the store and
+/// this server's estimates of the store's clocks.
 #[derive(Clone, Debug)]
 pub struct SideData {
     pub(crate) store: Arc<dyn Store>,
@@ -36,11 +38,12 @@ pub struct SideData {
     remembered: Arc<Remembered>,
 }
 
-/// One server's in-memory state: the last audit log sequence number that it used, and revoked token ids.
+/// One server's in-memory state: the last audit log sequence number that it used, and revoked token
+/// ids.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
-    /// The last sequence number that this server has used for an audit log row, so that its own appends do not
-    /// compete for a number.
+    /// The last sequence number that this server has used for an audit log row, so that its own
+    /// appends do not compete for a number.
     pub(super) last_log_number: AtomicU64,
     /// The ids of the revoked tokens that this server has seen, the oldest first.
     pub(super) revoked_token_ids: Mutex<Vec<String>>,
@@ -82,8 +85,8 @@ impl SideData {
         Ok((self.clocks.record_reading(&name, answer.now), answer.result))
     }
 
-    /// Updates a store entry's string value. `decide` gets the current value, and returns an optional change and a
-    /// result. It may be called several times.
+    /// Updates a store entry's string value. `decide` gets the current value, and returns an
+    /// optional change and a result. It may be called several times.
     ///
     /// # Errors
     /// If the store cannot be reached, the entry is unreadable, or other servers keep changing it.
@@ -97,8 +100,8 @@ impl SideData {
         only_result(self.update_all(collection, &[name], decide).await)
     }
 
-    /// Changes several entries at once, each by compare-and-swap. `decide` gets the entry's index in `names` and its
-    /// current text, and may be called several times.
+    /// Changes several entries at once, each by compare-and-swap. `decide` gets the entry's index
+    /// in `names` and its current text, and may be called several times.
     pub async fn update_all<T>(
         &self,
         collection: Collection,
@@ -108,8 +111,8 @@ impl SideData {
         self.update_known(collection, names, &mut HashMap::new(), decide).await
     }
 
-    /// Changes several entries by compare-and-swap, in one round trip if the cache `known` is current. Also updates
-    /// that cache.
+    /// Changes several entries by compare-and-swap, in one round trip if the cache `known` is
+    /// current. Also updates that cache.
     pub(crate) async fn update_known<T>(
         &self,
         collection: Collection,
@@ -149,7 +152,8 @@ impl SideData {
         updates.into_iter().map(|update| update.finish(known)).collect()
     }
 
-    /// Inserts `text` into the store unless an entry with this `name` exists. Returns whether it did.
+    /// Inserts `text` into the store unless an entry with this `name` exists. Returns whether it
+    /// did.
     ///
     /// # Errors
     /// If the store cannot be reached. Whether the text was added is unknown then.
@@ -165,8 +169,8 @@ impl SideData {
         Ok(existing.is_none())
     }
 
-    /// Inserts each text into the store unless an entry with its name exists, and returns the texts of the
-    /// existing entries. Names must be distinct.
+    /// Inserts each text into the store unless an entry with its name exists, and returns the texts
+    /// of the existing entries. Names must be distinct.
     pub(crate) async fn add_all(
         &self,
         collection: Collection,
@@ -186,8 +190,8 @@ impl SideData {
         texts
     }
 
-    /// Creates each store entry unless it exists, and returns the existing values. Storage names must be distinct.
-    /// Build each value with [`value()`].
+    /// Creates each store entry unless it exists, and returns the existing values. Storage names
+    /// must be distinct. Build each value with [`value()`].
     pub(crate) async fn add_values(
         &self,
         collection: Collection,
@@ -211,7 +215,8 @@ impl SideData {
         self.values_before(collection, reads.collect()).await
     }
 
-    /// Sends `writes`, each of which expects that its store entry does not exist. Returns the values that do exist.
+    /// Sends `writes`, each of which expects that its store entry does not exist. Returns the
+    /// values that do exist.
     async fn values_before(
         &self,
         collection: Collection,
@@ -276,8 +281,8 @@ impl SideData {
         Ok(texts)
     }
 
-    /// Lists up to `limit` entries after `after`, with an empty text for each unreadable entry. Never delete or replace
-    /// an entry because of what this returns: a newer server may need it.
+    /// Lists up to `limit` entries after `after`, with an empty text for each unreadable entry.
+    /// Never delete or replace an entry because of what this returns: a newer server may need it.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -320,7 +325,8 @@ pub enum Text {
 }
 
 impl Text {
-    /// Builds a conditional write that expects no store entry under `name`. Its deadline counts from `now`.
+    /// Builds a conditional write that expects no store entry under `name`. Its deadline counts
+    /// from `now`.
     pub(crate) fn write(self, name: Name, now: StoreTime) -> Write {
         let change = match self {
             Self::Put(text, kept) => Change::Put(value(&text), kept),

@@ -1,9 +1,9 @@
-//! The one expiry sweep for all data other than keys' records. It lists each collection, and deletes the entries that
-//! have expired, as the [collection declares](crate::collections).
+//! The one expiry sweep for all data other than keys' records. It lists each collection, and
+//! deletes the entries that have expired, as the [collection declares](crate::collections).
 //!
-//! A round reads a bounded part of each collection, and the next round continues from there. Readers do not
-//! depend on the sweep, because an expired row already counts as missing. The sweep never deletes an entry
-//! that a newer version wrote.
+//! A round reads a bounded part of each collection, and the next round continues from there.
+//! Readers do not depend on the sweep, because an expired row already counts as missing. The sweep
+//! never deletes an entry that a newer version wrote.
 
 use std::collections::BTreeMap;
 
@@ -17,19 +17,20 @@ use crate::clocks::Moment;
 use crate::collections::{ExpiryRule, IfDamaged, InDoubt};
 use crate::{Collection, Name, StoreError};
 
-/// The most entries that the expiry sweep handles in one request. Claims wait while the store deletes them.
+/// The most entries that the expiry sweep handles in one request. Claims wait while the store
+/// deletes them.
 const PAGE: usize = 200;
 
-/// The most pages of one collection that one run of the expiry sweep reads. It reads another page only if most
-/// entries of the previous page had expired.
+/// The most pages of one collection that one run of the expiry sweep reads. It reads another page
+/// only if most entries of the previous page had expired.
 const PAGES_MAX: usize = 10;
 
-/// How many of the oldest entries one expiry sweep reads in a collection whose entry names begin with a
-/// timestamp. Such entries are large, and each server adds only one a minute.
+/// How many of the oldest entries one expiry sweep reads in a collection whose entry names begin
+/// with a timestamp. Such entries are large, and each server adds only one a minute.
 const OLDEST_PAGE: usize = 8;
 
-/// A custom function that deletes one collection's expired entries. It gets the number of the sweep's run, so
-/// that it can visit the collection's partitions round-robin.
+/// A custom function that deletes one collection's expired entries. It gets the number of the
+/// sweep's run, so that it can visit the collection's partitions round-robin.
 type Hook = Box<dyn Fn(u64) -> BoxFuture<'static, Result<(), StoreError>> + Send + Sync>;
 
 /// One server's periodic deletion of expired entries, other than keys' records.
@@ -42,7 +43,8 @@ pub struct Sweep {
 #[derive(Default)]
 struct Position {
     round: u64,
-    /// For each collection, the entry name after which the next expiry sweep continues. `None` starts over.
+    /// For each collection, the entry name after which the next expiry sweep continues. `None`
+    /// starts over.
     cursors: BTreeMap<Collection, Option<Name>>,
 }
 
@@ -57,7 +59,8 @@ impl Sweep {
         }
     }
 
-    /// Registers the function that deletes the expired entries of a collection with [`ExpiryRule::SweptByHook`].
+    /// Registers the function that deletes the expired entries of a collection with
+    /// [`ExpiryRule::SweptByHook`].
     #[must_use]
     pub fn with_hook<F>(
         mut self,
@@ -131,9 +134,10 @@ impl Sweep {
         Ok(())
     }
 
-    /// Deletes expired store entries whose names begin with a timestamp. The cursor advances only past a full
-    /// page of expired entries, and otherwise resets. So the sweep gets past entries that it must keep because a
-    /// newer Latchkey wrote them, but never reads far into the unexpired ones.
+    /// Deletes expired store entries whose names begin with a timestamp. The cursor advances only
+    /// past a full page of expired entries, and otherwise resets. So the sweep gets past entries
+    /// that it must keep because a newer Latchkey wrote them, but never reads far into the
+    /// unexpired ones.
     async fn sweep_oldest(
         &self,
         collection: Collection,
@@ -166,7 +170,8 @@ impl Sweep {
             }
         }
 
-        // Recheck expiry in the compare-and-swap: another server may have renewed an entry since the page was read.
+        // Recheck expiry in the compare-and-swap: another server may have renewed an entry since
+        // the page was read.
         let decide = |index: usize, text: Option<&str>, moment| {
             let is_deleted =
                 text.is_some_and(|text| should_delete(collection, names[index], text, moment));

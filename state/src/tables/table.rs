@@ -1,19 +1,21 @@
 //! A durable table of typed rows.
 //!
-//! **Durability:** the store has a change before the call returns. Each change is a compare and swap, so it
-//! never overwrites a change of another server that it has not seen. If a write depends on what you have
-//! read, decide inside [`Table::update`], and count or log only after it has returned.
+//! **Durability:** the store has a change before the call returns. Each change is a compare and
+//! swap, so it never overwrites a change of another server that it has not seen. If a write depends
+//! on what you have read, decide inside [`Table::update`], and count or log only after it has
+//! returned.
 //!
 //! A name without a usable row is one of four things:
 //!
 //! * **Missing:** the store has no entry.
-//! * **Expired:** the expiry time that the [collection declares](crate::collections) has passed. The row counts as
-//!   missing, also while it waits for the sweep. So a limit that counts rows counts only live ones. A
-//!   row with a TTL in the store can still be read until the store drops it, so its reader must check the time.
-//! * **Damaged:** the entry has this version's format, but the encoding cannot decode it. The row counts as
-//!   missing, and a write replaces it.
-//! * **Unreadable:** a newer version wrote the entry. To read or change it is a [`StoreError::Unreadable`],
-//!   and the sweep leaves it. Only [`Table::delete`] removes it.
+//! * **Expired:** the expiry time that the [collection declares](crate::collections) has passed.
+//!   The row counts as missing, also while it waits for the sweep. So a limit that counts rows
+//!   counts only live ones. A row with a TTL in the store can still be read until the store drops
+//!   it, so its reader must check the time.
+//! * **Damaged:** the entry has this version's format, but the encoding cannot decode it. The row
+//!   counts as missing, and a write replaces it.
+//! * **Unreadable:** a newer version wrote the entry. To read or change it is a
+//!   [`StoreError::Unreadable`], and the sweep leaves it. Only [`Table::delete`] removes it.
 
 use std::marker::PhantomData;
 
@@ -73,8 +75,8 @@ impl<T, E> Table<T, E> {
         Self { side_data: side_data.clone(), collection, encoding, row: PhantomData }
     }
 
-    /// Deletes a row, and returns whether it existed. This also deletes an unreadable row that a newer version of
-    /// Latchkey wrote, so call it only when a user asks for the deletion.
+    /// Deletes a row, and returns whether it existed. This also deletes an unreadable row that a
+    /// newer version of Latchkey wrote, so call it only when a user asks for the deletion.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -92,8 +94,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.update(name, |row, _| (None, row)).await
     }
 
-    /// The row of this name, even if it looks expired. Use it to revoke access permanently: if the store's clock is
-    /// wrong and then corrected, an expired row becomes valid again.
+    /// The row of this name, even if it looks expired. Use it to revoke access permanently: if the
+    /// store's clock is wrong and then corrected, an expired row becomes valid again.
     ///
     /// # Errors
     /// If the store cannot be reached, or the entry is unreadable.
@@ -107,8 +109,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.update_all(names, |_, row, _| (None, row)).await
     }
 
-    /// Lists up to `most` rows, sorted by name. Entries that are damaged or unreadable are left out, but count towards
-    /// `most`.
+    /// Lists up to `most` rows, sorted by name. Entries that are damaged or unreadable are left
+    /// out, but count towards `most`.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -152,8 +154,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         Ok(listed)
     }
 
-    /// Adds a row in one round trip, unless a row is stored under `name`, even an expired one. Returns whether it
-    /// was added.
+    /// Adds a row in one round trip, unless a row is stored under `name`, even an expired one.
+    /// Returns whether it was added.
     ///
     /// # Errors
     /// If the store cannot be reached. Whether the row was added is unknown then.
@@ -161,8 +163,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.side_data.add(self.collection, name, self.encode(name, row, kept), kept).await
     }
 
-    /// Adds each row unless one exists under its storage name, and returns the existing rows. The storage names
-    /// must be distinct.
+    /// Adds each row unless one exists under its storage name, and returns the existing rows. The
+    /// storage names must be distinct.
     pub async fn add_all(&self, rows: Vec<(Name, T, Kept)>) -> Vec<Result<Option<T>, StoreError>> {
         let mut names = Vec::new();
         let mut texts = Vec::new();
@@ -181,8 +183,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         existing_rows
     }
 
-    /// Writes `row`, overwriting any row under `name`. If `row` or the decision to write it depends on the previous
-    /// row, use [`Self::update`]: another server may have changed that row since.
+    /// Writes `row`, overwriting any row under `name`. If `row` or the decision to write it depends
+    /// on the previous row, use [`Self::update`]: another server may have changed that row since.
     ///
     /// # Errors
     /// If the store cannot be reached, the entry is unreadable, or other servers keep changing it.
@@ -192,8 +194,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.side_data.update(self.collection, name, put).await
     }
 
-    /// Changes one row. `decide` gets the present row, and returns an optional change and a result. If another
-    /// server comes first, `decide` is called again with that server's row.
+    /// Changes one row. `decide` gets the present row, and returns an optional change and a result.
+    /// If another server comes first, `decide` is called again with that server's row.
     ///
     /// # Errors
     /// If the store cannot be reached, the entry is unreadable, or other servers keep changing it.
@@ -209,8 +211,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.side_data.update(self.collection, name, decide_text).await
     }
 
-    /// Changes several rows at once, each by compare-and-swap. `decide` gets the index in `names` and the present row,
-    /// and may be called several times.
+    /// Changes several rows at once, each by compare-and-swap. `decide` gets the index in `names`
+    /// and the present row, and may be called several times.
     pub async fn update_all<R>(
         &self,
         names: &[Name],
@@ -241,8 +243,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         text
     }
 
-    /// Whether a row without a TTL fits its collection's expiry rule. Lets tests find a renamed time field, or such a
-    /// row in a collection that relies on TTLs.
+    /// Whether a row without a TTL fits its collection's expiry rule. Lets tests find a renamed
+    /// time field, or such a row in a collection that relies on TTLs.
     fn follows_its_expiry_rule(&self, name: Name, listed_text: &str) -> bool {
         self.collection.expiry() != ExpiryRule::StoreDrops
             && EntryEnd::of(self.collection, name, listed_text) != EntryEnd::Unknown

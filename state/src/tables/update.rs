@@ -104,7 +104,8 @@ impl<T> EntryUpdate<T> {
 
     /// The result for the caller. An update that is still pending has run out of rounds.
     pub(super) fn finish(self, cache: &mut HashMap<Name, Value>) -> Result<T, StoreError> {
-        // Cache the value even if the write failed: the next compare-and-swap detects a stale entry.
+        // Cache the value even if the write failed: the next compare-and-swap detects a stale
+        // entry.
         if let Change::Put(value, _) = self.write.change {
             cache.insert(self.write.name, value);
         }

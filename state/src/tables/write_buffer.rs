@@ -1,13 +1,15 @@
-//! The bounded buffer in which best-effort data, such as statistics, waits for the next flush to the store.
+//! The bounded buffer in which best-effort data, such as statistics, waits for the next flush to
+//! the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::dropped::Dropped;
 
-/// A collection `C` that accepts updates while it has fewer than `LIMIT` items. A full buffer keeps its items,
-/// and drops and counts each further update.
+/// A collection `C` that accepts updates while it has fewer than `LIMIT` items. A full buffer keeps
+/// its items, and drops and counts each further update.
 ///
-/// The owner keeps the buffer in a mutex, and decides how to flush it and whether to retry a failed write.
+/// The owner keeps the buffer in a mutex, and decides how to flush it and whether to retry a failed
+/// write.
 #[derive(Debug, Default)]
 pub(crate) struct WriteBuffer<C, const LIMIT: usize> {
     items: C,
@@ -21,8 +23,8 @@ pub(crate) trait ItemCount {
 }
 
 impl<C: Default + ItemCount, const LIMIT: usize> WriteBuffer<C, LIMIT> {
-    /// Returns the buffer's contents, so that the caller can add the items of one update. If the buffer is full,
-    /// counts the update as dropped and returns `None`.
+    /// Returns the buffer's contents, so that the caller can add the items of one update. If the
+    /// buffer is full, counts the update as dropped and returns `None`.
     pub(crate) fn admit(&mut self) -> Option<&mut C> {
         if self.items.item_count() >= LIMIT {
             self.count_dropped();

@@ -23,8 +23,8 @@ pub struct Match {
     pub methods: Vec<String>,
     /// The hosts that the rule matches. Empty means all hosts.
     pub hosts: Vec<Host>,
-    /// The paths that the rule matches, without a query, and in lower case if case is ignored. If empty, the
-    /// rule guards only the Envoy routes whose metadata names the rule.
+    /// The paths that the rule matches, without a query, and in lower case if case is ignored. If
+    /// empty, the rule guards only the Envoy routes whose metadata names the rule.
     pub paths: Vec<PathMatch>,
     /// Whether `/Payments` is `/payments`.
     pub ignore_case: bool,
@@ -48,7 +48,8 @@ pub enum PathMatch {
     Prefix(String),
     /// The path equals this text, like Envoy's `path`.
     Exact(String),
-    /// The whole path matches, like Envoy's `safe_regex`. Also used for an entry of `paths` with `{name}`.
+    /// The whole path matches, like Envoy's `safe_regex`. Also used for an entry of `paths` with
+    /// `{name}`.
     Regex(PathRegex),
 }
 
@@ -74,7 +75,8 @@ impl Match {
         when: None,
     };
 
-    /// The percent-decoded value of the path parameter `name`. It keeps its case, because ids are case-sensitive.
+    /// The percent-decoded value of the path parameter `name`. It keeps its case, because ids are
+    /// case-sensitive.
     #[must_use]
     pub fn path_value(&self, target: &Target<'_>, name: &str) -> Option<Vec<u8>> {
         self.with_groups(target, |groups| {
@@ -155,7 +157,8 @@ impl Match {
         self.hosts.is_empty() || self.hosts.iter().any(|host| host.matches(plain_host))
     }
 
-    /// The rule's path that `path` looks like. It runs no pattern, so it is cheap enough for every request.
+    /// The rule's path that `path` looks like. It runs no pattern, so it is cheap enough for every
+    /// request.
     pub(crate) fn similar_path(&self, path: &[u8]) -> Option<&PathMatch> {
         let bare = path.strip_suffix(b"/").unwrap_or(path);
         self.paths.iter().find(|listed| match listed {
@@ -257,7 +260,8 @@ impl PathRegex {
         Ok(Self { pattern: pattern.to_owned(), template: None, regex, ends: fixed_ends(pattern) })
     }
 
-    /// Compiles a template such as `/carts/{cart}/complete`. A name stands for text without a slash.
+    /// Compiles a template such as `/carts/{cart}/complete`. A name stands for text without a
+    /// slash.
     ///
     /// # Errors
     /// If a `{name}` is malformed or repeated.
@@ -278,7 +282,8 @@ impl PathRegex {
             return Err(INVALID.to_owned());
         }
 
-        // Rails and Django REST framework take `/7/pay.js` for `/7/pay`. But an id may have a dot of its own.
+        // Rails and Django REST framework take `/7/pay.js` for `/7/pay`. But an id may have a dot
+        // of its own.
         pattern = match pattern.strip_suffix("]+)") {
             Some(start) => format!(r"{start}]+?)(?:\.json|\.xml)?/?"),
             None => pattern + r"(?:\.[^/.]+)?/?",

@@ -1,7 +1,8 @@
-//! The ways in which upstream servers may normalize a path. Rules match all of them, so Envoy need not rewrite paths.
+//! The ways in which upstream servers may normalize a path. Rules match all of them, so Envoy need
+//! not rewrite paths.
 //!
-//! Servers differ in what they decode, and in how they resolve segments. `/a%2Fb/../pay` is `/pay` for a
-//! server that keeps `%2F`, and `/a/pay` for a server that decodes it first.
+//! Servers differ in what they decode, and in how they resolve segments. `/a%2Fb/../pay` is `/pay`
+//! for a server that keeps `%2F`, and `/a/pay` for a server that decodes it first.
 
 /// Whether an upstream server treats `%2F` and backslashes as path separators.
 #[derive(Clone, Copy)]
@@ -20,7 +21,8 @@ const SLASHES: [Slashes; 4] = [
 /// What a server removes from a path before it resolves `.` and `..`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Removes {
-    /// The upstream server removes nothing from a path before it resolves `.` and `..`, as in RFC 3986.
+    /// The upstream server removes nothing from a path before it resolves `.` and `..`, as in
+    /// RFC 3986.
     Nothing,
     EmptySegments,
     /// Removes empty segments and `;name=value` parameters, as Java's servlets do.
@@ -70,7 +72,8 @@ pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
     (normal != path).then_some(normal)
 }
 
-/// The fully normalized forms of `path`. The first form leaves `%2F` and `%3B` encoded, as part of a segment.
+/// The fully normalized forms of `path`. The first form leaves `%2F` and `%3B` encoded, as part of
+/// a segment.
 pub(super) fn normal_readings(path: &[u8]) -> [Vec<u8>; 3] {
     [
         decode_if(path, is_unreserved, true),
@@ -96,7 +99,8 @@ fn add_new(paths: &mut Vec<Vec<u8>>, path: Vec<u8>) {
     }
 }
 
-/// Percent-decodes letters, digits and punctuation. Other bytes and `%25` stay encoded, as they are in a rule's paths.
+/// Percent-decodes letters, digits and punctuation. Other bytes and `%25` stay encoded, as they are
+/// in a rule's paths.
 fn decode(path: &[u8], slashes: Slashes) -> Vec<u8> {
     let is_decoded = |byte: &u8| match byte {
         b'/' | b'\\' => slashes.encoded,

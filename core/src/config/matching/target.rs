@@ -13,8 +13,8 @@ use crate::http::syntax::plain_host;
 const METHOD_OVERRIDES: [&str; 3] =
     ["x-http-method-override", "x-http-method", "x-method-override"];
 
-/// Whether servers may take the value of the header `name`, in lower case, for the method. CGI, WSGI
-/// and Rack read `_` as `-`.
+/// Whether servers may take the value of the header `name`, in lower case, for the method. CGI,
+/// WSGI and Rack read `_` as `-`.
 #[must_use]
 pub fn overrides_method(name: &[u8]) -> bool {
     let dashed = || name.iter().map(|byte| if *byte == b'_' { b'-' } else { *byte });
@@ -30,7 +30,8 @@ pub struct Target<'a> {
     pub(super) host: Vec<u8>,
     /// The path as it was sent, without its query.
     path: &'a [u8],
-    /// The path as normalized by upstream servers that strip `;name=value` and then resolve `.` and `..`.
+    /// The path as normalized by upstream servers that strip `;name=value` and then resolve `.` and
+    /// `..`.
     resolved: Vec<u8>,
     /// Further ways in which upstream servers may normalize the path. Empty for an ordinary path.
     readings: Vec<Vec<u8>>,
@@ -56,7 +57,8 @@ impl<'a> Target<'a> {
         !self.methods.iter().all(is_safe)
     }
 
-    /// The request's method, method overrides and path, normalized so that equivalent spellings give the same text.
+    /// The request's method, method overrides and path, normalized so that equivalent spellings
+    /// give the same text.
     #[must_use]
     pub fn endpoint(&self) -> String {
         let mut methods: Vec<_> =
@@ -75,7 +77,8 @@ impl<'a> Target<'a> {
         String::from_utf8_lossy(&self.host)
     }
 
-    /// Every form to which an upstream server may normalize the path. Many frameworks ignore a final slash.
+    /// Every form to which an upstream server may normalize the path. Many frameworks ignore a
+    /// final slash.
     pub(super) fn paths(&self) -> impl Iterator<Item = &[u8]> {
         let others = self.readings.iter().map(Vec::as_slice);
         let normalized = [self.resolved.as_slice()].into_iter().chain(others);
@@ -100,7 +103,8 @@ impl<'a> Target<'a> {
         self.path.len() > PATH_BYTES_MAX
     }
 
-    /// Whether a server may find `..` in the path, which can lead from one rule's paths to another's.
+    /// Whether a server may find `..` in the path, which can lead from one rule's paths to
+    /// another's.
     #[must_use]
     pub fn has_parent_segment(&self) -> bool {
         self.paths().any(|path| path.split(|byte| *byte == b'/').any(is_parent))

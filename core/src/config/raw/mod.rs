@@ -1,5 +1,5 @@
-//! The top-level fields of the configuration, with their defaults. Only their shape is checked here.
-//! Required fields are options too, so that validation can report all that are missing.
+//! The top-level fields of the configuration, with their defaults. Only their shape is checked
+//! here. Required fields are options too, so that validation can report all that are missing.
 //!
 //! The published schema and the fields in `docs/filter.md` are made from these comments.
 
@@ -208,8 +208,8 @@ impl Default for Limits {
             bytes_max: 128 * 1024 * 1024,
             waiters_max: 1024,
             client_percent: 50,
-            // Calls that wait for a late response may use half of Envoy's default circuit breaker limit, so that new
-            // payments get the other half.
+            // Calls that wait for a late response may use half of Envoy's default circuit breaker
+            // limit, so that new payments get the other half.
             listening_max: 512,
         }
     }

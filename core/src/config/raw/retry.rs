@@ -76,10 +76,12 @@ impl Default for Retry {
         Self {
             // gRPC's retry policy also allows at most 5 attempts.
             attempts_max: 5,
-            // Cap the upstream's `Retry-After`, which blocks the key's retries. Operators can raise the cap.
+            // Cap the upstream's `Retry-After`, which blocks the key's retries. Operators can raise
+            // the cap.
             retry_after_max_s: 300,
             backoff: Backoff::default(),
-            // The rule's shared retry budget has a higher minimum than a client's, so that one client cannot use it up.
+            // The rule's shared retry budget has a higher minimum than a client's, so that one
+            // client cannot use it up.
             budget: Some(RetryBudget { min_per_s: 10, ..RetryBudget::default() }),
             client_budget: Some(RetryBudget::default()),
         }

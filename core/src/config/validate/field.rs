@@ -1,7 +1,7 @@
 //! A field's path in the configuration, and the checks that many fields share.
 //!
-//! A check notes its error and goes on, so that users get all errors at once. It returns whether the
-//! value is valid, because a comparison with an invalid value would only add a confusing error.
+//! A check notes its error and goes on, so that users get all errors at once. It returns whether
+//! the value is valid, because a comparison with an invalid value would only add a confusing error.
 //!
 //! The checks run once and have many callers, so `#[inline(never)]` keeps the filter small.
 
@@ -61,7 +61,8 @@ impl<'a> Field<'a> {
         self.require(value >= min && value <= max, reason)
     }
 
-    /// The items of a list that must not be empty, each with its path for errors. Empty if there are more than `max`.
+    /// The items of a list that must not be empty, each with its path for errors. Empty if there
+    /// are more than `max`.
     pub(super) fn non_empty_items<T>(&self, list: Vec<T>, max: usize) -> Vec<(Self, T)> {
         let reason = || format!("has {} entries. Use 1 to {max}", list.len());
         self.require((1..=max).contains(&list.len()), reason);

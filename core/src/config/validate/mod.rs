@@ -1,4 +1,5 @@
-//! Checks the fields outside the rules (namespace, secrets, `state`, `limits`), and what spans several rules.
+//! Checks the fields outside the rules (namespace, secrets, `state`, `limits`), and what spans
+//! several rules.
 
 mod field;
 mod rule;
@@ -14,7 +15,8 @@ use crate::bounds::{
 use crate::network::LEASE_MIN_STATE_TIMEOUTS;
 use field::Field;
 
-/// Validates a configuration. The checks build a `Config` even from invalid values, but it is then discarded.
+/// Validates a configuration. The checks build a `Config` even from invalid values, but it is then
+/// discarded.
 pub(super) fn config(raw: raw::Config) -> Result<Config, Vec<ConfigError>> {
     let errors = RefCell::default();
     let config = unchecked_config(&Field::root(&errors), raw);
@@ -93,7 +95,8 @@ fn keep_realms_apart(rules: &mut [Rule]) {
     }
 }
 
-/// Makes the rule also look up its keys in the `old` namespace, under its current and its previous settings.
+/// Makes the rule also look up its keys in the `old` namespace, under its current and its previous
+/// settings.
 fn add_namespace(rule: &mut Rule, old: &str) {
     let Rule { key, once_per, client, fingerprints, previous, .. } = rule.clone();
     rule.previous.push(Previous { namespace: old.to_owned(), key, once_per, client, fingerprints });
@@ -125,8 +128,8 @@ fn secrets(list: &Field<'_>, raw: Vec<raw::Secret>) -> Vec<SecretRef> {
 fn state(field: &Field<'_>, raw: raw::State) -> StateEndpoint {
     let raw::State { cluster, mut token_env, mut token_optional, timeout_ms, stream } = raw;
 
-    // For backward compatibility, if the configuration sets `cluster`, the filter sends a bearer token to the
-    // Latchkey server only if `token_env` is set too.
+    // For backward compatibility, if the configuration sets `cluster`, the filter sends a bearer
+    // token to the Latchkey server only if `token_env` is set too.
     if cluster.is_none() && token_env.is_none() {
         raw::State { token_env, token_optional, .. } = raw::State::default();
     }
@@ -165,7 +168,8 @@ fn check_lease(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
     }
 }
 
-/// Limits the number of fingerprints in a claim, which has one for each pair of fingerprint settings and secret.
+/// Limits the number of fingerprints in a claim, which has one for each pair of fingerprint
+/// settings and secret.
 fn check_fingerprint_count(field: &Field<'_>, rule: &Rule, secrets: usize) {
     let recipes = rule.recipes().len().max(rule.fingerprints.len());
     if recipes * secrets > CANDIDATES_MAX {

@@ -71,7 +71,8 @@ pub(crate) fn steps_in(name: &[u8], path: &[impl AsRef<str>]) -> Option<usize> {
 
 /// Whether `body` may have a member whose dotted name spans several segments of `path`.
 pub(super) fn may_have_dotted_name(body: &[u8], path: &str) -> bool {
-    // Search only for the letters and digits next to each dot, because JSON can escape other characters, such as `/`.
+    // Search only for the letters and digits next to each dot, because JSON can escape other
+    // characters, such as `/`.
     let is_other = |letter: char| !letter.is_ascii_alphanumeric();
     path.split('.').zip(path.split('.').skip(1)).any(|(before, after)| {
         let end = before.rsplit(is_other).next().unwrap_or_default();
@@ -98,8 +99,8 @@ pub(super) fn tree_digest(body: &[u8]) -> Option<[u8; 32]> {
 }
 
 impl Value<'_> {
-    /// Removes the JSON member at `path`, also from each element of an array. A member name with dots, such as
-    /// `a.b`, can match up to `steps_max` segments of `path`.
+    /// Removes the JSON member at `path`, also from each element of an array. A member name with
+    /// dots, such as `a.b`, can match up to `steps_max` segments of `path`.
     fn remove(&mut self, path: &[&str], steps_max: usize) {
         match self {
             Self::Array(items) => {

@@ -2,10 +2,12 @@
 
 use super::{Text, Value};
 
-/// The deepest JSON nesting allowed. Common parsers accept it, and it fits the stack of a WebAssembly VM.
+/// The deepest JSON nesting allowed. Common parsers accept it, and it fits the stack of a
+/// WebAssembly VM.
 pub(super) const DEPTH_MAX: usize = 64;
 
-/// The most JSON values in a body. Even a short value takes up to 100 bytes of the Envoy worker's memory.
+/// The most JSON values in a body. Even a short value takes up to 100 bytes of the Envoy worker's
+/// memory.
 pub(super) const VALUES_MAX: usize = 100_000;
 
 pub(super) struct Reader<'a> {
@@ -16,8 +18,8 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Parses `body`. `None` if it is invalid, ambiguous, or exceeds a limit.
     pub(super) fn read(body: &'a [u8]) -> Option<Value<'a>> {
-        // Validate UTF-8 once for the whole body. Its strings are then valid too, because the parser never slices
-        // inside a character.
+        // Validate UTF-8 once for the whole body. Its strings are then valid too, because the
+        // parser never slices inside a character.
         std::str::from_utf8(body).ok()?;
 
         let mut reader = Self { rest: body, values: 0 };
@@ -95,7 +97,8 @@ impl<'a> Reader<'a> {
         Some(Value::Array(items))
     }
 
-    /// Parses an array or an object from its opening bracket to `end`, and calls `item` for each element.
+    /// Parses an array or an object from its opening bracket to `end`, and calls `item` for each
+    /// element.
     fn items(&mut self, end: u8, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.next()?;
         self.skip_whitespace();

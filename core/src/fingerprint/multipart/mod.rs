@@ -1,9 +1,10 @@
 //! Compares multipart bodies by their parts.
 //!
-//! In every subtype of `multipart`, an encoder chooses the boundary freely, and receivers ignore the text
-//! before the first part and after the last (RFC 2046 §5.1.1). That also holds for a multipart body in a
-//! part, such as a change set in a batch. Everything else counts: the subtype, its other parameters, and
-//! the order, headers and content of the parts. So does a `Content-ID`, because responses refer to it.
+//! In every subtype of `multipart`, an encoder chooses the boundary freely, and receivers ignore
+//! the text before the first part and after the last (RFC 2046 §5.1.1). That also holds for a
+//! multipart body in a part, such as a change set in a batch. Everything else counts: the subtype,
+//! its other parameters, and the order, headers and content of the parts. So does a `Content-ID`,
+//! because responses refer to it.
 
 mod split;
 
@@ -13,11 +14,12 @@ use latchkey_basics::sort::sort_by;
 
 use super::query::field_names;
 
-/// The deepest nesting of multipart bodies. Deeper parts are hashed raw, because each level rescans the body.
+/// The deepest nesting of multipart bodies. Deeper parts are hashed raw, because each level rescans
+/// the body.
 const DEPTH_MAX: usize = 4;
 
-/// The digest of a multipart body's normalized parts, without the `excluded` form fields. `None` if the body
-/// must be hashed raw.
+/// The digest of a multipart body's normalized parts, without the `excluded` form fields. `None` if
+/// the body must be hashed raw.
 pub(super) fn digest(content_type: &[u8], body: &[u8], excluded: &[String]) -> Option<[u8; 32]> {
     digest_at(0, &HeaderValue::parse(content_type), body, &field_names(excluded))
 }
@@ -26,7 +28,8 @@ pub(super) fn digest(content_type: &[u8], body: &[u8], excluded: &[String]) -> O
 pub(super) fn is_flat(content_type: &[u8], body: &[u8], excluded: &[String]) -> bool {
     let excluded = field_names(excluded);
 
-    // An invalid multipart body counts as having no nested or excluded parts, because it has no parts to compare.
+    // An invalid multipart body counts as having no nested or excluded parts, because it has no
+    // parts to compare.
     let parts = parts(&HeaderValue::parse(content_type), body).unwrap_or_default();
     parts.iter().all(|part| !is_nested(part) && !is_excluded(part, &excluded))
 }

@@ -10,7 +10,8 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 
 /// A `Content-Type` or `Content-Disposition`, such as `form-data; name="amount"`.
 pub(crate) struct HeaderValue {
-    /// The media type or disposition type without its parameters, in lower case, such as `form-data`.
+    /// The media type or disposition type without its parameters, in lower case, such as
+    /// `form-data`.
     pub(crate) kind: Vec<u8>,
     pub(super) parameters: Vec<Parameter>,
 }
@@ -57,7 +58,8 @@ impl HeaderValue {
         self.kind.starts_with(b"multipart/")
     }
 
-    /// The value of the parameter `name`. `None` if it is missing, or repeated: servers could then read either value.
+    /// The value of the parameter `name`. `None` if it is missing, or repeated: servers could then
+    /// read either value.
     pub(crate) fn parameter(&self, name: &str) -> Option<&[u8]> {
         let mut named =
             self.parameters.iter().filter(|parameter| parameter.name == name.as_bytes());
@@ -110,7 +112,8 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
     let delimiter = [b"--", boundary].concat();
     let mut parts = Vec::new();
     let mut part_start = None;
-    // Hand-written multipart bodies often end lines with a bare LF. In such a body, a CR belongs to the content.
+    // Hand-written multipart bodies often end lines with a bare LF. In such a body, a CR belongs to
+    // the content.
     let mut line_break: &[u8] = b"\r\n";
     for at in memmem::find_iter(body, &delimiter) {
         let before = body.get(..at)?;
@@ -179,7 +182,8 @@ fn after_line_break(text: &[u8]) -> Option<&[u8]> {
     text.strip_prefix(b"\r\n").or_else(|| text.strip_prefix(b"\n"))
 }
 
-/// The length of the first header, including continuation lines, which begin with white space (RFC 5322 §2.2.3).
+/// The length of the first header, including continuation lines, which begin with white space (RFC
+/// 5322 §2.2.3).
 fn header_length(head: &[u8]) -> usize {
     let mut line_ends = memchr::memchr_iter(b'\n', head).map(|at| at + 1);
     line_ends.find(|end| !matches!(head.get(*end), Some(b' ' | b'\t'))).unwrap_or(head.len())

@@ -1,4 +1,5 @@
-//! Reads the fields in the beginning of a body. A field that has not arrived whole is open, and never missing.
+//! Reads the fields in the beginning of a body. A field that has not arrived whole is open, and
+//! never missing.
 
 use memchr::memmem;
 
@@ -12,8 +13,8 @@ pub(crate) const OPEN: Field = Field::Unread(FieldError::TooLarge);
 /// The part of a body's beginning in which no value is cut.
 pub(crate) struct Beginning {
     pub(crate) bytes: Vec<u8>,
-    /// Whether a field may come again with another value. In a form, a button after the files can repeat a hidden
-    /// field.
+    /// Whether a field may come again with another value. In a form, a button after the files can
+    /// repeat a hidden field.
     pub(crate) may_repeat_fields: bool,
 }
 

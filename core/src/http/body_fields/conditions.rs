@@ -1,4 +1,5 @@
-//! Reads the body fields that a rule's conditions test: in a JSON response, and in each request of a batch.
+//! Reads the body fields that a rule's conditions test: in a JSON response, and in each request of
+//! a batch.
 
 use serde_json::value::RawValue;
 
@@ -7,7 +8,8 @@ use super::{Body, Fields, decode, form, json};
 use crate::fingerprint::multipart::HeaderValue;
 
 impl Body<'_> {
-    /// The fields of a response. `None` unless it is one whole JSON document, whatever its content type says.
+    /// The fields of a response. `None` unless it is one whole JSON document, whatever its content
+    /// type says.
     pub(crate) fn read_json(self, paths: &[&[String]]) -> Option<Vec<Field>> {
         let content = decode::decompress(self.codings, self.bytes).ok()?;
         if content.len() > decode::INFLATED_BYTES_MAX {
@@ -45,12 +47,14 @@ impl Fields<'_> {
         form::values(&HeaderValue::parse(content_type), &self.content, path)
     }
 
-    /// Whether the body is a batch: a JSON array, although the field `paths` expect a single object.
+    /// Whether the body is a batch: a JSON array, although the field `paths` expect a single
+    /// object.
     pub(crate) fn is_batch(&self, paths: &[&[String]]) -> bool {
         is_batch(decode::text(&self.content).as_bytes(), paths)
     }
 
-    /// The values at `paths` in each element of a JSON array that is cut off, including the element with the cut.
+    /// The values at `paths` in each element of a JSON array that is cut off, including the element
+    /// with the cut.
     pub(crate) fn of_first_members(&self, paths: &[&[String]]) -> Vec<Vec<Field>> {
         let text = decode::text(&self.content);
         let mut rest = text.as_bytes();
@@ -72,7 +76,8 @@ impl Fields<'_> {
         members
     }
 
-    /// The values at `paths` in each element of a JSON array body. `None` if the array is invalid or too long.
+    /// The values at `paths` in each element of a JSON array body. `None` if the array is invalid
+    /// or too long.
     pub(crate) fn of_members(&self, paths: &[&[String]]) -> Option<Vec<Vec<Field>>> {
         let text = decode::text(&self.content);
         let members: Vec<&RawValue> = serde_json::from_slice(text.as_bytes()).ok()?;

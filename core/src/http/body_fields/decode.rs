@@ -8,7 +8,8 @@ use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use crate::http::inflate::{InflateError, inflate};
 use crate::key::FieldError;
 
-/// The largest decompressed body. A few kilobytes can expand to this much, while the worker's other requests wait.
+/// The largest decompressed body. A few kilobytes can expand to this much, while the worker's other
+/// requests wait.
 pub(super) const INFLATED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// How much of a compressed body is read while more pieces are awaited.
@@ -51,7 +52,8 @@ fn decompress_with<'a>(
 
         match inflated {
             Ok(inflated) => content = Cow::Owned(inflated),
-            // Use a plain text body as it is: some senders write `Content-Encoding: UTF-8`, and compress nothing.
+            // Use a plain text body as it is: some senders write `Content-Encoding: UTF-8`, and
+            // compress nothing.
             Err(_) if is_plain_text(body) => return Ok(Cow::Borrowed(body)),
             Err(error) => return Err(error),
         }
@@ -62,7 +64,8 @@ fn decompress_with<'a>(
 
 /// As much of the content as the beginning of a body has. Empty if its coding is unknown.
 ///
-/// A beginning that `is_read_again` with the next piece is decompressed only in part, which bounds the work.
+/// A beginning that `is_read_again` with the next piece is decompressed only in part, which bounds
+/// the work.
 pub(super) fn decompress_beginning<'a>(
     codings: &[u8],
     beginning: &'a [u8],
@@ -105,8 +108,8 @@ fn is_plain_text(body: &[u8]) -> bool {
 
 /// `bytes` as text, without a byte order mark (RFC 8259 §8.1).
 ///
-/// The bytes decide, because a declared `charset` is often missing or wrong. Without a mark, the zeros of
-/// the first character show UTF-16 and UTF-32 (RFC 4627 §3).
+/// The bytes decide, because a declared `charset` is often missing or wrong. Without a mark, the
+/// zeros of the first character show UTF-16 and UTF-32 (RFC 4627 §3).
 pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
     let wide = match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => return utf8_or_latin1(rest),
@@ -123,7 +126,8 @@ pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// Decodes UTF-8, or else Latin-1. The fallback preserves ASCII, and maps different bytes to different text.
+/// Decodes UTF-8, or else Latin-1. The fallback preserves ASCII, and maps different bytes to
+/// different text.
 pub(super) fn utf8_or_latin1(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
@@ -131,8 +135,9 @@ pub(super) fn utf8_or_latin1(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// Decodes JSON in Shift JIS, GBK or Big5 as if it were Latin-1, and escapes a character's second byte if it looks like
-/// a backslash. `None` for other charsets, and for UTF-8 that is declared wrongly.
+/// Decodes JSON in Shift JIS, GBK or Big5 as if it were Latin-1, and escapes a character's second
+/// byte if it looks like a backslash. `None` for other charsets, and for UTF-8 that is declared
+/// wrongly.
 pub(super) fn escape_second_bytes(charset: &[u8], json: &[u8]) -> Option<String> {
     let mut charset = charset.to_ascii_lowercase();
     charset.retain(u8::is_ascii_alphanumeric);

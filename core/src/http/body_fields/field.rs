@@ -12,10 +12,11 @@ pub(crate) enum Field {
     Missing,
     /// A string, or a number as it is written.
     Text(String),
-    /// A boolean. It can be a component of a composite idempotency key, but not the one that is the unique id.
+    /// A boolean. It can be a component of a composite idempotency key, but not the one that is the
+    /// unique id.
     Flag(bool),
-    /// An object, or an array with items. It is present, but has no text of its own. An array of plain values has
-    /// their texts.
+    /// An object, or an array with items. It is present, but has no text of its own. An array of
+    /// plain values has their texts.
     Nested(Option<Vec<String>>),
     Unread(FieldError),
 }

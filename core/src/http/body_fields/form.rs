@@ -90,7 +90,8 @@ pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -
     pairs(body).filter(|(name, _)| is_wanted(name)).map(|(_, value)| decoded(value)).collect()
 }
 
-/// In `multipart/related`, one part is the document, and the others are attached to it (RFC 2387 §3.2).
+/// In `multipart/related`, one part is the document, and the others are attached to it (RFC 2387
+/// §3.2).
 fn root<'p, 'b>(content_type: &HeaderValue, parts: &'p [BodyPart<'b>]) -> Option<&'p BodyPart<'b>> {
     if content_type.kind != b"multipart/related" {
         return None;
@@ -139,13 +140,14 @@ struct Search<'a> {
     fields: Vec<Field>,
 }
 
-/// A form field that may hold the value of a field path. For `data.id`, the candidates are `data.id`,
-/// `data[id]`, and `data` with JSON in it.
+/// A form field that may hold the value of a field path. For `data.id`, the candidates are
+/// `data.id`, `data[id]`, and `data` with JSON in it.
 struct Candidate<'a> {
     /// The index of the path among the requested field paths.
     index: usize,
     name: String,
-    /// The rest of the path, to look up in the JSON that the form field holds. Empty if the field itself is the value.
+    /// The rest of the path, to look up in the JSON that the form field holds. Empty if the field
+    /// itself is the value.
     in_json: &'a [String],
 }
 

@@ -14,11 +14,14 @@ use crate::fingerprint::steps_in;
 /// The most items of an array that are read one by one. The worker's other requests wait meanwhile.
 pub(super) const ITEMS_MAX: usize = 10_000;
 
-/// The values that a document has at the requested paths. For invalid JSON, the values before the syntax error.
+/// The values that a document has at the requested paths. For invalid JSON, the values before the
+/// syntax error.
 pub(super) struct Parsed {
-    /// Values found through nested JSON members, one for each path segment: `a.b` in `{"a": {"b": 1}}`.
+    /// Values found through nested JSON members, one for each path segment: `a.b` in
+    /// `{"a": {"b": 1}}`.
     pub(super) nested: Vec<Field>,
-    /// Values found through a member whose dotted name spans several segments: `_meta.com.example/key`.
+    /// Values found through a member whose dotted name spans several segments:
+    /// `_meta.com.example/key`.
     dotted: Vec<Field>,
     /// The indexes of paths that reach an object or an array through a member with a dotted name.
     /// Such values are ignored when an idempotency key is read.
@@ -121,8 +124,8 @@ impl PathVisitor<'_> {
         self.deserialize(&mut reader).and_then(|()| reader.end()).is_ok()
     }
 
-    /// Descends into a JSON object member or array item. `steps` returns how many leading segments of a
-    /// requested field path that child matches.
+    /// Descends into a JSON object member or array item. `steps` returns how many leading segments
+    /// of a requested field path that child matches.
     fn child(&mut self, steps: impl Fn(&[String]) -> Option<usize>) -> PathVisitor<'_> {
         let wanted = self.wanted.iter().filter_map(|path| {
             let matched = steps(path.rest)?;

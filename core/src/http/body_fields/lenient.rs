@@ -1,11 +1,13 @@
 //! Rewrites what lenient parsers accept as strict JSON, in one pass.
 //!
-//! Python writes and reads `NaN` and `Infinity`. Templates leave line breaks in strings and commas after
-//! the last member. JSON5 also has comments, single quotes and bare names. Only the filter sees the result.
+//! Python writes and reads `NaN` and `Infinity`. Templates leave line breaks in strings and commas
+//! after the last member. JSON5 also has comments, single quotes and bare names. Only the filter
+//! sees the result.
 
 use memchr::{memchr2, memmem};
 
-/// How much a body may grow when it is rewritten as strict JSON, where an escape has six bytes in place of one.
+/// How much a body may grow when it is rewritten as strict JSON, where an escape has six bytes in
+/// place of one.
 const GROWTH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Rewrites lenient JSON as strict JSON. `None` if a string or a comment has no end, or if the
@@ -63,7 +65,8 @@ fn copy_word(word: &[u8], is_name: bool, strict: &mut Vec<u8>) {
         strict.extend_from_slice(word);
         strict.push(b'"');
     } else if matches!(word, b"NaN" | b"Infinity" | b"+Infinity" | b"-Infinity") {
-        // Replace `NaN` and `Infinity` with an empty object, which cannot be an idempotency key either.
+        // Replace `NaN` and `Infinity` with an empty object, which cannot be an idempotency key
+        // either.
         strict.extend_from_slice(b"{}");
     } else {
         strict.extend_from_slice(word);

@@ -1,9 +1,9 @@
 //! Reads fields of a body.
 //!
-//! If a service can find a field, so must the filter. Otherwise a request with an optional key would pass
-//! unguarded, and its retry would run again. So the filter undoes what frameworks undo: compression,
-//! byte order marks and charsets (`decode.rs`). Then it reads JSON, a form or a multipart body.
-//! It also accepts the JSON that only lenient parsers accept (`lenient.rs`).
+//! If a service can find a field, so must the filter. Otherwise a request with an optional key
+//! would pass unguarded, and its retry would run again. So the filter undoes what frameworks undo:
+//! compression, byte order marks and charsets (`decode.rs`). Then it reads JSON, a form or a
+//! multipart body. It also accepts the JSON that only lenient parsers accept (`lenient.rs`).
 //!
 //! If that fails, the body is unreadable, which is never the same as a body without the field.
 
@@ -47,7 +47,8 @@ pub(crate) struct Fields<'a> {
     pub(crate) reading: Reading,
     /// The body without its compression.
     pub(crate) content: Cow<'a, [u8]>,
-    /// Whether the simpler parser of 0.3.0 ([`Body::read_plain`]) is known to return the same values.
+    /// Whether the simpler parser of 0.3.0 ([`Body::read_plain`]) is known to return the same
+    /// values.
     pub(crate) is_plain: bool,
 }
 
@@ -79,7 +80,8 @@ impl<'a> Body<'a> {
         Fields { values, reading, content, is_plain }
     }
 
-    /// Reads the fields as 0.3.0 did: only JSON and flat forms in UTF-8. Needed to find the keys that 0.3.0 stored.
+    /// Reads the fields as 0.3.0 did: only JSON and flat forms in UTF-8. Needed to find the keys
+    /// that 0.3.0 stored.
     pub(crate) fn read_plain(self, paths: &[&[String]]) -> Fields<'a> {
         let mut fields = self.without_fields(paths, Reading::Complete);
 
@@ -150,8 +152,9 @@ impl<'a> Body<'a> {
     ) -> Fields<'a> {
         let kind = &content_type.kind;
 
-        // Without a content type such as NDJSON, treat the body as newline-delimited JSON only if its first line
-        // has no requested field: a service may read only that line, and find an idempotency key there.
+        // Without a content type such as NDJSON, treat the body as newline-delimited JSON only if
+        // its first line has no requested field: a service may read only that line, and find an
+        // idempotency key there.
         let is_series = JSON_SERIES.iter().any(|end| kind.ends_with(end.as_bytes()))
             || (!has_any(&values) && json::is_lines(text));
         if is_series {
@@ -193,13 +196,15 @@ impl<'a> Body<'a> {
     }
 }
 
-/// Whether a body that is declared as a form really is one. `curl -d` sends JSON with that content type.
+/// Whether a body that is declared as a form really is one. `curl -d` sends JSON with that content
+/// type.
 fn is_form(body: &[u8], fields_as_form: &[Field]) -> bool {
     !body.trim_ascii_start().starts_with(b"{") || has_any(fields_as_form)
 }
 
-/// Whether invalid JSON could still have fields. Some senders declare plain text as JSON, as the input transformers of
-/// `EventBridge` do. No parser finds a field in text without a bracket. But a service may read `key=1` as a form.
+/// Whether invalid JSON could still have fields. Some senders declare plain text as JSON, as the
+/// input transformers of `EventBridge` do. No parser finds a field in text without a bracket. But a
+/// service may read `key=1` as a form.
 fn may_hold_fields(text: &[u8]) -> bool {
     text.iter().any(|byte| matches!(byte, b'{' | b'[' | b'='))
 }

@@ -11,13 +11,15 @@ const TRANSIENT_ERROR: &str = "transient-error";
 /// What the headers of a response say about a retry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Advice {
-    /// Whether a header such as `x-should-retry` asks for a retry. `None` if the service does not say.
+    /// Whether a header such as `x-should-retry` asks for a retry. `None` if the service does not
+    /// say.
     should_retry: Option<bool>,
     has_retry_after: bool,
 }
 
 impl Advice {
-    /// Reads a response's retry headers. `header` returns the value for a header name in lower case.
+    /// Reads a response's retry headers. `header` returns the value for a header name in lower
+    /// case.
     ///
     /// The libraries of `OpenAI` and Anthropic obey `x-should-retry` (`_should_retry` in their
     /// `_base_client.py`), and Stripe's obey `Stripe-Should-Retry` (Stripe, "Advanced error
@@ -44,7 +46,8 @@ impl Advice {
         self.should_retry == Some(false)
     }
 
-    /// Whether a response with these retry headers and `status` asks the client to send the same request again.
+    /// Whether a response with these retry headers and `status` asks the client to send the same
+    /// request again.
     pub(super) fn asks_again(self, status: u16) -> bool {
         if !(400..=499).contains(&status) {
             return false;
@@ -54,15 +57,17 @@ impl Advice {
         }
 
         match status {
-            // Retry later: a conflict can end, for example with another transaction (RFC 9110 §15.5.10), and a size
-            // limit can be temporary (§15.5.14). `Retry-After` says so.
+            // Retry later: a conflict can end, for example with another transaction (RFC 9110
+            // §15.5.10), and a size limit can be temporary (§15.5.14). `Retry-After` says so.
             409 | 413 => self.has_retry_after,
             // Retry later: the resource is locked (RFC 4918 §11.3).
             423 => true,
             // These statuses may seem to ask for a retry, but are final outcomes:
             // * 406: Rails sends it after the action has run (rails/rails#23160).
-            // * 412: it is a decision about the operation. Twirp sends it for `failed_precondition`.
-            // * 415: the content type is part of the fingerprint, so the same request cannot succeed.
+            // * 412: it is a decision about the operation. Twirp sends it for
+            //   `failed_precondition`.
+            // * 415: the content type is part of the fingerprint, so the same request cannot
+            //   succeed.
             // * 424: a part of the work has run, and failed (RFC 4918 §11.4).
             // * 420, 430: they have several meanings, such as Spring's "Method Failure".
             _ => needs_header(status),
@@ -70,14 +75,17 @@ impl Advice {
     }
 }
 
-/// Whether `status` only asks for a retry with other headers or a fresh token, and so comes before any work.
+/// Whether `status` only asks for a retry with other headers or a fresh token, and so comes before
+/// any work.
 pub(super) const fn needs_header(status: u16) -> bool {
-    // These statuses ask for a retry with `Content-Length`, without `Expect`, or after `Upgrade` (RFC 9110 §15.5.12,
-    // §15.5.18, §15.5.22), or else with `If-Match` or with fewer cookies (RFC 6585 §3, §5).
+    // These statuses ask for a retry with `Content-Length`, without `Expect`, or after `Upgrade`
+    // (RFC 9110 §15.5.12, §15.5.18, §15.5.22), or else with `If-Match` or with fewer cookies (RFC
+    // 6585 §3, §5).
     let is_standard = matches!(status, 411 | 417 | 426 | 428 | 431);
-    // Vendors' statuses ask for a fresh CSRF token (Laravel's `Exceptions/Handler.php`), a new login session (IIS,
-    // "Login Time-out"), what the response names (IIS, "Retry With"), fewer cookies (nginx's
-    // `NGX_HTTP_REQUEST_HEADER_TOO_LARGE`), or a new token (Esri, "Invalid Token").
+    // Vendors' statuses ask for a fresh CSRF token (Laravel's `Exceptions/Handler.php`), a new
+    // login session (IIS, "Login Time-out"), what the response names (IIS, "Retry With"), fewer
+    // cookies (nginx's `NGX_HTTP_REQUEST_HEADER_TOO_LARGE`), or a new token (Esri, "Invalid
+    // Token").
     is_standard || matches!(status, 419 | 440 | 449 | 494 | 498)
 }
 

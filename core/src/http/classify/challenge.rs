@@ -1,7 +1,8 @@
 //! Detects challenges: responses that ask the client to authenticate or pay first.
 //!
-//! A challenge is not a result, whatever its scheme. Any response may have `WWW-Authenticate`, to say that
-//! other credentials might change it (RFC 9110 §11.6.1). Some protocols have a form of their own:
+//! A challenge is not a result, whatever its scheme. Any response may have `WWW-Authenticate`, to
+//! say that other credentials might change it (RFC 9110 §11.6.1). Some protocols have a form of
+//! their own:
 //!
 //! | protocol | its challenge | source |
 //! |---|---|---|
@@ -12,8 +13,9 @@
 //! | proofs of possession | 400 with `DPoP-Nonce`, and `use_dpop_nonce` in the body | RFC 9449 §8 |
 //! | AWS WAF | 202 or 405 with `x-amzn-waf-action` | its guide, "CAPTCHA and Challenge action behavior" |
 //!
-//! A success is still a result, and a 5xx is still unknown, because the work may be done. A response is not a challenge
-//! either if it has a receipt, or if its status is a result of the work, such as 409.
+//! A success is still a result, and a 5xx is still unknown, because the work may be done. A
+//! response is not a challenge either if it has a receipt, or if its status is a result of the
+//! work, such as 409.
 
 use std::borrow::Cow;
 
@@ -24,23 +26,27 @@ use crate::http::rpc::inflated;
 /// The largest response body that is searched for an authentication or payment challenge.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
 
-/// Authentication schemes whose `WWW-Authenticate` header, if it has a token, completes a successful login and
-/// is not a challenge. Any response can have such a header (RFC 4559 §5).
+/// Authentication schemes whose `WWW-Authenticate` header, if it has a token, completes a
+/// successful login and is not a challenge. Any response can have such a header (RFC 4559 §5).
 const MUTUAL_SCHEMES: [&[u8]; 3] = [b"Negotiate", b"Kerberos", b"NTLM"];
 
-/// Response headers that show that a payment was processed: in the scheme `Payment`, and in both versions of x402.
+/// Response headers that show that a payment was processed: in the scheme `Payment`, and in both
+/// versions of x402.
 const RECEIPTS: [&str; 3] = ["payment-receipt", "payment-response", "x-payment-response"];
 
-/// Statuses that are results of the work, even with `WWW-Authenticate`: some services add that header to every error.
+/// Statuses that are results of the work, even with `WWW-Authenticate`: some services add that
+/// header to every error.
 const RESULTS_OF_WORK: [u16; 4] = [409, 410, 422, 423];
 
-/// Whether an authentication or payment challenge proves that the service has not processed the request.
+/// Whether an authentication or payment challenge proves that the service has not processed the
+/// request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Challenge {
-    /// The challenge's protocol says that the service has not begun the work, so the key can be used again.
+    /// The challenge's protocol says that the service has not begun the work, so the key can be
+    /// used again.
     BeforeWork,
-    /// The response is a rejection, such as a 404, with an authentication challenge, so other credentials
-    /// might succeed. The key may run again, but only with the same request.
+    /// The response is a rejection, such as a 404, with an authentication challenge, so other
+    /// credentials might succeed. The key may run again, but only with the same request.
     WithRejection,
 }
 
@@ -69,7 +75,8 @@ pub fn has_receipt(headers: &[(String, Vec<u8>)]) -> bool {
     headers.iter().any(|(name, _)| RECEIPTS.contains(&name.as_str()))
 }
 
-/// Whether the body is needed to tell if a response with `status` is an authentication or payment challenge.
+/// Whether the body is needed to tell if a response with `status` is an authentication or payment
+/// challenge.
 #[must_use]
 pub fn depends_on_body(status: u16, headers: &[(String, Vec<u8>)]) -> bool {
     status == 402 || (status == 400 && has_header(headers, "dpop-nonce"))

@@ -22,7 +22,8 @@ pub enum Described {
     Contradiction,
     /// A condition needs the body, which cannot be read. The response may be a success.
     Unreadable,
-    /// A condition needs the body, which cannot be read. No condition that may match means a success.
+    /// A condition needs the body, which cannot be read. No condition that may match means a
+    /// success.
     UnreadableFailure,
     /// Only the host in `Location` keeps the condition with this index from matching.
     OtherHost(usize),
@@ -69,8 +70,8 @@ impl Statuses {
         self.word_for(status, response.described).is_some_and(Word::is_final)
     }
 
-    /// Whether a response that the rule's `outcomes` do not classify counts as neither success nor failure, instead
-    /// of having its `usual` meaning.
+    /// Whether a response that the rule's `outcomes` do not classify counts as neither success nor
+    /// failure, instead of having its `usual` meaning.
     pub(super) fn leaves_unclear(&self, described: Described, usual: FinalKind) -> bool {
         described.is_unclear() || (usual.is_success() && self.names_success())
     }
@@ -102,8 +103,9 @@ impl Statuses {
         self.describe_at(None, status, headers, body)
     }
 
-    /// Classifies the response to a request with these [`own_hosts`](crate::record::Subject::own_hosts). `body` is
-    /// `None` unless the caller has all of it.
+    /// Classifies the response to a request with these
+    /// [`own_hosts`](crate::record::Subject::own_hosts). `body` is `None` unless the caller has all
+    /// of it.
     #[must_use]
     pub fn describe_at(
         &self,
@@ -162,8 +164,8 @@ impl Statuses {
         }
 
         let word = fitting.or_else(|| self.word(status));
-        // The other host may be the shop under a name that the gateway does not know. So the order is not freed
-        // unless the rule names this address.
+        // The other host may be the shop under a name that the gateway does not know. So the order
+        // is not freed unless the rule names this address.
         if let Some(index) = at_other_host
             && !is_location_named
             && !word.is_some_and(Word::stops_order)
@@ -186,7 +188,8 @@ impl Statuses {
         fitting.map_or(Described::Nothing, Described::As)
     }
 
-    /// If only the host kept a condition from fitting this `response`: the condition to add to the rule.
+    /// If only the host kept a condition from fitting this `response`: the condition to add to the
+    /// rule.
     #[must_use]
     pub fn missing_condition(
         &self,
@@ -228,7 +231,8 @@ fn fits_head(
         )
 }
 
-/// Any proxy can send an error. So a condition that names no status never lets an error free an order.
+/// Any proxy can send an error. So a condition that names no status never lets an error free an
+/// order.
 fn fits_status(word: Word, condition: &Condition, status: u16) -> bool {
     if !condition.statuses.is_empty() {
         condition.statuses.contains(&status)

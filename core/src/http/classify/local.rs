@@ -72,11 +72,11 @@ const REJECTIONS: &[&str] = &[
     "fault_filter_abort",
 ];
 
-/// Prefixes of `%RESPONSE_CODE_DETAILS%` if Envoy gave up on the request. Another filter's own call to the
-/// service may still be running.
+/// Prefixes of `%RESPONSE_CODE_DETAILS%` if Envoy gave up on the request. Another filter's own call
+/// to the service may still be running.
 ///
-/// A client's reset of an HTTP/2 or HTTP/3 stream needs no prefix: without a status, its outcome is always
-/// unknown.
+/// A client's reset of an HTTP/2 or HTTP/3 stream needs no prefix: without a status, its outcome is
+/// always unknown.
 const INTERRUPTIONS: &[&str] = &[
     "stream_idle_timeout",
     "request_overall_timeout",
@@ -87,15 +87,16 @@ const INTERRUPTIONS: &[&str] = &[
     "wasm_fail_stream",
 ];
 
-/// Whether Envoy's response code `details` say that the client has closed its connection or reset its stream.
-/// Only the client-side codec sets details that start with `http2.` or `http3.`
+/// Whether Envoy's response code `details` say that the client has closed its connection or reset
+/// its stream. Only the client-side codec sets details that start with `http2.` or `http3.`
 /// (`ActiveStream::onResetStream`).
 #[must_use]
 pub fn is_ended_by_client(details: &[u8]) -> bool {
     ["downstream_", "http2.", "http3."].iter().any(|start| details.starts_with(start.as_bytes()))
 }
 
-/// Whether Envoy itself or a filter sent a local reply, judged by its `status` and response code `details`.
+/// Whether Envoy itself or a filter sent a local reply, judged by its `status` and response code
+/// `details`.
 pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
     let is_in = |list: &[&str]| list.iter().any(|name| details.starts_with(name.as_bytes()));
     // A 2xx from `ext_authz` may have done the work: that service runs your code, and Envoy reports
@@ -110,8 +111,8 @@ pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
     }
 }
 
-/// Whether `ext_proc` could not connect to its processor. Its details then have Envoy's own text for that, as the
-/// message of gRPC's `UNAVAILABLE` (`Filter::onGrpcError` in `ext_proc.cc`).
+/// Whether `ext_proc` could not connect to its processor. Its details then have Envoy's own text
+/// for that, as the message of gRPC's `UNAVAILABLE` (`Filter::onGrpcError` in `ext_proc.cc`).
 fn is_processor_unreached(details: &[u8]) -> bool {
     let Some(rest) = details.strip_prefix(b"ext_proc_error_gRPC_error_14{") else { return false };
     let Some(message) = rest.strip_suffix(b"}") else { return false };

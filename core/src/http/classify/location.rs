@@ -1,5 +1,5 @@
-//! Conditions on `Location`. A path in a condition means that path on one of the request's own hosts: a provider's
-//! `/checkout/7f3a` is not the shop's `/checkout`.
+//! Conditions on `Location`. A path in a condition means that path on one of the request's own
+//! hosts: a provider's `/checkout/7f3a` is not the shop's `/checkout`.
 
 use serde_json::Value;
 

@@ -24,7 +24,8 @@ pub enum Meaning {
     Failed(FailKind),
 }
 
-/// A classification of a response, from the service's `Idempotency-Outcome` header or from a rule's `outcomes`.
+/// A classification of a response, from the service's `Idempotency-Outcome` header or from a rule's
+/// `outcomes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word {
     /// The request has succeeded.
@@ -33,7 +34,8 @@ pub enum Word {
     Pending,
     /// The request has failed, and no money has moved.
     Declined,
-    /// The response is the key's final outcome, and its HTTP status says whether the request succeeded.
+    /// The response is the key's final outcome, and its HTTP status says whether the request
+    /// succeeded.
     Final,
     /// This attempt did nothing.
     NotDone,
@@ -45,8 +47,9 @@ pub enum Word {
 
 /// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
 ///
-/// The upstream's `Idempotency-Outcome` header comes first, then the rule's conditions and statuses, then the
-/// upstream's retry headers ([`Advice`](super::Advice)), then the status's default meaning.
+/// The upstream's `Idempotency-Outcome` header comes first, then the rule's conditions and
+/// statuses, then the upstream's retry headers ([`Advice`](super::Advice)), then the status's
+/// default meaning.
 #[must_use]
 pub fn meaning(
     origin: Origin,
@@ -62,7 +65,8 @@ pub fn meaning(
 
     let header_word = response.word();
     let meaning = match header_word.or_else(|| statuses.word_for(status, response.described)) {
-        // Do not trust "declined" after a redirect: it comes from a later hop, and the first may have done the work.
+        // Do not trust "declined" after a redirect: it comes from a later hop, and the first may
+        // have done the work.
         Some(Word::Declined) if response.redirected => Meaning::Final(FinalKind::Unclear),
         Some(word) => word.meaning(status),
         None if response.described.is_unclear() => {
@@ -80,7 +84,8 @@ pub fn meaning(
         },
     };
 
-    // Earlier work, such as a redirect or a retry by Envoy, may have had an effect that this response does not show.
+    // Earlier work, such as a redirect or a retry by Envoy, may have had an effect that this
+    // response does not show.
     match meaning {
         Meaning::Final(FinalKind::Refused) if response.has_sign_of_work() => {
             Meaning::Final(FinalKind::Unclear)
@@ -105,7 +110,8 @@ pub fn meaning(
     }
 }
 
-/// What a response means if the rule's conditions leave that open. `by_status` is its meaning without them.
+/// What a response means if the rule's conditions leave that open. `by_status` is its meaning
+/// without them.
 ///
 /// The doubt never makes an error final: a proxy's error page must not be stored and replayed.
 fn when_unclear(by_status: Meaning, status: u16, described: Described) -> Meaning {
@@ -117,14 +123,16 @@ fn when_unclear(by_status: Meaning, status: u16, described: Described) -> Meanin
     }
 }
 
-/// The default meaning of `status`, if neither the service's header nor the rule classifies the response.
+/// The default meaning of `status`, if neither the service's header nor the rule classifies the
+/// response.
 fn without_word(
     origin: Origin,
     status: u16,
     response: &UpstreamResponse<'_>,
     on_ambiguous: OnAmbiguous,
 ) -> Meaning {
-    // Ignore a challenge if the request had a payment header or was redirected: the work may already be done.
+    // Ignore a challenge if the request had a payment header or was redirected: the work may
+    // already be done.
     let is_first_contact = !response.payment.was_sent && !response.redirected;
     let heeds_challenge = is_first_contact && !response.advice.forbids_retry();
     let challenge = if heeds_challenge { response.challenge } else { None };
@@ -135,7 +143,8 @@ fn without_word(
         return Meaning::Failed(FailKind::NotDone);
     }
     if let Origin::Filter(500..) = origin {
-        // The outcome is unknown: a later Envoy filter often returns 503 if its own upstream call timed out.
+        // The outcome is unknown: a later Envoy filter often returns 503 if its own upstream call
+        // timed out.
         return Meaning::Failed(FailKind::Ambiguous);
     }
     if response.ending == Some(Ending::Failed(Code::RESOURCE_EXHAUSTED)) {
@@ -147,10 +156,12 @@ fn without_word(
     let usual = status::usual(status, on_ambiguous);
     let Meaning::Final(kind) = usual else { return usual };
 
-    // The service may still be working on an earlier attempt with an unknown outcome. It says so with 409
-    // (IETF Idempotency-Key draft, §2.7) or 423. Such a response is not final, whatever its retry headers say.
+    // The service may still be working on an earlier attempt with an unknown outcome. It says so
+    // with 409 (IETF Idempotency-Key draft, §2.7) or 423. Such a response is not final, whatever
+    // its retry headers say.
     let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
-    // Ignore retry advice after a redirect: a retry would also go to the first hop, which has not asked for it.
+    // Ignore retry advice after a redirect: a retry would also go to the first hop, which has not
+    // asked for it.
     let asks_again = !response.redirected && response.advice.asks_again(status);
     let only_needs_header = if asks_again {
         advice::needs_header(status)
@@ -199,7 +210,8 @@ impl Meaning {
 }
 
 impl FinalKind {
-    /// Whether a final response means that money has moved, by its `status` and its explicit classification (`word`).
+    /// Whether a final response means that money has moved, by its `status` and its explicit
+    /// classification (`word`).
     #[must_use]
     pub fn of(status: u16, word: Option<Word>) -> Self {
         match (word, status) {
@@ -232,7 +244,8 @@ impl Outcome {
         self.status()
     }
 
-    /// Classifies an outcome that an operator has entered, or that the service has reported when asked.
+    /// Classifies an outcome that an operator has entered, or that the service has reported when
+    /// asked.
     #[must_use]
     pub fn kind(&self) -> FinalKind {
         let headers =
@@ -246,9 +259,9 @@ impl Outcome {
 impl Word {
     /// Reads the value of [`OUTCOME_HEADER`].
     ///
-    /// A value that lets a request run again, or makes an otherwise unknown outcome final, must be in lower case.
-    /// The other values are case-insensitive, because ignoring one could turn a failure into a success, or the
-    /// reverse.
+    /// A value that lets a request run again, or makes an otherwise unknown outcome final, must be
+    /// in lower case. The other values are case-insensitive, because ignoring one could turn a
+    /// failure into a success, or the reverse.
     #[must_use]
     pub fn read(value: &[u8]) -> Option<Self> {
         let value = value.trim_ascii();
@@ -304,9 +317,9 @@ impl Word {
 }
 
 impl FailKind {
-    /// The kind of failure for a response that is classified as `retryable`. A status such as 503 does not mean
-    /// "not done": Latchkey's deduplication library for services sends it even after a handler has charged the
-    /// customer.
+    /// The kind of failure for a response that is classified as `retryable`. A status such as 503
+    /// does not mean "not done": Latchkey's deduplication library for services sends it even after
+    /// a handler has charged the customer.
     pub(crate) fn of_retryable(status: u16) -> Self {
         if may_hide_success(status) { Self::SendAgain } else { Self::NotDone }
     }

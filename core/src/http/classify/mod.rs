@@ -3,8 +3,8 @@
 //! Envoy sends responses of its own if it cannot reach the upstream, and they look much the same.
 //! So the first question is who sent it. Everything that is not understood is an unknown outcome.
 //!
-//! An internal listener adds `x-latchkey-` headers, which tell an upstream's 503 from Envoy's, and whether the
-//! request arrived. In attached mode, Envoy's attributes say the same.
+//! An internal listener adds `x-latchkey-` headers, which tell an upstream's 503 from Envoy's, and
+//! whether the request arrived. In attached mode, Envoy's attributes say the same.
 
 mod advice;
 pub mod challenge;
@@ -38,7 +38,8 @@ pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
 /// attempts from 0 again.
 pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
 
-/// The header that an internal listener sets to `%REQ(:AUTHORITY)%`: the host that the service has got.
+/// The header that an internal listener sets to `%REQ(:AUTHORITY)%`: the host that the service has
+/// got.
 pub const HOST_HEADER: &str = "x-latchkey-host";
 
 /// Envoy's router adds this header only to responses that came from its upstream.
@@ -47,20 +48,22 @@ pub const SERVICE_TIME_HEADER: &str = "x-envoy-upstream-service-time";
 /// How a call reaches the upstream, which decides how to tell who answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// The call goes straight to the upstream's cluster. The upstream's responses have [`SERVICE_TIME_HEADER`].
+    /// The call goes straight to the upstream's cluster. The upstream's responses have
+    /// [`SERVICE_TIME_HEADER`].
     Direct,
-    /// The call goes through an Envoy internal listener. That listener's local replies look like an upstream's
-    /// responses, so [`DETAILS_HEADER`] tells them apart.
+    /// The call goes through an Envoy internal listener. That listener's local replies look like an
+    /// upstream's responses, so [`DETAILS_HEADER`] tells them apart.
     Internal,
 }
 
-/// What a redirect changes if it only corrects the request's URL, such as the scheme or a trailing slash.
-/// See [`crate::request::redirect`].
+/// What a redirect changes if it only corrects the request's URL, such as the scheme or a trailing
+/// slash. See [`crate::request::redirect`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddressCorrection {
     /// The redirect changes only the URL's scheme or port, as from `http` to `https`.
     Transport,
-    /// The redirect only adds or removes the path's trailing slash, as routers do before any handler runs.
+    /// The redirect only adds or removes the path's trailing slash, as routers do before any
+    /// handler runs.
     TrailingSlash,
 }
 
@@ -84,7 +87,8 @@ pub struct UpstreamResponse<'a> {
     pub attempts: Option<&'a [u8]>,
     /// Whether Envoy has followed a redirect, so that the response is that of a later hop.
     pub redirected: bool,
-    /// Whether the response has [`SERVICE_TIME_HEADER`], which Envoy adds only to an upstream's responses.
+    /// Whether the response has [`SERVICE_TIME_HEADER`], which Envoy adds only to an upstream's
+    /// responses.
     pub service_time: bool,
     /// The service's own classification of the response, from [`OUTCOME_HEADER`].
     pub outcome: Option<&'a [u8]>,
@@ -100,7 +104,8 @@ pub struct UpstreamResponse<'a> {
     pub advice: Advice,
     /// Whether an earlier attempt of the key has an unknown outcome that no operator has cleared.
     pub follows_unknown: bool,
-    /// How a gRPC-Web, Connect or transcoded call has failed, if it has. Set it with [`Self::with_ending`].
+    /// How a gRPC-Web, Connect or transcoded call has failed, if it has. Set it with
+    /// [`Self::with_ending`].
     pub ending: Option<Ending>,
     /// The response body. If Envoy itself generated the response, this is a short text.
     pub body: &'a [u8],
@@ -119,7 +124,8 @@ impl UpstreamResponse<'_> {
         self.outcome.and_then(Word::read)
     }
 
-    /// Whether Envoy has tried more than once. The filter turns that off, but a later filter can turn it on again.
+    /// Whether Envoy has tried more than once. The filter turns that off, but a later filter can
+    /// turn it on again.
     pub(crate) fn was_retried(&self) -> bool {
         !matches!(self.attempts, None | Some(b"" | b"0" | b"1"))
     }
@@ -146,7 +152,8 @@ impl UpstreamResponse<'_> {
 pub enum Origin {
     /// The upstream responded, with this status.
     Upstream(u16),
-    /// A later Envoy filter responded, with this status. It may have done the work in place of the upstream.
+    /// A later Envoy filter responded, with this status. It may have done the work in place of the
+    /// upstream.
     Filter(u16),
     /// Envoy itself responded. The request did not reach the upstream.
     NeverSent,
@@ -154,7 +161,8 @@ pub enum Origin {
     Unknown,
 }
 
-/// Whether the upstream, a filter or Envoy itself responded to the gateway's upstream call over `route`.
+/// Whether the upstream, a filter or Envoy itself responded to the gateway's upstream call over
+/// `route`.
 #[must_use]
 pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
     // An invalid status has no meaning, and cannot be sent to a client.
@@ -165,7 +173,8 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
         Route::Direct => local_text(status, response.body),
         Route::Internal => match response.details {
             Some(details) => by_details(status, details, response.attempts),
-            // Treat a missing details header as empty: a filter need not give details, and Envoy adds no empty header.
+            // Treat a missing details header as empty: a filter need not give details, and Envoy
+            // adds no empty header.
             None if response.attempts == Some(b"0") => local::origin(status, b""),
             // The internal listener has answered, but its routes do not add the details header.
             None if response.service_time => Origin::Unknown,
@@ -185,8 +194,9 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
     }
 }
 
-/// Whether the call provably did not reach the service, and another host may take it: the connection has failed, or
-/// the host has refused the stream. Envoy's own refusals, such as a circuit breaker's overflow, must not be repeated.
+/// Whether the call provably did not reach the service, and another host may take it: the
+/// connection has failed, or the host has refused the stream. Envoy's own refusals, such as a
+/// circuit breaker's overflow, must not be repeated.
 #[must_use]
 pub fn is_refused_by_host(route: Route, response: &UpstreamResponse<'_>) -> bool {
     let reset_reason = match (route, response.details) {
@@ -201,7 +211,8 @@ pub fn is_refused_by_host(route: Route, response: &UpstreamResponse<'_>) -> bool
         && reset_reason.is_some_and(|reason| !reason.starts_with(b"overflow"))
 }
 
-/// Whether `body` is Envoy's error text for a connection reset, after which the request may have been sent.
+/// Whether `body` is Envoy's error text for a connection reset, after which the request may have
+/// been sent.
 fn is_reset(body: &[u8]) -> bool {
     body.starts_with(RESET) && local_text(503, body) == Origin::Unknown
 }
@@ -214,8 +225,8 @@ const RESET: &[u8] = b"upstream connect error or disconnect/reset before headers
 /// If the request did not reach the router, a filter or the codec responded. A failed connection
 /// means "not sent" only on the first attempt: a retry policy may have sent the request before.
 fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
-    // Envoy 1.40 sets these response code details before it sends the request, or after the upstream has rejected
-    // the whole stream. Checked in its source and by experiment.
+    // Envoy 1.40 sets these response code details before it sends the request, or after the
+    // upstream has rejected the whole stream. Checked in its source and by experiment.
     const NEVER_SENT: [&[u8]; 8] = [
         b"no_healthy_upstream",
         b"no_cluster",

@@ -24,8 +24,8 @@ pub struct Statuses {
     pub retryable: Vec<u16>,
     /// The statuses that the rule classifies as [`Word::Ambiguous`].
     pub ambiguous: Vec<u16>,
-    /// Conditions on a response, each with the classification that it gives, such as `declined`. A matching
-    /// condition takes precedence over the rule's lists of HTTP statuses.
+    /// Conditions on a response, each with the classification that it gives, such as `declined`. A
+    /// matching condition takes precedence over the rule's lists of HTTP statuses.
     pub conditions: Vec<(Word, Condition)>,
     /// The rule's `outcomes` as JSON, for servers, which do not know the rules. Empty unless the
     /// rule [redefines success](Self::redefines_success).
@@ -46,7 +46,8 @@ impl Statuses {
         Some(statuses)
     }
 
-    /// Adds a status or a condition to the classification `word`, or says what is wrong with the entry.
+    /// Adds a status or a condition to the classification `word`, or says what is wrong with the
+    /// entry.
     pub(crate) fn add(&mut self, word: Word, entry: &Value) -> Result<(), Mistake> {
         if entry.is_object() {
             let condition = Condition::on_response(entry)?;
@@ -97,14 +98,16 @@ impl Statuses {
         lists.into_iter().find_map(|(list, word)| list.contains(&status).then_some(word))
     }
 
-    /// Whether the rule has `outcomes.succeeded`. Only the responses listed there are then successes.
+    /// Whether the rule has `outcomes.succeeded`. Only the responses listed there are then
+    /// successes.
     #[must_use]
     pub fn names_success(&self) -> bool {
         !self.succeeded.is_empty()
             || self.conditions.iter().any(|(word, _)| *word == Word::Succeeded)
     }
 
-    /// Whether code that does not know the rule's `outcomes` could take a failure for a success, or the reverse.
+    /// Whether code that does not know the rule's `outcomes` could take a failure for a success, or
+    /// the reverse.
     #[must_use]
     pub fn redefines_success(&self) -> bool {
         let mut failures = self.not_done.iter().chain(&self.retryable).chain(&self.ambiguous);
@@ -113,7 +116,8 @@ impl Statuses {
             || failures.any(|status| *status < 300)
     }
 
-    /// A checksum of the rule's `outcomes` that ignores the order of entries. Records store it, and it is never 0.
+    /// A checksum of the rule's `outcomes` that ignores the order of entries. Records store it, and
+    /// it is never 0.
     #[must_use]
     pub fn checksum(&self) -> u32 {
         let mut hash = blake3::Hasher::new();
@@ -132,7 +136,8 @@ impl Statuses {
     }
 }
 
-/// A condition as canonical text, which does not depend on the order of its parts or their accepted values.
+/// A condition as canonical text, which does not depend on the order of its parts or their accepted
+/// values.
 fn canonical(word: Word, condition: &Condition) -> String {
     let statuses = condition.statuses.iter().map(u16::to_string);
     let choices = condition.parts.iter().flat_map(|(part, choices)| {

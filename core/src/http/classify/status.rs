@@ -2,7 +2,8 @@
 //!
 //! The table follows what services, and the proxies and CDNs in front of them, mean by a status.
 //!
-//! Only a standard status can free a key, because any service can give another number its own meaning.
+//! Only a standard status can free a key, because any service can give another number its own
+//! meaning.
 //!
 //! | statuses of | source |
 //! |---|---|
@@ -39,7 +40,8 @@ fn failure(status: u16, on_ambiguous: OnAmbiguous) -> Option<FailKind> {
     match status {
         // HTTP: not authenticated, forbidden, misdirected, too early or rate-limited.
         401 | 403 | 407 | 421 | 425 | 429 | 511 => NOT_DONE,
-        // In HTTP, 408 means that the request did not arrive. But tower-http sends 408 if its handler is too slow.
+        // In HTTP, 408 means that the request did not arrive. But tower-http sends 408 if its
+        // handler is too slow.
         408 => UNKNOWN,
         // A connection was closed or a call cancelled: nginx (444, 499), AWS (460), gRPC (499).
         444 | 460 | 499 => UNKNOWN,
@@ -49,7 +51,8 @@ fn failure(status: u16, on_ambiguous: OnAmbiguous) -> Option<FailKind> {
         200..=498 => FINAL,
         // HTTP: the server does not support such a request.
         501 | 505 | 510 => FINAL,
-        // HTTP: unavailable. But Fastly also sends 503 after a timeout, so it is retryable only under `reexecute`.
+        // HTTP: unavailable. But Fastly also sends 503 after a timeout, so it is retryable only
+        // under `reexecute`.
         503 if on_ambiguous == OnAmbiguous::Reexecute => Some(FailKind::Unavailable),
         // HTTP: a failure in the middle of the work. AWS, Akamai and gRPC send 504 for timeouts.
         500 | 502..=504 | 506..=508 => UNKNOWN,
@@ -74,7 +77,8 @@ pub(crate) fn may_hide_success(status: u16) -> bool {
     failure(status, OnAmbiguous::Hold) == UNKNOWN
 }
 
-/// Whether services also send the rejection `status` after their work, or because of an earlier run.
+/// Whether services also send the rejection `status` after their work, or because of an earlier
+/// run.
 pub(crate) const fn may_follow_work(status: u16) -> bool {
     // * 406: Rails sends it after the action has run (rails/rails#23160).
     // * 409, 423: the same operation exists already, or is still running (the draft, §2.7).
@@ -82,8 +86,8 @@ pub(crate) const fn may_follow_work(status: u16) -> bool {
     matches!(status, 406 | 409 | 423 | 424)
 }
 
-/// Whether `status` sends the client elsewhere, and does not say what was done. A 302 may lead to the receipt or
-/// to a login, and a 307 may come before or after the work.
+/// Whether `status` sends the client elsewhere, and does not say what was done. A 302 may lead to
+/// the receipt or to a login, and a 307 may come before or after the work.
 pub(crate) const fn only_redirects(status: u16) -> bool {
     matches!(status, 300..=302 | 304..400)
 }

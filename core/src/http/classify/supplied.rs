@@ -5,8 +5,9 @@ use super::{OUTCOME_HEADER, Statuses, Word};
 use crate::record::{FinalKind, Outcome, Response, Subject};
 
 impl Subject {
-    /// Classifies a response that the service reports when asked about a key. Uses the rule's `outcomes`, as the
-    /// gateway would have. An unclear response gives [`Word::Ambiguous`]. `None` if the status has its default meaning.
+    /// Classifies a response that the service reports when asked about a key. Uses the rule's
+    /// `outcomes`, as the gateway would have. An unclear response gives [`Word::Ambiguous`]. `None`
+    /// if the status has its default meaning.
     #[must_use]
     pub fn word_for(
         &self,
@@ -22,9 +23,11 @@ impl Subject {
         statuses.word_for(status, described).or(is_unclear.then_some(Word::Ambiguous))
     }
 
-    /// Classifies an `outcome` that an operator has entered. `None` if the rule does not confirm what its status says.
+    /// Classifies an `outcome` that an operator has entered. `None` if the rule does not confirm
+    /// what its status says.
     ///
-    /// The operator may not know the rule. Whoever records a bare 200 means "paid", also if the shop declines with 200.
+    /// The operator may not know the rule. Whoever records a bare 200 means "paid", also if the
+    /// shop declines with 200.
     #[must_use]
     pub fn kind_of_supplied(&self, outcome: &Outcome) -> Option<FinalKind> {
         let status = outcome.recorded_status();

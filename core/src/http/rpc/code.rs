@@ -18,7 +18,8 @@ impl Code {
     pub const UNKNOWN: Self = Self::new(2, "unknown", 500);
     /// The request is wrong, whatever the state of the service.
     pub const INVALID_ARGUMENT: Self = Self::new(3, "invalid_argument", 400);
-    /// A quota is spent, or a message was too large. That message can be the response, so the work may be done.
+    /// A quota is spent, or a message was too large. That message can be the response, so the work
+    /// may be done.
     pub const RESOURCE_EXHAUSTED: Self = Self::new(8, "resource_exhausted", 429);
     /// A retry is useless until somebody has changed something.
     pub const FAILED_PRECONDITION: Self = Self::new(9, "failed_precondition", 400);

@@ -16,7 +16,8 @@ type Headers = [(String, Vec<u8>)];
 pub enum Ending {
     /// The call failed with this gRPC code, which is not OK.
     Failed(Code),
-    /// The call failed with this gRPC code after the service had sent a message, so its work has begun.
+    /// The call failed with this gRPC code after the service had sent a message, so its work has
+    /// begun.
     FailedAfterMessage(Code),
     /// The response has no readable gRPC status, so the call may have been cut off.
     Missing,
@@ -34,7 +35,8 @@ struct StreamError {
     code: String,
 }
 
-/// An error of Connect, or `google.rpc.Status`. With any other member, it is some other API's error.
+/// An error of Connect, or `google.rpc.Status`. With any other member, it is some other API's
+/// error.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ErrorBody<'a> {
@@ -51,16 +53,17 @@ struct ErrorBody<'a> {
 }
 
 impl Ending {
-    /// Finds an RPC failure in a response. Returns `None` if the HTTP `status` alone gives the result.
+    /// Finds an RPC failure in a response. Returns `None` if the HTTP `status` alone gives the
+    /// result.
     ///
-    /// `body` is `None` if it was too large to keep. The service has then sent a message, so the call
-    /// has run, and only the headers can say more.
+    /// `body` is `None` if it was too large to keep. The service has then sent a message, so the
+    /// call has run, and only the headers can say more.
     #[must_use]
     pub fn of(status: u16, headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
         match status {
             200 => Self::inside_success(headers, body),
-            // `RESOURCE_EXHAUSTED` is the only gRPC code whose meaning differs from that of its HTTP status: unlike a
-            // 429, it can come after the service has done the work.
+            // `RESOURCE_EXHAUSTED` is the only gRPC code whose meaning differs from that of its
+            // HTTP status: unlike a 429, it can come after the service has done the work.
             429 => is_exhausted(headers, body).then_some(Self::Failed(Code::RESOURCE_EXHAUSTED)),
             _ => None,
         }
@@ -76,7 +79,8 @@ impl Ending {
     }
 
     fn inside_success(headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
-        // Check `grpc-status` whatever the content type is: Envoy removes that type from a response without a body.
+        // Check `grpc-status` whatever the content type is: Envoy removes that type from a response
+        // without a body.
         let in_headers = header_value(headers, GRPC_STATUS).map(Code::numbered);
         let failure_in_headers = in_headers.filter(|code| *code != Code::OK);
         let Some(protocol) = framing(headers) else { return failure_in_headers.map(Self::Failed) };

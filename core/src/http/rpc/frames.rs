@@ -16,7 +16,8 @@ pub(super) const END_OF_STREAM: u8 = 0x02;
 
 const COMPRESSED: u8 = 0x01;
 
-/// Enough bytes for the body of a failed RPC that has only trailers. gRPC's libraries allow 8 to 16 KiB of them.
+/// Enough bytes for the body of a failed RPC that has only trailers. gRPC's libraries allow 8 to
+/// 16 KiB of them.
 pub const LAST_FRAME_MAX_BYTES: usize = 24 * 1024;
 
 /// The size limit for a decompressed frame or body.
@@ -42,8 +43,8 @@ pub(super) fn last<'a>(body: &'a [u8], last_flag: u8, encoding: &[u8]) -> Option
     }
 }
 
-/// Whether an RPC `body` has a message frame before the frame with the flag `last_flag`. An empty message counts
-/// too.
+/// Whether an RPC `body` has a message frame before the frame with the flag `last_flag`. An empty
+/// message counts too.
 pub(super) fn has_message(body: &[u8], last_flag: u8) -> bool {
     body.first().is_some_and(|flags| flags & last_flag == 0)
 }
@@ -63,7 +64,8 @@ pub(super) fn from_text(text: &[u8]) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Decompresses `bytes` according to `encoding`, such as gzip. An unknown encoding counts as invalid.
+/// Decompresses `bytes` according to `encoding`, such as gzip. An unknown encoding counts as
+/// invalid.
 pub(in crate::http) fn inflated<'a>(
     bytes: &'a [u8],
     encoding: &[u8],

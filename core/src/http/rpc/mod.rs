@@ -1,8 +1,8 @@
 //! gRPC's status codes, in the protocols that carry them over plain HTTP.
 //!
-//! **A failure inside a 200 is a failure where a standard says so.** Such a response counts as the HTTP
-//! status of its code, so rules, records and operators need no second set of statuses. The client still
-//! gets the response as the service sent it.
+//! **A failure inside a 200 is a failure where a standard says so.** Such a response counts as the
+//! HTTP status of its code, so rules, records and operators need no second set of statuses. The
+//! client still gets the response as the service sent it.
 //!
 //! | protocol | where the code is | source |
 //! |---|---|---|
@@ -27,7 +27,8 @@ pub use protocol::{ErrorResponse, Protocol};
 /// The request headers with a client's deadline. The service cancels its work when that has passed.
 pub const DEADLINES: [&str; 2] = ["grpc-timeout", "connect-timeout-ms"];
 
-/// The request headers that let a service compress RPC frames, including the last frame with the gRPC status.
+/// The request headers that let a service compress RPC frames, including the last frame with the
+/// gRPC status.
 pub const ACCEPTED_ENCODINGS: [&str; 2] = ["grpc-accept-encoding", "connect-accept-encoding"];
 
 #[cfg(test)]

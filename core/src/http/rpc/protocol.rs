@@ -12,7 +12,8 @@ use crate::http::problem::{Kind, Problem};
 
 pub(super) const GRPC_STATUS: &str = "grpc-status";
 
-/// What `grpc-message` must escape, besides everything outside of ASCII (gRPC's `PROTOCOL-HTTP2.md`).
+/// What `grpc-message` must escape, besides everything outside of ASCII (gRPC's
+/// `PROTOCOL-HTTP2.md`).
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// A protocol with gRPC's codes. Framed protocols carry the media type to use for error responses.
@@ -44,11 +45,13 @@ impl Protocol {
     #[must_use]
     pub fn of_request<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> Option<Self> {
         let framed = header("content-type").and_then(Self::of_media_type);
-        // Detect a unary Connect call by its version header, because it has an ordinary content type, such as JSON.
+        // Detect a unary Connect call by its version header, because it has an ordinary content
+        // type, such as JSON.
         framed.or_else(|| header("connect-protocol-version").map(|_| Self::ConnectUnary))
     }
 
-    /// The framed RPC protocol, gRPC-Web or streaming Connect, that a `Content-Type` names, with any codec.
+    /// The framed RPC protocol, gRPC-Web or streaming Connect, that a `Content-Type` names, with
+    /// any codec.
     pub(super) fn of_media_type(value: &[u8]) -> Option<Self> {
         let essence = value.split(|byte| *byte == b';').next()?.trim_ascii();
         let mut parts = essence.splitn(2, |byte| *byte == b'+');
@@ -82,7 +85,8 @@ impl Protocol {
         let error = json!({ "code": code.name, "message": message });
 
         match self {
-            // Put the error in the headers, and send no frame: retry policies ignore a later error (gRFC A6).
+            // Put the error in the headers, and send no frame: retry policies ignore a later error
+            // (gRFC A6).
             Self::GrpcWeb(media_type) | Self::GrpcWebText(media_type) => {
                 let mut headers = vec![
                     header("content-type", media_type),

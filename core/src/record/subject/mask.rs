@@ -1,8 +1,10 @@
-//! *Masks* a credential that serves as a client's name or as an idempotency key: the store gets only its keyed digest.
+//! *Masks* a credential that serves as a client's name or as an idempotency key: the store gets
+//! only its keyed digest.
 //!
-//! A record's identity is made of the client's name and its key, and must never change. A server computes it itself,
-//! so that no gateway can write into another namespace. So a gateway sends both the credential and its keyed digest.
-//! On decoding the message, the server computes the identities, and swaps the credential for its digest.
+//! A record's identity is made of the client's name and its key, and must never change. A server
+//! computes it itself, so that no gateway can write into another namespace. So a gateway sends both
+//! the credential and its keyed digest. On decoding the message, the server computes the
+//! identities, and swaps the credential for its digest.
 
 use super::Subject;
 use crate::key::identity::Identity;
@@ -10,15 +12,17 @@ use crate::key::identity::Identity;
 /// The keyed digests that replace a client's name or a key that is a credential.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mask {
-    /// Sent by a gateway: the digest that replaces the client's name. Empty if that name is not a credential.
+    /// Sent by a gateway: the digest that replaces the client's name. Empty if that name is not a
+    /// credential.
     pub client: String,
     /// Sent by a gateway: the digest that replaces the key. Empty if the key is not a credential.
     pub key: String,
-    /// Set by the server: pairs of storage names. The first is computed with digests in place of the credentials.
-    /// The second is the real storage name, computed from the credentials themselves.
+    /// Set by the server: pairs of storage names. The first is computed with digests in place of
+    /// the credentials. The second is the real storage name, computed from the credentials
+    /// themselves.
     pub identities: Vec<[Identity; 2]>,
-    /// The other names of the client and the label. A digest changes with the gateways' first secret, so a key from
-    /// before a rotation has one of these.
+    /// The other names of the client and the label. A digest changes with the gateways' first
+    /// secret, so a key from before a rotation has one of these.
     pub aliases: Vec<Alias>,
 }
 

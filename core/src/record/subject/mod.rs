@@ -1,4 +1,5 @@
-//! What a record is about: whose key, order or session it is. The record's name in the store is a digest of this.
+//! What a record is about: whose key, order or session it is. The record's name in the store is a
+//! digest of this.
 
 pub mod mask;
 mod order_digest;
@@ -37,7 +38,8 @@ pub struct Subject {
     pub request: String,
     /// The latest execution's id in logs and traces. Empty if it has none.
     pub request_id: String,
-    /// The header in which the service gets its key. Empty if there is none. See [`super::Record::sent_keys`].
+    /// The header in which the service gets its key. Empty if there is none. See
+    /// [`super::Record::sent_keys`].
     pub key_header: Option<Box<str>>,
 
     // Labels.
@@ -45,14 +47,16 @@ pub struct Subject {
     pub label: String,
 
     // Orders.
-    /// Under `once_per`: the order's digest, by which the record is stored. `key` is empty if the request has no
-    /// key.
+    /// Under `once_per`: the order's digest, by which the record is stored. `key` is empty if the
+    /// request has no key.
     pub order: Option<OrderDigest>,
-    /// If the order id has a UUID with capital letters: the order's digest with that UUID in lower case.
+    /// If the order id has a UUID with capital letters: the order's digest with that UUID in lower
+    /// case.
     pub lower_case_order: Option<Box<OrderDigest>>,
 
     // Sessions.
-    /// Whether `key` stands for a customer's login [session](super::session), under a rule with `one_at_a_time`.
+    /// Whether `key` stands for a customer's login [session](super::session), under a rule with
+    /// `one_at_a_time`.
     pub is_session: bool,
     /// Under `one_at_a_time`: the cooldown and the cookies. `None` if there is nothing to say.
     pub session: Option<Box<SessionRequest>>,
@@ -62,10 +66,11 @@ pub struct Subject {
     pub mask: Option<Box<mask::Mask>>,
 
     // Rules that say what responses mean.
-    /// The rule's `outcomes` setting as JSON, if the HTTP status alone does not identify a success. Set to an empty
-    /// string once the record has a clear result, and no longer needs the setting.
+    /// The rule's `outcomes` setting as JSON, if the HTTP status alone does not identify a success.
+    /// Set to an empty string once the record has a clear result, and no longer needs the setting.
     pub outcomes: Option<Box<str>>,
-    /// If `outcomes` name a path in `Location`: the hosts on which that path is meant, with spaces between them.
+    /// If `outcomes` name a path in `Location`: the hosts on which that path is meant, with spaces
+    /// between them.
     pub own_hosts: Option<Box<str>>,
 }
 

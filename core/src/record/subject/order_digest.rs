@@ -5,10 +5,12 @@
 pub struct OrderDigest(pub [u8; 32]);
 
 impl OrderDigest {
-    /// The digest of the order with these `values`, in the group named `orders`. The rule's name is not included.
+    /// The digest of the order with these `values`, in the group named `orders`. The rule's name is
+    /// not included.
     #[must_use]
     pub fn new(orders: Option<&str>, values: &[Vec<u8>]) -> Self {
-        // A part of the order id can be a large request body, and BLAKE3 is much faster than SHA-256 in the filter.
+        // A part of the order id can be a large request body, and BLAKE3 is much faster than
+        // SHA-256 in the filter.
         let mut hash = blake3::Hasher::new();
         let name = orders.unwrap_or_default().as_bytes();
         for part in [name].into_iter().chain(values.iter().map(Vec::as_slice)) {

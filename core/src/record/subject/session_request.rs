@@ -7,8 +7,8 @@ use crate::record::final_kind::FinalKind;
 pub struct SessionRequest {
     /// The rule's `cooldown_s`, in µs.
     pub cooldown_us: u64,
-    /// If many guests may send this session, as with `JWT null`: the keyed digests of all cookies, one for each
-    /// secret. They tell the guests apart.
+    /// If many guests may send this session, as with `JWT null`: the keyed digests of all cookies,
+    /// one for each secret. They tell the guests apart.
     pub guest: Vec<u64>,
     /// In the claim of a request that has waited: its cookies, under each secret.
     pub cookies: Vec<CookieDigest>,

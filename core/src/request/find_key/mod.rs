@@ -60,7 +60,8 @@ impl Found {
         }
     }
 
-    /// The digest of what the key is unique within: its rule's `scope`, and the leading parts of a composite key.
+    /// The digest of what the key is unique within: its rule's `scope`, and the leading parts of a
+    /// composite key.
     #[must_use]
     pub fn scope(&self, scope: Option<&str>) -> Option<[u8; 32]> {
         match &self.within {
@@ -69,7 +70,8 @@ impl Found {
         }
     }
 
-    /// The keys that earlier releases read from this request, where they differ from the current key.
+    /// The keys that earlier releases read from this request, where they differ from the current
+    /// key.
     #[must_use]
     pub fn former_names(&self) -> Vec<Self> {
         let former = self.former.as_deref().cloned();
@@ -122,7 +124,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         rule: &KeyRule,
         spelling: Spelling,
     ) -> Result<Option<Found>, KeyError> {
-        // First try the key locations outside the body, so that a large body is parsed only if they have no key.
+        // First try the key locations outside the body, so that a large body is parsed only if they
+        // have no key.
         let outside_body = rule.forms.iter().take_while(|form| !has_body_field(form)).count();
         let (first, others) = rule.forms.split_at(outside_body);
 
@@ -152,7 +155,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 
     fn key_from_headers(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         let mut lines: Vec<_> = rule.headers.iter().flat_map(|name| self.lines(name)).collect();
-        // Accept identical key headers from another Latchkey in front: it puts its derived key into several headers.
+        // Accept identical key headers from another Latchkey in front: it puts its derived key into
+        // several headers.
         if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
             lines.dedup();
         }
@@ -161,7 +165,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         Ok(key.map(Found::alone))
     }
 
-    /// The event's id as its sender displays it, even if the id is invalid or the body is truncated.
+    /// The event's id as its sender displays it, even if the id is invalid or the body is
+    /// truncated.
     #[must_use]
     pub fn shown_id(&self, rule: &KeyRule) -> Option<String> {
         if rule.is_credential {
@@ -223,7 +228,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     ) -> Result<Option<Found>, KeyError> {
         let mut next_fields = fields.values.iter();
         for form in forms {
-            // If the key reads body fields, use the decompressed body: compressing an event again can give other bytes.
+            // If the key reads body fields, use the decompressed body: compressing an event again
+            // can give other bytes.
             let body = if has_body_field(form) { &*fields.content } else { self.body };
 
             let mut values = Vec::new();
@@ -266,7 +272,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     }
 }
 
-/// Builds a key from `values`, one for each request part (header, body field and so on) that `form` lists.
+/// Builds a key from `values`, one for each request part (header, body field and so on) that `form`
+/// lists.
 fn key_from_values(
     rule: &KeyRule,
     form: &[Part],
@@ -288,7 +295,8 @@ fn key_from_values(
         checked(text, rule.length_max)?
     };
 
-    // Hash the key's parts with BLAKE3: one can be a large body, and SHA-256 is much slower in the filter.
+    // Hash the key's parts with BLAKE3: one can be a large body, and SHA-256 is much slower in the
+    // filter.
     let digests: Vec<_> = hashed_values.into_iter().map(blake3::hash).collect();
     let within = if digests.is_empty() {
         None

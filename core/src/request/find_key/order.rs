@@ -1,4 +1,5 @@
-//! Finds the order that a request pays under a rule with `once_per`, and says how requests for one order are compared.
+//! Finds the order that a request pays under a rule with `once_per`, and says how requests for one
+//! order are compared.
 
 use latchkey_basics::sort::sort;
 
@@ -38,13 +39,15 @@ impl OrderError {
 }
 
 impl Order {
-    /// The digest of the order id, within the group of orders that the rule's `orders` setting names.
+    /// The digest of the order id, within the group of orders that the rule's `orders` setting
+    /// names.
     #[must_use]
     pub fn digest(&self, orders: Option<&str>) -> OrderDigest {
         OrderDigest::new(orders, &self.0)
     }
 
-    /// The order's digest with each UUID in lower case, as RFC 9562 §4 prints them. `None` if that changes nothing.
+    /// The order's digest with each UUID in lower case, as RFC 9562 §4 prints them. `None` if that
+    /// changes nothing.
     #[must_use]
     pub fn lower_case_digest(&self, orders: Option<&str>) -> Option<OrderDigest> {
         if !self.0.iter().any(|value| is_uuid_with_capitals(value)) {
@@ -70,7 +73,8 @@ impl Order {
         one_line(values.join(" ").as_bytes())
     }
 
-    /// The order id as one line of text for operators, with each credential among `parts` replaced by its keyed digest.
+    /// The order id as one line of text for operators, with each credential among `parts` replaced
+    /// by its keyed digest.
     #[must_use]
     pub fn masked_label(&self, parts: &[Part], secret: &Secret) -> String {
         let mut shown = Vec::with_capacity(self.0.len());
@@ -140,9 +144,10 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 }
 
 impl KeyRule {
-    /// The fingerprint settings in `recipe`, changed to ignore the idempotency key. Then two browser tabs with
-    /// different keys send the same request. `None` if `recipe` ignores the key already. A composite key stays in the
-    /// fingerprint, because one of its parts may be the amount.
+    /// The fingerprint settings in `recipe`, changed to ignore the idempotency key. Then two
+    /// browser tabs with different keys send the same request. `None` if `recipe` ignores the key
+    /// already. A composite key stays in the fingerprint, because one of its parts may be the
+    /// amount.
     #[must_use]
     pub fn left_out_of(&self, recipe: &Recipe) -> Option<Recipe> {
         let is_key_header = |name: &String| self.headers.contains(name);

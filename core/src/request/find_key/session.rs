@@ -1,4 +1,5 @@
-//! Finds a request's session under a rule with `one_at_a_time`, and what tells its caller from others.
+//! Finds a request's session under a rule with `one_at_a_time`, and what tells its caller from
+//! others.
 
 use std::borrow::Cow;
 
@@ -18,7 +19,8 @@ use crate::request::cookies;
 use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use crate::time::SECOND_US;
 
-/// A shorter credential is no secret. No list could have all that pages send for guests, such as `JWT null`.
+/// A shorter credential is no secret. No list could have all that pages send for guests, such as
+/// `JWT null`.
 const SECRET_CHARACTERS_MIN: usize = 16;
 
 /// Shorter values, such as `0` and `-1`, stand for "no cart".
@@ -71,7 +73,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         Ok(values)
     }
 
-    /// What the server must know about this request of `session`. `None` if the defaults say it all.
+    /// What the server must know about this request of `session`. `None` if the defaults say it
+    /// all.
     #[must_use]
     pub fn session_request(
         &self,
@@ -106,8 +109,9 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         self.lines("cookie").collect::<Vec<_>>().join(&b"; "[..])
     }
 
-    /// The request's headers that a double click must have too, whatever the rule's fingerprint says. The shared
-    /// response has cookies, and a caller who only knows a cart's id must not get them.
+    /// The request's headers that a double click must have too, whatever the rule's fingerprint
+    /// says. The shared response has cookies, and a caller who only knows a cart's id must not get
+    /// them.
     #[must_use]
     pub fn identifying_headers(&self, part: &Part) -> Vec<&str> {
         let is_session_secret = part.is_credential()
@@ -171,7 +175,8 @@ fn is_secret(credential: &[u8]) -> bool {
 fn without_scheme(credential: &str) -> &str {
     let Some((first_word, rest)) = credential.split_once([' ', '\t']) else { return credential };
 
-    // A long first word with digits is no scheme, as in a cookie with a session's id and a user's name.
+    // A long first word with digits is no scheme, as in a cookie with a session's id and a user's
+    // name.
     let is_id = is_long(first_word) && first_word.bytes().any(|byte| byte.is_ascii_digit());
     if is_id { credential } else { rest.trim() }
 }
@@ -180,7 +185,8 @@ fn is_long(text: &str) -> bool {
     text.chars().nth(SECRET_CHARACTERS_MIN - 1).is_some()
 }
 
-/// Whether this is `Basic`'s encoding of what a page has for a guest, such as `undefined:undefined`.
+/// Whether this is `Basic`'s encoding of what a page has for a guest, such as
+/// `undefined:undefined`.
 fn is_basic_without_user(token: &str) -> bool {
     if token.len() > GUEST_BASIC_BYTES_MAX {
         return false;

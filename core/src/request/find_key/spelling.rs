@@ -1,7 +1,7 @@
 //! The spellings of a cookie's value. Express and PHP read `a%3Ab` and `a:b` as one value.
 //!
-//! Version 0.6.0 has stored keys, orders and labels as the client spelled them. So the two usual spellings are still
-//! stored as they are, and a claim has the other spellings as previous names.
+//! Version 0.6.0 has stored keys, orders and labels as the client spelled them. So the two usual
+//! spellings are still stored as they are, and a claim has the other spellings as previous names.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
@@ -56,7 +56,8 @@ impl Spelling {
 }
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
-    /// The further spellings under which the request's key, order or label may be stored. Usually there are none.
+    /// The further spellings under which the request's key, order or label may be stored. Usually
+    /// there are none.
     #[must_use]
     pub fn other_spellings(&self, rule: &Rule) -> &'static [Spelling] {
         // A session is always named without escapes.

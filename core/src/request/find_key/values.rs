@@ -9,7 +9,8 @@ use crate::http::body_fields::{Body, Field, pairs};
 use crate::key::{FieldError, KeyError};
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
-    /// The value of one `part` of the request, such as a header or a body field. `None` if it is missing or empty.
+    /// The value of one `part` of the request, such as a header or a body field. `None` if it is
+    /// missing or empty.
     pub(super) fn value<'a>(
         &'a self,
         part: &'a Part,
@@ -40,7 +41,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         if value.is_empty() { None } else { Some(Ok(value)) }
     }
 
-    /// All values of a header, cookie, query parameter or path parameter. Every field of a rule reads them here.
+    /// All values of a header, cookie, query parameter or path parameter. Every field of a rule
+    /// reads them here.
     pub(super) fn head_values<'a>(
         &'a self,
         part: &'a Part,

@@ -1,7 +1,7 @@
 //! Decides whether a request fits its rule's `match.when`, with as little of its body as possible.
 //!
-//! JSON, URL-encoded forms and small bodies are read whole. Any other body may be a large upload, so it is read only
-//! until its fields decide.
+//! JSON, URL-encoded forms and small bodies are read whole. Any other body may be a large upload,
+//! so it is read only until its fields decide.
 
 use std::borrow::Cow;
 
@@ -12,10 +12,12 @@ use crate::http::body_fields::{Body, FORM, Fields, OPEN};
 use crate::http::condition::{Condition, Fit, accept, searched};
 use crate::key::FieldError;
 
-/// Up to this `Content-Length`, a body of any type is read whole. Browsers send ordinary forms as multipart too.
+/// Up to this `Content-Length`, a body of any type is read whole. Browsers send ordinary forms as
+/// multipart too.
 pub const SMALL_BYTES: usize = 64 * 1024;
 
-/// How much of an upload is searched for fields. By default, Envoy stops reading a request when it holds more.
+/// How much of an upload is searched for fields. By default, Envoy stops reading a request when it
+/// holds more.
 pub const BEGINNING_BYTES: usize = 1024 * 1024;
 
 /// How much of a request has arrived.
@@ -38,7 +40,8 @@ pub enum Selection {
     Fits,
     /// The request does not match the rule's `match.when`.
     Other,
-    /// The beginning of an upload lacks a field of the condition, and no more is read. The rule does not apply.
+    /// The beginning of an upload lacks a field of the condition, and no more is read. The rule
+    /// does not apply.
     Undecided,
     /// The condition needs the body, which has not arrived yet.
     NeedsBody,
@@ -46,8 +49,8 @@ pub enum Selection {
     TooLarge,
     /// The condition needs the body, which is invalid or ambiguous.
     Unreadable(FieldError),
-    /// The body is a JSON batch with an operation that may match the rule's condition. The batch's single response
-    /// cannot give that operation's outcome.
+    /// The body is a JSON batch with an operation that may match the rule's condition. The batch's
+    /// single response cannot give that operation's outcome.
     Batch,
 }
 
@@ -184,7 +187,8 @@ fn by_whole(
     }
 }
 
-/// After too much has arrived, no more of the body is read, so a field that has not come counts as missing.
+/// After too much has arrived, no more of the body is read, so a field that has not come counts as
+/// missing.
 fn by_beginning(
     when: &Condition,
     paths: &[&[String]],
@@ -222,8 +226,9 @@ fn by_beginning(
     }
 }
 
-/// Of a form's repeated field, this takes a value that fits: as in a query, one is enough. Forms often have a hidden
-/// field and a button with one name. Likewise, one reading of a part with a transfer encoding is enough.
+/// Of a form's repeated field, this takes a value that fits: as in a query, one is enough. Forms
+/// often have a hidden field and a button with one name. Likewise, one reading of a part with a
+/// transfer encoding is enough.
 fn read_fields<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a> {
     let mut fields = body.read(paths);
     let mut values = std::mem::take(&mut fields.values);

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use latchkey_basics::sort::sort;
 
-/// Counts of misses, by what a kind `K` of them has in common, and by method and path. Each has `N` parts.
+/// Counts of misses, by what a kind `K` of them has in common, and by method and path. Each has `N`
+/// parts.
 pub type MissCounts<K, const N: usize> = BTreeMap<(K, String), [u64; N]>;
 
 /// Keeps the `kept` most frequent paths, and counts the others under an empty one. No sum changes.

@@ -39,7 +39,8 @@ pub enum Reason {
     NoServer,
 }
 
-/// How far the choice of a rule has come for a request that is not guarded. Numbers are indexes of rules.
+/// How far the choice of a rule has come for a request that is not guarded. Numbers are indexes of
+/// rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reached {
     /// No rule has its method, host and path. Its route may have named one.
@@ -150,7 +151,8 @@ impl Missed {
     }
 }
 
-/// Why the request with these `headers` is not guarded. `None` if it changes nothing, and no rule comes close.
+/// Why the request with these `headers` is not guarded. `None` if it changes nothing, and no rule
+/// comes close.
 #[must_use]
 pub fn why<T: AsRef<[u8]>>(
     config: &Config,
@@ -232,7 +234,8 @@ fn request_line(method: &str, path: &[u8], template: Option<&str>) -> String {
     line
 }
 
-/// A rule comes close if one thing keeps it from matching. Without its path, it needs a condition that names a value.
+/// A rule comes close if one thing keeps it from matching. Without its path, it needs a condition
+/// that names a value.
 fn only_difference<T: AsRef<[u8]>>(
     rule: &Rule,
     headers: &[(T, T)],

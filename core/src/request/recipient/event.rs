@@ -1,9 +1,10 @@
-//! Redacts a webhook's replay: a request that shares only the event id gets a confirmation, never content.
+//! Redacts a webhook's replay: a request that shares only the event id gets a confirmation, never
+//! content.
 //!
-//! Anyone can post `{"update_id": 1001}` to a webhook, and the service, which checks secrets and signatures,
-//! does not see a replayed request. So the service's body and headers go only to the very request that it has
-//! answered: one with the same body, query and credentials. Other headers do not count, because every proxy adds
-//! some that differ each time.
+//! Anyone can post `{"update_id": 1001}` to a webhook, and the service, which checks secrets and
+//! signatures, does not see a replayed request. So the service's body and headers go only to the
+//! very request that it has answered: one with the same body, query and credentials. Other headers
+//! do not count, because every proxy adds some that differ each time.
 
 use latchkey_basics::sort::sort;
 
@@ -35,7 +36,8 @@ pub struct Delivery {
     /// The unkeyed digests that 0.5.0 stored to identify the webhook request. Never store them:
     /// without a secret, they confirm a guessed password.
     unkeyed_note: String,
-    /// Whether the rule, now or in a previous version, compares webhook events only by id, and ignores their bodies.
+    /// Whether the rule, now or in a previous version, compares webhook events only by id, and
+    /// ignores their bodies.
     is_named_by_id: bool,
 }
 
@@ -123,7 +125,8 @@ fn note_of(digests: [[u8; 32]; 2]) -> String {
     digests.map(|digest| hex::encode(digest.get(..DIGEST_BYTES).unwrap_or_default())).join(" ")
 }
 
-/// The body's digest: the first of the two digests in `note`, which together identify a webhook request.
+/// The body's digest: the first of the two digests in `note`, which together identify a webhook
+/// request.
 fn body_part(note: &[u8]) -> &[u8] {
     note.get(..2 * DIGEST_BYTES).unwrap_or(note)
 }

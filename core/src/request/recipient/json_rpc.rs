@@ -1,9 +1,10 @@
 //! Rewrites the JSON-RPC ids in a replay to match the retry.
 //!
-//! A JSON-RPC client finds the call of a response by its `id` (JSON-RPC 2.0, §5), and gives a retry a new one.
-//! With the old `id`, the replay would answer no call, or another one. So each `id` in a replay becomes that of
-//! the call at the same index in the retry. A batch's responses can come in any order (§6), so the
-//! first request's ids are stored with the response. All other bytes stay as they are.
+//! A JSON-RPC client finds the call of a response by its `id` (JSON-RPC 2.0, §5), and gives a retry
+//! a new one. With the old `id`, the replay would answer no call, or another one. So each `id` in a
+//! replay becomes that of the call at the same index in the retry. A batch's responses can come in
+//! any order (§6), so the first request's ids are stored with the response. All other bytes stay as
+//! they are.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +18,12 @@ use crate::hex;
 use crate::http::syntax::is_media_type;
 use crate::record::Response;
 
-/// The longest list of JSON-RPC ids that is stored with a response. A longer list is stored as a digest.
+/// The longest list of JSON-RPC ids that is stored with a response. A longer list is stored as a
+/// digest.
 const NOTE_BYTES_MAX: usize = 8 * 1024;
 
-/// Response headers that depend on the body's exact bytes, so that rewriting the body would invalidate them.
+/// Response headers that depend on the body's exact bytes, so that rewriting the body would
+/// invalidate them.
 const BODY_BOUND_HEADERS: [&str; 6] =
     ["content-digest", "content-encoding", "content-md5", "digest", "repr-digest", "signature"];
 
@@ -69,12 +72,14 @@ impl<'a> Message<'a> {
         serde_json::from_str(json).ok()
     }
 
-    /// Whether the message is a JSON-RPC call. Version 1.0 has no member `jsonrpc`, so `params` counts too.
+    /// Whether the message is a JSON-RPC call. Version 1.0 has no member `jsonrpc`, so `params`
+    /// counts too.
     const fn is_call(&self) -> bool {
         self.method.is_some() && (self.jsonrpc.is_some() || self.params.is_some())
     }
 
-    /// Whether this JSON-RPC message is a response. The service can also send requests, whose ids must not change.
+    /// Whether this JSON-RPC message is a response. The service can also send requests, whose ids
+    /// must not change.
     const fn is_response(&self) -> bool {
         self.method.is_none() || self.result || self.error.is_some()
     }
@@ -94,8 +99,9 @@ impl Calls {
                 }
                 None => {
                     has_call |= json.contains("\"jsonrpc\"");
-                    // A service answers a message that is not a JSON object with the id `null` (JSON-RPC 2.0, §7). But an
-                    // object that fails to parse, as with a duplicate `id`, has an unknown id.
+                    // A service answers a message that is not a JSON object with the id `null`
+                    // (JSON-RPC 2.0, §7). But an object that fails to parse, as with a duplicate
+                    // `id`, has an unknown id.
                     is_understood &= !is_object(json);
                     ids.push(NULL);
                 }
@@ -117,7 +123,8 @@ impl Calls {
         self.note.as_bytes()
     }
 
-    /// Rewrites the JSON-RPC ids in a response that was stored for other ids, or without a list of ids.
+    /// Rewrites the JSON-RPC ids in a response that was stored for other ids, or without a list of
+    /// ids.
     pub(super) fn fit(
         &self,
         made_for: Option<&[u8]>,
@@ -144,7 +151,8 @@ impl Calls {
                 let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
                 Fit::Changed(Response::new(status, headers, changed.into_bytes()))
             }
-            // Replay a body without a JSON object unchanged, such as an error page: no client finds an id in it.
+            // Replay a body without a JSON object unchanged, such as an error page: no client finds
+            // an id in it.
             None if body.is_empty() => Fit::Whole,
             None if !has_header("content-encoding")
                 && text.is_some_and(|text| !text.contains('{')) =>
@@ -155,7 +163,8 @@ impl Calls {
         }
     }
 
-    /// Pairs the retry's JSON-RPC ids with the first request's ids in `made_for`. `None` if they cannot be paired.
+    /// Pairs the retry's JSON-RPC ids with the first request's ids in `made_for`. `None` if they
+    /// cannot be paired.
     fn new_ids(&self, made_for: Option<&[u8]>) -> Option<NewIds<'_>> {
         let own: Vec<&RawValue> = serde_json::from_str(&self.note).ok()?;
         let Some(made_for) = made_for else {
@@ -182,7 +191,8 @@ impl Calls {
 }
 
 impl NewIds<'_> {
-    /// `json` with the retry's JSON-RPC ids. `None` if it is invalid, or has a response to an unknown call.
+    /// `json` with the retry's JSON-RPC ids. `None` if it is invalid, or has a response to an
+    /// unknown call.
     fn in_json(&self, json: &str) -> Option<String> {
         let mut changed = String::with_capacity(json.len());
         let mut copied = 0;
@@ -222,7 +232,8 @@ impl NewIds<'_> {
     }
 }
 
-/// Splits `json` into its JSON-RPC messages: one, or those of a batch. `None` for a batch that is invalid JSON.
+/// Splits `json` into its JSON-RPC messages: one, or those of a batch. `None` for a batch that is
+/// invalid JSON.
 fn messages(json: &str) -> Option<Vec<&str>> {
     if !json.trim_start().starts_with('[') {
         return Some(vec![json]);
@@ -235,7 +246,8 @@ fn is_object(json: &str) -> bool {
     json.trim_start().starts_with('{')
 }
 
-/// The canonical spelling of a JSON-RPC id, because a service can escape a string in another way than its client.
+/// The canonical spelling of a JSON-RPC id, because a service can escape a string in another way
+/// than its client.
 fn canonical_id(id: &RawValue) -> Option<String> {
     if !id.get().starts_with('"') {
         return Some(id.get().to_owned());

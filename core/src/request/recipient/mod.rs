@@ -1,4 +1,5 @@
-//! Fits a replay to the request that gets it, where a rule lets that request differ from the first one.
+//! Fits a replay to the request that gets it, where a rule lets that request differ from the first
+//! one.
 //!
 //! A stored response has a note that identifies the first request: a webhook's digests (`event`),
 //! or JSON-RPC ids (`json_rpc`). A later request is compared with that note. There is no note if
@@ -56,7 +57,8 @@ impl Recipient {
         json_rpc::Calls::of(request.body).map(Self::JsonRpc)
     }
 
-    /// What to store with the response to identify this request: an event's digests, or the JSON-RPC ids.
+    /// What to store with the response to identify this request: an event's digests, or the
+    /// JSON-RPC ids.
     #[must_use]
     pub fn note(&self) -> &[u8] {
         match self {
@@ -65,7 +67,8 @@ impl Recipient {
         }
     }
 
-    /// Stores this request's webhook digests or JSON-RPC ids in `response`, to record which request it answers.
+    /// Stores this request's webhook digests or JSON-RPC ids in `response`, to record which request
+    /// it answers.
     pub fn leave_note(&self, response: &mut Response) {
         let header = match self {
             Self::Stranger(delivery) => {
@@ -82,7 +85,8 @@ impl Recipient {
         }
     }
 
-    /// Adapts a stored response for its replay to this request. `made_for` identifies the original request.
+    /// Adapts a stored response for its replay to this request. `made_for` identifies the original
+    /// request.
     #[must_use]
     pub fn fit(
         &self,
@@ -98,16 +102,17 @@ impl Recipient {
         }
     }
 
-    /// The keyed digest of a webhook's whole body. If the service has refused the webhook, only requests with the
-    /// same body get that refusal as a replay.
+    /// The keyed digest of a webhook's whole body. If the service has refused the webhook, only
+    /// requests with the same body get that refusal as a replay.
     #[must_use]
     pub fn signed_body(&self, secret: &Secret) -> Option<[u8; 32]> {
         let Self::Stranger(delivery) = self else { return None };
         Some(secret.keyed(b"event body", delivery.body_digest()))
     }
 
-    /// Whether this webhook's body is known to differ from that of the original request, whose digests are in
-    /// `made_for`. It may then be another event with the same id, which never reaches the service.
+    /// Whether this webhook's body is known to differ from that of the original request, whose
+    /// digests are in `made_for`. It may then be another event with the same id, which never
+    /// reaches the service.
     #[must_use]
     pub fn has_other_body(&self, made_for: Option<&[u8]>) -> bool {
         let Self::Stranger(delivery) = self else { return false };

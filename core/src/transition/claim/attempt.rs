@@ -1,4 +1,5 @@
-//! Grants a claim: starts the key's first or next attempt, if `attempts_max` and the retry budgets allow that.
+//! Grants a claim: starts the key's first or next attempt, if `attempts_max` and the retry budgets
+//! allow that.
 
 use crate::budget::Budget;
 use crate::operation::{Claim, Claimed, Reply, Verdict};
@@ -98,7 +99,8 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
         OtherKeysVerdict::Run
     };
     if other_keys == OtherKeysVerdict::Hold {
-        // Leave the key to an operator. The service cannot know of the label's other key, so asking it would not help.
+        // Leave the key to an operator. The service cannot know of the label's other key, so asking
+        // it would not help.
         record.terms.on_ambiguous = OnAmbiguous::Hold;
     }
     if other_keys == OtherKeysVerdict::Hold || record.known_success().is_some() {
@@ -174,7 +176,8 @@ fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
     record.sent = record.sent.saturating_add(1);
 }
 
-/// The latest claim sets the lease, the retention and `keys_max`. The record's other settings stay as they are.
+/// The latest claim sets the lease, the retention and `keys_max`. The record's other settings stay
+/// as they are.
 fn take_durations(record: &mut Record, claimed: &Terms) {
     record.terms.lease_us = claimed.lease_us;
     if let Some(stored_strangers) = &mut record.terms.strangers
@@ -192,17 +195,19 @@ fn take_durations(record: &mut Record, claimed: &Terms) {
 /// The retry budgets that must grant a retry token for the next attempt.
 fn budgets_for_retry(record: &Record, budget: Budget) -> Budget {
     match record.state {
-        // A release allows one attempt, and an operator has approved it, so it needs no retry token.
+        // A release allows one attempt, and an operator has approved it, so it needs no retry
+        // token.
         State::Retryable { released: true, .. } => Budget::default(),
         _ if record.invites_next_request() => Budget::default(),
-        // No retry token is needed: if only forged webhooks were refused so far, this is the real one's first delivery.
+        // No retry token is needed: if only forged webhooks were refused so far, this is the real
+        // one's first delivery.
         State::Retryable { last_status: Some(_), unknown: false, .. }
             if record.terms.allows_forged_events() && !record.is_bound_to_request() =>
         {
             Budget::default()
         }
-        // Skip the client's retry budget: the last attempt was never sent, which is not the client's fault. The rule's
-        // budget still protects a service that has just come back.
+        // Skip the client's retry budget: the last attempt was never sent, which is not the
+        // client's fault. The rule's budget still protects a service that has just come back.
         State::Retryable { last_status: None, unknown: false, .. } => {
             Budget { client: None, ..budget }
         }
@@ -233,8 +238,8 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
     }
 }
 
-/// The next fencing token. It is at least the current time in µs, so that a deleted or expired key never reuses
-/// a token that is still in use.
+/// The next fencing token. It is at least the current time in µs, so that a deleted or expired key
+/// never reuses a token that is still in use.
 fn next_fence(previous: Fence, env: &Env) -> Fence {
     let clock = if env.is_enabled(Safeguard::FenceNeverRestarts) { env.now } else { StoreTime(0) };
     Fence(previous.0.saturating_add(1).max(clock.0))

@@ -1,7 +1,9 @@
-//! Decides a *claim*, by which a gateway asks whether a request may run. If not, the client gets a replay or an error.
+//! Decides a *claim*, by which a gateway asks whether a request may run. If not, the client gets a
+//! replay or an error.
 //!
-//! [`decide`] answers that for the request that has the key. [`attempt`] grants the claim, [`other_request`]
-//! handles a different request, and [`moved`] handles a key that has moved to another name in the store.
+//! [`decide`] answers that for the request that has the key. [`attempt`] grants the claim,
+//! [`other_request`] handles a different request, and [`moved`] handles a key that has moved to
+//! another name in the store.
 
 mod attempt;
 mod moved;
@@ -33,7 +35,8 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
 
     let are_terms_stricter = tighten_terms(&mut record, &claim.terms, env);
     if are_terms_stricter {
-        // The server may now ask the service about this key, and needs the rule's `outcomes` to read the answer.
+        // The server may now ask the service about this key, and needs the rule's `outcomes` to
+        // read the answer.
         record.take_outcomes_of(claim);
     }
 
@@ -43,8 +46,8 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
 }
 
 impl Record {
-    /// Copies the rule's `outcomes` setting from `claim`. Keeps the stored setting if the claim has none, as from a
-    /// gateway with an older configuration.
+    /// Copies the rule's `outcomes` setting from `claim`. Keeps the stored setting if the claim has
+    /// none, as from a gateway with an older configuration.
     fn take_outcomes_of(&mut self, claim: &Claim) {
         if claim.subject.outcomes.is_some() {
             self.subject.outcomes.clone_from(&claim.subject.outcomes);
@@ -76,7 +79,8 @@ fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
         State::Held { .. } => not_claimed(record, env),
         State::Retryable { last_status, not_before, unknown, released } => {
             if unknown && !released && record.holds_on_ambiguous() {
-                // The key's old settings allowed a re-execution, but this claim has made them stricter.
+                // The key's old settings allowed a re-execution, but this claim has made them
+                // stricter.
                 return hold(record, State::Held { last_status, lost_lease: false }, env);
             }
 
@@ -110,8 +114,8 @@ fn spent(record: Record) -> Step {
     Step::unchanged(Some(record), Reply::NotClaimed(Verdict::Spent))
 }
 
-/// Gives a key without a result the strictest of its stored settings and the `claimed` ones. Returns whether
-/// they changed.
+/// Gives a key without a result the strictest of its stored settings and the `claimed` ones.
+/// Returns whether they changed.
 fn tighten_terms(record: &mut Record, claimed: &Terms, env: &Env) -> bool {
     if !record.unresolved() || !env.is_enabled(Safeguard::StrictestTerms) {
         return false;

@@ -5,7 +5,8 @@ use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour, Reply, Verdict};
 use crate::transition::{Env, Step};
 
-/// Handles a claim that finds a pointer instead of its key's record. `target` is the storage name it points to.
+/// Handles a claim that finds a pointer instead of its key's record. `target` is the storage name
+/// it points to.
 pub(in crate::transition) fn claim_moved_key(target: Identity, claim: &Claim, env: &Env) -> Step {
     if env.void_mark == Some(target) {
         return attempt::first(claim, env);

@@ -6,17 +6,17 @@ use crate::record::{Record, State, Subject};
 use crate::transition::handover::hand_over;
 use crate::transition::{Env, Step, forgery, lease_left_us};
 
-/// Decides a claim that reuses a key for a different request. The record changes only if that request gets the
-/// key and runs. The one exception: if a webhook finds that a possibly forged delivery has lost its lease, the
-/// key can be held for an operator.
+/// Decides a claim that reuses a key for a different request. The record changes only if that
+/// request gets the key and runs. The one exception: if a webhook finds that a possibly forged
+/// delivery has lost its lease, the key can be held for an operator.
 pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
     if let Some(replay) = replay_of_redirect(&record, claim) {
         return Step::unchanged(Some(record), Reply::NotClaimed(replay));
     }
 
     let reply = reply_to_other_fingerprint(&record, claim);
-    // While a rule change rolls out, old and new gateways compute different fingerprints. They must not take the
-    // key from each other, even if its request has had no effect.
+    // While a rule change rolls out, old and new gateways compute different fingerprints. They must
+    // not take the key from each other, even if its request has had no effect.
     let is_rule_changing = reply == Reply::NotClaimed(Verdict::RuleChanged) && record.unresolved();
     if !is_rule_changing && let Some(mut handed_over) = hand_over(&record, claim, env) {
         tighten_terms(&mut handed_over, &claim.terms, env);
@@ -24,7 +24,8 @@ pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
         if let Reply::Claimed(_) = step.reply {
             return step;
         }
-        // The new request is not allowed to run now, so the key still belongs to the request that used it before.
+        // The new request is not allowed to run now, so the key still belongs to the request that
+        // used it before.
         return Step::unchanged(Some(record), step.reply);
     }
 
@@ -38,14 +39,15 @@ pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
 fn replay_of_redirect(record: &Record, claim: &Claim) -> Option<Verdict> {
     let hop = record.hops().iter().rfind(|hop| claim.is_request_of(&hop.candidate))?;
     if record.leads_to(claim) {
-        // No replay: the claim has the fingerprint of an earlier redirected request, but follows the latest redirect.
+        // No replay: the claim has the fingerprint of an earlier redirected request, but follows
+        // the latest redirect.
         return None;
     }
     Some(Verdict::Completed(hop.outcome.clone()))
 }
 
-/// Answers a webhook whose key is still taken by an earlier, possibly forged delivery. The webhook is treated
-/// as a duplicate, not as a fingerprint mismatch.
+/// Answers a webhook whose key is still taken by an earlier, possibly forged delivery. The webhook
+/// is treated as a duplicate, not as a fingerprint mismatch.
 fn wait_behind_forgery(record: Record, env: &Env) -> Step {
     let is_in_progress = matches!(record.state, State::InProgress { .. });
     let is_lease_lost = is_in_progress && lease_left_us(&record, env) == 0;
@@ -70,7 +72,8 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
         return Reply::NotClaimed(Verdict::RuleChanged);
     };
 
-    // Older filters send no checksum of their fingerprint settings (`recipe`), and cannot change and resend a claim.
+    // Older filters send no checksum of their fingerprint settings (`recipe`), and cannot change
+    // and resend a claim.
     let can_claim_again = comparable.recipe != 0;
     if can_claim_again && record.subject.host != claim.subject.host {
         // The fingerprints may differ only in how the requests spell their host.
@@ -79,8 +82,9 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
     Reply::NotClaimed(Verdict::Mismatch)
 }
 
-/// Whether the key is reused at another endpoint. Two rules can make different fingerprints although no rule has
-/// changed. Some rules do not store method and path, and then the rules' names decide.
+/// Whether the key is reused at another endpoint. Two rules can make different fingerprints
+/// although no rule has changed. Some rules do not store method and path, and then the rules' names
+/// decide.
 fn is_another_endpoint(stored: &Subject, claimed: &Subject) -> bool {
     let are_requests_known = !stored.request.is_empty() && !claimed.request.is_empty();
     if are_requests_known { stored.request != claimed.request } else { stored.rule != claimed.rule }

@@ -1,8 +1,8 @@
-//! Adds a request from observe mode to its record as an attempt. The request has already run, so it cannot be
-//! rejected.
+//! Adds a request from observe mode to its record as an attempt. The request has already run, so it
+//! cannot be rejected.
 //!
-//! After such an attempt's unknown outcome, the key stays retryable. Only the next enforced claim may hold the
-//! key for an operator. So the key needs no operator until it blocks a request.
+//! After such an attempt's unknown outcome, the key stays retryable. Only the next enforced claim
+//! may hold the key for an operator. So the key needs no operator until it blocks a request.
 
 use crate::fingerprint::later_derived_key;
 use crate::record::attempts::{Attempt, Call, Fate};
@@ -16,8 +16,8 @@ use crate::transition::order::{is_own, rearrange, with_derived_key_of};
 use crate::transition::session::earlier;
 use crate::transition::{Env, claim, forgery};
 
-/// The most keys that an order records in observe mode, where no backoff limits them. Further requests count as
-/// attempts of the last key.
+/// The most keys that an order records in observe mode, where no backoff limits them. Further
+/// requests count as attempts of the last key.
 const TRIES_MAX: usize = 64;
 
 /// How firmly a key's state stops retries. A request in observe mode replaces only a weaker state.
@@ -75,7 +75,8 @@ impl ObservedRun {
         }
     }
 
-    /// Whether the request counts as having run. An error may hide a success, but usually the request did nothing.
+    /// Whether the request counts as having run. An error may hide a success, but usually the
+    /// request did nothing.
     pub(super) fn has_run(&self) -> bool {
         if self.may_be_unsent() {
             return false;
@@ -86,7 +87,8 @@ impl ObservedRun {
         }
     }
 
-    /// Whether Envoy has retried the request, and could not send its last try. It does not report the earlier tries.
+    /// Whether Envoy has retried the request, and could not send its last try. It does not report
+    /// the earlier tries.
     pub(super) fn may_be_unsent(&self) -> bool {
         self.cannot_tell == Some(CannotTell::EnvoyRetried)
             && !self.is_resent
@@ -105,7 +107,8 @@ impl ObservedRun {
 pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Option<Record> {
     let record = record.filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
 
-    // An attempt's fencing token is the time of its claim, but must exceed the tokens of all earlier attempts.
+    // An attempt's fencing token is the time of its claim, but must exceed the tokens of all
+    // earlier attempts.
     let highest = record.as_ref().map_or(Fence(0), highest_fence);
     let fence = Fence(run.began_at.0.max(highest.0.saturating_add(1)));
     let env = &Env { now: run.ended_at, ..*env };
@@ -216,7 +219,8 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
         tried.attempt = number;
     }
     if tried.may_have_acted() {
-        // Never ask the service: it got no derived key in observe mode, and would say "not done" although it has paid.
+        // Never ask the service: it got no derived key in observe mode, and would say "not done"
+        // although it has paid.
         tried.leave_to_person();
     }
     Some(tried)
@@ -227,8 +231,8 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
     let mut record =
         claim::claim(None, &run.claim, &Env { now: run.began_at, ..Env::default() }).record?;
     if record.is_order() && record.try_key().is_none() {
-        // Make the derived key unique. Operators identify each payment of an order by its derived key, which requests
-        // without an idempotency key would otherwise share.
+        // Make the derived key unique. Operators identify each payment of an order by its derived
+        // key, which requests without an idempotency key would otherwise share.
         record.candidate.derived_key =
             later_derived_key(&record.candidate.derived_key, fence.0 as u32);
     }
@@ -242,7 +246,8 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
     Some(Record { execution: ExecutionId::OBSERVED, attempt: 0, sent: 0, state, ..record })
 }
 
-/// Copies the result of `tried` into its `attempts`, because `run` may replace that result or follow its redirect.
+/// Copies the result of `tried` into its `attempts`, because `run` may replace that result or
+/// follow its redirect.
 fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -> Record {
     super::deprecated::fingerprints::complete_record(&mut tried, &run.claim);
     let State::Completed { outcome, by } = &tried.state else { return tried };

@@ -1,5 +1,6 @@
-//! After a rule switches from only observing requests to enforcing, retries find records that observe mode wrote, which
-//! have no response to replay. This file adapts those records, and the replies that come from them.
+//! After a rule switches from only observing requests to enforcing, retries find records that
+//! observe mode wrote, which have no response to replay. This file adapts those records, and the
+//! replies that come from them.
 
 use super::deprecated::fingerprints::complete_record;
 use crate::operation::{Claim, Event, FilterEvent, Reply, Verdict};
@@ -9,8 +10,8 @@ use crate::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 use crate::transition::order::rearrange;
 
-/// What a record knows from observe mode. Any change makes that stale, so it is put back only if the record stays
-/// unchanged.
+/// What a record knows from observe mode. Any change makes that stale, so it is put back only if
+/// the record stays unchanged.
 pub(in crate::transition) struct SetAside {
     /// The record as it was stored, if a claim has seen it in another form.
     original: Option<Box<Record>>,
@@ -38,8 +39,8 @@ impl SetAside {
     }
 }
 
-/// An outcome can lack its response: the request ran in observe mode, its pending payment has failed, or its order had
-/// no room for the response. The client then learns only the status.
+/// An outcome can lack its response: the request ran in observe mode, its pending payment has
+/// failed, or its order had no room for the response. The client then learns only the status.
 pub(in crate::transition) fn replay_only_stored_responses(reply: &mut Reply) {
     if let Reply::NotClaimed(verdict) | Reply::Fenced(verdict) = reply
         && let Verdict::Completed(outcome) = verdict
@@ -49,7 +50,8 @@ pub(in crate::transition) fn replay_only_stored_responses(reply: &mut Reply) {
     }
 }
 
-/// Prepares a `record` from observe mode for an enforced `claim`. `None` if nothing in it applies to that claim.
+/// Prepares a `record` from observe mode for an enforced `claim`. `None` if nothing in it applies
+/// to that claim.
 pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
     let namespace = &claim.subject.namespace;
     if !record.is_order() {
@@ -72,15 +74,15 @@ pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
 
 fn prepare(observed: &mut Record, claim: &Claim) {
     complete_record(observed, claim);
-    // Count the observe-mode attempt only now that the rule enforces. With `attempts_max` 1, the key would
-    // otherwise have run out of attempts in observe mode.
+    // Count the observe-mode attempt only now that the rule enforces. With `attempts_max` 1, the
+    // key would otherwise have run out of attempts in observe mode.
     if observed.is_only_observed() && observed.may_have_succeeded() {
         observed.sent = 1;
     }
 }
 
-/// Makes a success from observe mode unknown if the rule's `outcomes` have changed since. The old rule may have been
-/// wrong, and taken a decline for a success.
+/// Makes a success from observe mode unknown if the rule's `outcomes` have changed since. The old
+/// rule may have been wrong, and taken a decline for a success.
 fn doubt_if_outcomes_changed(tried: &mut Record, claim: &Claim) {
     let State::Completed { outcome, by: CompletedBy::Execution(ExecutionId::OBSERVED) } =
         &tried.state

@@ -1,5 +1,6 @@
-//! In observe mode, a rule lets every request pass. To show operators what enforcing would have answered (the
-//! *forecast*), this plays those requests through [`apply`], as enforcing gateways would.
+//! In observe mode, a rule lets every request pass. To show operators what enforcing would have
+//! answered (the *forecast*), this plays those requests through [`apply`], as enforcing gateways
+//! would.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +33,8 @@ pub enum Answer {
 pub enum Finding {
     /// The request ran twice. Enforcing would have prevented that.
     Prevented,
-    /// The request ran twice. Enforcing would have allowed that, because the first outcome was unknown.
+    /// The request ran twice. Enforcing would have allowed that, because the first outcome was
+    /// unknown.
     Allowed,
     /// Not a known duplicate, but enforcing would have rejected the request, or replayed an error
     /// instead of its success.
@@ -50,9 +52,11 @@ pub struct Forecast {
     pub subject: Subject,
     /// When the request began.
     pub began_at: StoreTime,
-    /// What enforcing would have answered. `None` if the request's claim would not have reached this record.
+    /// What enforcing would have answered. `None` if the request's claim would not have reached
+    /// this record.
     pub answer: Option<Answer>,
-    /// Why `answer`, the response that enforce mode would have given, is only a guess. `None` if it is no guess.
+    /// Why `answer`, the response that enforce mode would have given, is only a guess. `None` if it
+    /// is no guess.
     pub cannot_tell: Option<CannotTell>,
     /// The request's category in observe-mode statistics, such as a duplicate or a reused key.
     pub finding: Option<Finding>,
@@ -95,8 +99,8 @@ impl Answer {
 }
 
 impl Forecast {
-    /// Compares what `run` did with the `answer` that enforcing would have given. `before` is the actual record before
-    /// that request, not the simulated record.
+    /// Compares what `run` did with the `answer` that enforcing would have given. `before` is the
+    /// actual record before that request, not the simulated record.
     #[must_use]
     pub fn new(run: &ObservedRun, answer: Option<Answer>, before: Option<&Record>) -> Self {
         let subject = &run.claim.subject;
@@ -211,7 +215,8 @@ struct Waiter {
     index: usize,
 }
 
-/// Orders simulated events with the same time: one request's result comes before another request's claim.
+/// Orders simulated events with the same time: one request's result comes before another request's
+/// claim.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Report,
@@ -221,13 +226,15 @@ enum Phase {
 /// The record as it would be if its rule had enforced.
 struct Simulation {
     record: Option<Record>,
-    /// Why observe mode cannot tell what enforcing would have done. Set once the simulation depends on a guess.
+    /// Why observe mode cannot tell what enforcing would have done. Set once the simulation depends
+    /// on a guess.
     cannot_tell: Option<CannotTell>,
     env: Env,
 }
 
 impl Simulation {
-    /// Simulates `runs` in time order, and returns their answers by index. Rejected runs have no answer.
+    /// Simulates `runs` in time order, and returns their answers by index. Rejected runs have no
+    /// answer.
     fn play(mut self, runs: &[ObservedRun]) -> BTreeMap<usize, Prediction> {
         let mut schedule: BTreeSet<_> = runs
             .iter()
@@ -272,8 +279,8 @@ impl Simulation {
                     }
                     Prediction { answer: Some(Answer::of(&verdict)), cannot_tell: self.cannot_tell }
                 }
-                // The simulation cannot change and resend a claim as a gateway would, because it lacks the original
-                // request.
+                // The simulation cannot change and resend a claim as a gateway would, because it
+                // lacks the original request.
                 _ => Prediction { answer: None, cannot_tell: Some(CannotTell::RuleChanged) },
             };
             predictions.insert(index, prediction);
@@ -281,7 +288,8 @@ impl Simulation {
         predictions
     }
 
-    /// The reply to the claim of `run`, and the budgets from which the claim would have needed a retry token.
+    /// The reply to the claim of `run`, and the budgets from which the claim would have needed a
+    /// retry token.
     fn claim(&mut self, run: &ObservedRun, waited: bool) -> (Reply, Budget) {
         let mut claim =
             Claim { waited, age_us: self.env.now.since(run.began_at), ..run.claim.clone() };
@@ -301,7 +309,8 @@ impl Simulation {
         if run.cannot_tell == Some(CannotTell::HungUp)
             && let Some(record) = &mut self.record
         {
-            // In enforce mode, the request would have continued after its client hung up, so no retry would have run.
+            // In enforce mode, the request would have continued after its client hung up, so no
+            // retry would have run.
             record.terms.on_ambiguous = OnAmbiguous::Hold;
         }
 

@@ -1,7 +1,8 @@
 //! Requests that ran while their rule was in observe mode, and so enforced nothing.
 //!
-//! A gateway reports such a request after its response, with the claim and the result that it would have sent. The
-//! record keeps the latest reports in its [`Journal`], and two things follow from them:
+//! A gateway reports such a request after its response, with the claim and the result that it would
+//! have sent. The record keeps the latest reports in its [`Journal`], and two things follow from
+//! them:
 //!
 //! | file | derives |
 //! |---|---|
@@ -25,11 +26,12 @@ use crate::operation::Claim;
 use crate::record::journal::{Journal, ObservedRun, RUNS_MAX};
 use crate::record::{Fence, Record};
 
-/// A new or changed forecast of what enforcing would have answered to a request. A gateway's late report can change the
-/// forecasts of other requests.
+/// A new or changed forecast of what enforcing would have answered to a request. A gateway's late
+/// report can change the forecasts of other requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
-    /// What enforce mode would have answered, given all requests that gateways have reported so far.
+    /// What enforce mode would have answered, given all requests that gateways have reported so
+    /// far.
     pub forecast: Forecast,
     /// The previous forecast of what enforce mode would have answered to the same request.
     pub replaces: Option<Forecast>,
@@ -61,8 +63,8 @@ pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec
             noted.fence = noted.fence.max(stored_fence);
         }
         if !noted.is_order() {
-            // The client's key decrypts the outcome. If the record has erased the key, erase it from the list of
-            // observe-mode requests too.
+            // The client's key decrypts the outcome. If the record has erased the key, erase it
+            // from the list of observe-mode requests too.
             set_key(&mut journal, &noted.subject.key);
         }
         noted.journal = Some(Box::new(journal));
@@ -87,7 +89,8 @@ fn changed_forecasts(before: &[Forecast], after: Vec<Forecast>) -> Vec<News> {
 
 /// The list of observe-mode requests in `record`, with room for the request of `claim`.
 fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal {
-    // If the rule's `outcomes` setting has changed, restart the list of observe-mode requests from this record.
+    // If the rule's `outcomes` setting has changed, restart the list of observe-mode requests from
+    // this record.
     let stored = record.as_mut().and_then(|record| record.journal.take());
     let has_same_outcomes = |run: &ObservedRun| run.claim.terms.outcomes == claim.terms.outcomes;
     let mut journal = match stored {

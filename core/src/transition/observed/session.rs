@@ -1,5 +1,5 @@
-//! Whether an observed request of a session was a duplicate. A session has no key, so only two equal requests that
-//! have both run are evidence of that.
+//! Whether an observed request of a session was a duplicate. A session has no key, so only two
+//! equal requests that have both run are evidence of that.
 //!
 //! | finding | the request | enforcing would have |
 //! |---|---|---|
@@ -12,7 +12,8 @@ use crate::http::problem::Kind;
 use crate::record::journal::{CannotTell, ObservedRun};
 use crate::time::SECOND_US;
 
-/// A second click cancels the browser's first request, and its own request arrives within this time.
+/// A second click cancels the browser's first request, and its own request arrives within this
+/// time.
 const SECOND_CLICK_US: u64 = 2 * SECOND_US;
 
 impl Forecast {
@@ -33,7 +34,8 @@ impl Forecast {
             Some(Answer::Replay | Answer::Error(_)) if has_twin => Some(Finding::Prevented),
             Some(Answer::Runs(_)) if has_twin => Some(Finding::Allowed),
             Some(Answer::Runs(_)) if has_overlapped => {
-                // The request would have waited and then run. Only the shop knows whether it refuses a repeat.
+                // The request would have waited and then run. Only the shop knows whether it
+                // refuses a repeat.
                 self.cannot_tell.get_or_insert(CannotTell::ServiceDecides);
                 None
             }

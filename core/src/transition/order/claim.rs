@@ -1,4 +1,5 @@
-//! Whether a request may pay its order under `once_per`, which allows one successful payment among all its keys.
+//! Whether a request may pay its order under `once_per`, which allows one successful payment among
+//! all its keys.
 //!
 //! | the order's other keys | the request |
 //! |---|---|
@@ -9,9 +10,9 @@
 //!
 //! If the request's own key has a result, or may have one, its record decides the reply instead.
 //!
-//! An order has one record for each key. Say that key `a` got 429, key `b` is running, and now `a` is retried. Then the
-//! request's *own* record is that of `a`. The *holder* is `b`, because it blocks the order. `b` is also *current*: its
-//! record stands for the whole order in the store.
+//! An order has one record for each key. Say that key `a` got 429, key `b` is running, and now `a`
+//! is retried. Then the request's *own* record is that of `a`. The *holder* is `b`, because it
+//! blocks the order. `b` is also *current*: its record stands for the whole order in the store.
 
 use std::borrow::Cow;
 
@@ -29,8 +30,8 @@ use crate::transition::{Env, Safeguard, Step, claim as key_claim, verdict};
 /// Backoff starts once more than this many keys have tried to pay an order.
 const TRIES_WITHOUT_PAUSE: usize = 8;
 
-/// Quadratic backoff between an order's payments: this many µs times the square of the number of payments above
-/// `TRIES_WITHOUT_PAUSE`. 3 s after 20 payments, 3 minutes after 100.
+/// Quadratic backoff between an order's payments: this many µs times the square of the number of
+/// payments above `TRIES_WITHOUT_PAUSE`. 3 s after 20 payments, 3 minutes after 100.
 const PAUSE_UNIT_US: u64 = 20_000;
 
 pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
@@ -53,7 +54,8 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
 
     let begins_attempt = matches!(&step.reply, Reply::Claimed(claimed) if !claimed.repeated);
     if begins_attempt || matches!(step.reply, Reply::NeedsRetryToken(_)) {
-        // The own key had no replay or error to give after all, and would run. So the holder stops it too.
+        // The own key had no replay or error to give after all, and would run. So the holder stops
+        // it too.
         if let Some(holder) = holder {
             return turn_away(tries, holder, claim, env);
         }
@@ -69,16 +71,18 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
     tries.change(index, |_| step)
 }
 
-/// The index of the claim's own record among the order's per-key records. `None` if `claim` needs a new record.
+/// The index of the claim's own record among the order's per-key records. `None` if `claim` needs a
+/// new record.
 fn own_index(tries: &Tries, claim: &Claim) -> Option<usize> {
-    // Match by execution id first. The network can repeat a claim, and without an idempotency key the copy would
-    // look like a new payment after a decline.
+    // Match by execution id first. The network can repeat a claim, and without an idempotency key
+    // the copy would look like a new payment after a decline.
     if let Some(index) = tries.index_of(claim.execution) {
         return Some(index);
     }
 
     let index = tries.last_index(|tried| is_own(tried, claim));
-    // A request without a key can retry only the order's current payment. Earlier ones may have other derived keys.
+    // A request without a key can retry only the order's current payment. Earlier ones may have
+    // other derived keys.
     if claim.subject.key.is_empty() && index != tries.current() {
         return None;
     }
@@ -87,7 +91,8 @@ fn own_index(tries: &Tries, claim: &Claim) -> Option<usize> {
 
 /// Whether `claim` is a retry of `tried`.
 ///
-/// Without a key, the same request is a retry until it is declined. After that, the customer may try it again.
+/// Without a key, the same request is a retry until it is declined. After that, the customer may
+/// try it again.
 pub(in crate::transition) fn is_own(tried: &Record, claim: &Claim) -> bool {
     if tried.knows(claim.execution) {
         return true;
@@ -115,8 +120,8 @@ fn is_same_request(claim: &Claim, stored: &Candidate) -> bool {
     with_derived_key_of(stored, claim).is_request_of(stored)
 }
 
-/// A copy of `claim` with the upstream key (`derived_key`) of `stored`, because fingerprint settings are
-/// compared only between requests with the same upstream key.
+/// A copy of `claim` with the upstream key (`derived_key`) of `stored`, because fingerprint
+/// settings are compared only between requests with the same upstream key.
 pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Claim) -> Claim {
     let mut claim = claim.clone();
     for candidate in &mut claim.candidates {
@@ -127,8 +132,8 @@ pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Cla
     claim
 }
 
-/// Adapts the derived key and the `waited` flag of `claim` to `own`, the claim's record within the order.
-/// `declines` counts the order's declined payments.
+/// Adapts the derived key and the `waited` flag of `claim` to `own`, the claim's record within the
+/// order. `declines` counts the order's declined payments.
 fn as_claim_of<'c>(
     own: Option<&Record>,
     is_current: bool,
@@ -139,7 +144,8 @@ fn as_claim_of<'c>(
     let has_key = !claim.subject.key.is_empty();
     match own {
         Some(own) if !has_key => own_claim = Cow::Owned(with_derived_key_of(&own.candidate, claim)),
-        // Use a new derived key. A service that removes duplicates would answer the old one with the old decline.
+        // Use a new derived key. A service that removes duplicates would answer the old one with
+        // the old decline.
         None if !has_key && declines > 0 => {
             for candidate in &mut own_claim.to_mut().candidates {
                 candidate.derived_key = later_derived_key(&candidate.derived_key, declines);
@@ -149,7 +155,8 @@ fn as_claim_of<'c>(
     }
 
     if claim.waited && !is_current {
-        // The request has waited for another key to pay the order. That key's failure must not keep it from running.
+        // The request has waited for another key to pay the order. That key's failure must not keep
+        // it from running.
         own_claim.to_mut().waited = false;
     }
     own_claim
@@ -189,7 +196,8 @@ fn turn_away(tries: &mut Tries, index: usize, claim: &Claim, env: &Env) -> Decid
     let Some(holder) = tries.get(Some(index)) else { return Decided::not_claimed(Verdict::Spent) };
 
     if holder.try_standing() == Standing::Succeeded {
-        // Replay only to the same request. Otherwise a replay would confirm a card or an amount that was never charged.
+        // Replay only to the same request. Otherwise a replay would confirm a card or an amount
+        // that was never charged.
         if !is_same_request(claim, &holder.candidate) {
             let status = KeyStanding::of(holder).status.unwrap_or(200);
             return Decided::not_claimed(Verdict::OrderCompleted { status });
@@ -200,8 +208,9 @@ fn turn_away(tries: &mut Tries, index: usize, claim: &Claim, env: &Env) -> Decid
         return Decided::not_claimed(verdict(holder, env));
     }
 
-    // Reply that the order is held for an operator, but write nothing. Only the order's current key can store that
-    // state, and another key replaces it as the current one only if it surely has not paid.
+    // Reply that the order is held for an operator, but write nothing. Only the order's current key
+    // can store that state, and another key replaces it as the current one only if it surely has
+    // not paid.
     let is_current = Some(index) == tries.current();
     if !is_current && !tries.get(tries.current()).is_some_and(Record::frees_order) {
         return Decided::not_claimed(Verdict::Held { last_status: holder.last_status() });

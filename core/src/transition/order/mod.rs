@@ -1,8 +1,10 @@
-//! Everything that can happen to an [order](crate::record::order), which a rule with `once_per` lets be paid only once.
+//! Everything that can happen to an [order](crate::record::order), which a rule with `once_per`
+//! lets be paid only once.
 //!
-//! An order has one record, called a *try*, for each key that has tried to pay it. Each event belongs to one
-//! try, and the transitions for keys decide it there. This module adds one rule: **a try begins an attempt only
-//! while every other try [is not running and surely has not paid](Record::frees_order).**
+//! An order has one record, called a *try*, for each key that has tried to pay it. Each event
+//! belongs to one try, and the transitions for keys decide it there. This module adds one rule: **a
+//! try begins an attempt only while every other try [is not running and surely has not
+//! paid](Record::frees_order).**
 //!
 //! | file | decides |
 //! |---|---|
@@ -31,7 +33,8 @@ pub(super) use claim::{is_own, with_derived_key_of};
 use tries::Tries;
 pub(crate) use tries::rearrange;
 
-/// The result of an operation on an order: the reply, whether the order has changed, and what to count.
+/// The result of an operation on an order: the reply, whether the order has changed, and what to
+/// count.
 struct Decided {
     reply: Reply,
     changed: bool,
@@ -84,18 +87,21 @@ const fn execution_of(event: &FilterEvent) -> ExecutionId {
     }
 }
 
-/// Applies a gateway's renewal, outcome or failure to its key's record within the order. An unknown execution
-/// gets a new record: the store has lost the old one, and the execution's success must still count.
+/// Applies a gateway's renewal, outcome or failure to its key's record within the order. An unknown
+/// execution gets a new record: the store has lost the old one, and the execution's success must
+/// still count.
 fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &Env) -> Decided {
     let index = tries.index_of(execution_of(report));
     if let Some(reopened) = tries.get(index).filter(|tried| tried.is_reopened()) {
-        // The payment has failed after all. A late copy of its success report must not mark the order as paid again.
+        // The payment has failed after all. A late copy of its success report must not mark the
+        // order as paid again.
         return Decided::unchanged(Reply::Fenced(verdict(reopened, env)));
     }
 
     tries.change(index, |tried| {
         let mut step = stuck::as_own_key_sees_it(tried, |own| apply_to_key(own, event, env));
-        // Operators find a stuck order by the client's key. Storing the result erased that key, so restore it.
+        // Operators find a stuck order by the client's key. Storing the result erased that key, so
+        // restore it.
         if let Some(tried) = &mut step.record
             && step.changed
             && stuck::has_unclear_result(tried)
@@ -137,7 +143,8 @@ fn apply_decision(
         if let Some(tried) = &mut step.record
             && revision_before != Some(tried.revision)
         {
-            // The operator's or the service's decision about the order also applies to retries with this key.
+            // The operator's or the service's decision about the order also applies to retries with
+            // this key.
             tried.order_fields().own_state = None;
         }
         step
@@ -149,16 +156,18 @@ fn apply_decision(
     decided
 }
 
-/// Whether the request with `key` has taken effect, and its status. `None` if that key has not tried to pay `order`.
+/// Whether the request with `key` has taken effect, and its status. `None` if that key has not
+/// tried to pay `order`.
 #[must_use]
 pub fn standing_of_key(order: &Record, key: Identity) -> Option<KeyStanding> {
     order.tries().rfind(|tried| tried.try_key() == Some(key)).map(stuck::own_standing)
 }
 
-/// The payment state of the client's own key, which the client of `event` gets together with `verdict`.
+/// The payment state of the client's own key, which the client of `event` gets together with
+/// `verdict`.
 ///
-/// `None` if that key has had no effect and is blocked by another key of the order. The client would
-/// mistake the other key's state for its own.
+/// `None` if that key has had no effect and is blocked by another key of the order. The client
+/// would mistake the other key's state for its own.
 pub(super) fn standing_for(
     order: &Record,
     event: &FilterEvent,

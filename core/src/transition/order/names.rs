@@ -1,8 +1,8 @@
 //! Whether a key belongs to an order, and to which.
 //!
-//! Before a key claims an order, a pointer to that order is stored under the key. So the key cannot pay
-//! a second order, and a gateway without `once_per` does not run it again. The pointer costs one round trip.
-//! A crash after that write leaves nothing that blocks the order.
+//! Before a key claims an order, a pointer to that order is stored under the key. So the key cannot
+//! pay a second order, and a gateway without `once_per` does not run it again. The pointer costs
+//! one round trip. A crash after that write leaves nothing that blocks the order.
 //!
 //! | stored under the key | the request names | the request |
 //! |---|---|---|
@@ -26,12 +26,13 @@ pub enum Obstacle {
     Detour(Detour),
     /// The key already belongs to another order, which has this storage name.
     OtherOrder(Identity),
-    /// The pointer stored for the key leads to a storage name that the gateway's rule does not know.
+    /// The pointer stored for the key leads to a storage name that the gateway's rule does not
+    /// know.
     UnknownName,
 }
 
-/// The pointer to store under the claim's key, which ties the key to its order. `found` is what is stored there
-/// now. `None` if no write is needed.
+/// The pointer to store under the claim's key, which ties the key to its order. `found` is what is
+/// stored there now. `None` if no write is needed.
 #[must_use]
 pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<Placeholder> {
     let digest = claim.subject.order?;
@@ -47,9 +48,9 @@ pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<
     Some(Placeholder { until, kind })
 }
 
-/// Why `claim` may not use the record that it asks for, as when its key belongs to another order. `keys` is
-/// what the store has under the key's current and previous names, and `records` is the same for the record's
-/// names.
+/// Why `claim` may not use the record that it asks for, as when its key belongs to another order.
+/// `keys` is what the store has under the key's current and previous names, and `records` is the
+/// same for the record's names.
 #[must_use]
 pub fn obstacle(
     claim: &Claim,
@@ -107,8 +108,8 @@ fn would_run(stored: &Stored, claim: &Claim) -> bool {
     }
 }
 
-/// Tells the gateway to claim again under a previous rule's name for the record, the one at `index`. `stored`
-/// is what the store has under that name.
+/// Tells the gateway to claim again under a previous rule's name for the record, the one at
+/// `index`. `stored` is what the store has under that name.
 #[must_use]
 pub fn detour_to(index: usize, stored: Option<&Stored>) -> Detour {
     match stored {

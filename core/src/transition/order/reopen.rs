@@ -1,9 +1,9 @@
 //! Lets an order be paid again after its pending payment has failed.
 //!
-//! The service's call to reopen the order can arrive late. A newer payment with another derived key is safe.
-//! But a newer attempt of the same key has the same derived key: the 202 is lost, the payment fails, an
-//! operator releases the key, and its retry pays. So a call applies only to the attempts up to its fencing
-//! token, or to the first attempt if the call has no such token.
+//! The service's call to reopen the order can arrive late. A newer payment with another derived key
+//! is safe. But a newer attempt of the same key has the same derived key: the 202 is lost, the
+//! payment fails, an operator releases the key, and its retry pays. So a call applies only to the
+//! attempts up to its fencing token, or to the first attempt if the call has no such token.
 
 use super::Decided;
 use super::tries::Tries;
@@ -13,7 +13,8 @@ use crate::record::key_standing::Standing;
 use crate::record::{CompletedBy, Fence, FinalKind, Record, Sealed, State};
 use crate::transition::{Env, Step};
 
-/// The status that a key's retries get after the service has said that its pending payment has failed.
+/// The status that a key's retries get after the service has said that its pending payment has
+/// failed.
 const REOPENED_STATUS: u16 = 402;
 
 /// An attempt that may have begun a payment.
@@ -23,15 +24,16 @@ struct Payment {
     is_cleared: bool,
 }
 
-/// Marks the payment that the service knows by `derived_key` as declined, so that its order can be paid again.
+/// Marks the payment that the service knows by `derived_key` as declined, so that its order can be
+/// paid again.
 pub(super) fn reopen(
     tries: &mut Tries,
     derived_key: &str,
     fence: Option<Fence>,
     env: &Env,
 ) -> Decided {
-    // Requests without a key share a derived key until one is declined. Use the latest payment with that derived
-    // key.
+    // Requests without a key share a derived key until one is declined. Use the latest payment with
+    // that derived key.
     let is_named = |tried: &Record| tried.upstream_key() == derived_key;
     let latest = tries.iter().filter(|tried| is_named(tried)).map(|tried| tried.fence).max();
     let index = tries.last_index(|tried| is_named(tried) && Some(tried.fence) == latest);
@@ -47,7 +49,8 @@ pub(super) fn reopen(
     let has_failed = |payment: &Payment| Some(payment.fence) <= last_failed;
     let has_newer_payment = !payments.iter().all(has_failed);
     if has_newer_payment {
-        // Without a fencing token, the service's report of a failed payment could also be about the newer attempt.
+        // Without a fencing token, the service's report of a failed payment could also be about the
+        // newer attempt.
         let mut failed = payments.iter().filter(|payment| has_failed(payment));
         let is_failure_known = fence.is_some() && failed.all(|payment| payment.is_cleared);
         if is_failure_known || is_declined {
@@ -72,8 +75,8 @@ pub(super) fn reopen(
 fn mark_reopened(tried: &mut Record, is_declined: bool, env: &Env) {
     tried.attempts.clear(ClearedBy::Operator, |_| true);
 
-    // A payment that is already declined keeps its response. Set `is_reopened` anyway, so that a gateway's late
-    // report of the payment's 202 is ignored.
+    // A payment that is already declined keeps its response. Set `is_reopened` anyway, so that a
+    // gateway's late report of the payment's 202 is ignored.
     if is_declined {
         tried.revision = tried.revision.saturating_add(1);
     } else {
@@ -97,7 +100,8 @@ fn payments(tried: &Record) -> impl Iterator<Item = Payment> {
             Payment { fence: attempt.fence, is_cleared: attempt.cleared_by.is_some() }
         });
 
-    // `attempts` has no entry for a running attempt, or for a first one that has simply completed its key.
+    // `attempts` has no entry for a running attempt, or for a first one that has simply completed
+    // its key.
     let has_unlisted = tried.attempts.get(tried.fence).is_none()
         && matches!(
             tried.own_state(),

@@ -1,4 +1,5 @@
-//! The records of all keys that have tried to pay an order, unpacked into a list while a transition works on them.
+//! The records of all keys that have tried to pay an order, unpacked into a list while a transition
+//! works on them.
 
 use super::{Decided, stuck};
 use crate::record::counter::{Counter, Counts};
@@ -7,12 +8,13 @@ use crate::record::order::{TRIES_MAX, Try};
 use crate::record::{ExecutionId, Fence, Record, Sealed, State};
 use crate::transition::{Env, Step};
 
-/// How many bytes of its earlier keys' responses an order keeps, since every lease renewal rewrites them.
+/// How many bytes of its earlier keys' responses an order keeps, since every lease renewal rewrites
+/// them.
 const EARLIER_RESPONSES_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) struct Tries {
-    /// One record for each key that has tried to pay the order, oldest first, but with the current key last. Their
-    /// own `earlier` lists are empty.
+    /// One record for each key that has tried to pay the order, oldest first, but with the current
+    /// key last. Their own `earlier` lists are empty.
     list: Vec<Record>,
     dropped_declines: u32,
     /// The revision of the stored order.
@@ -34,11 +36,13 @@ impl Tries {
         tries
     }
 
-    /// Packs the order's per-key records into the one record that is stored. `None` if there are none.
+    /// Packs the order's per-key records into the one record that is stored. `None` if there are
+    /// none.
     pub(super) fn pack(mut self) -> Option<Record> {
         let mut current = self.list.pop()?;
         if self.has_other_changed {
-            // Raise the revision, so that an operator's decision based on a stale view of the order is rejected.
+            // Raise the revision, so that an operator's decision based on a stale view of the order
+            // is rejected.
             current.revision = current.revision.max(self.revision.saturating_add(1));
         }
 
@@ -73,8 +77,8 @@ impl Tries {
         self.last_index(|tried| tried.knows(execution))
     }
 
-    /// The index of another key that may pay or have paid the order, and so blocks the key at `index`.
-    /// Prefers a key that has succeeded.
+    /// The index of another key that may pay or have paid the order, and so blocks the key at
+    /// `index`. Prefers a key that has succeeded.
     pub(super) fn holder_besides(&self, index: Option<usize>) -> Option<usize> {
         let others = self.list.iter().enumerate().filter(|(other, _)| Some(*other) != index);
         let holders = others.filter(|(_, tried)| !tried.frees_order());
@@ -93,8 +97,8 @@ impl Tries {
         self.dropped_declines.saturating_add(kept.count() as u32)
     }
 
-    /// Lets `decide` change the order's per-key record at `index`, or add one. That record does not become
-    /// the order's current, top-level record yet.
+    /// Lets `decide` change the order's per-key record at `index`, or add one. That record does not
+    /// become the order's current, top-level record yet.
     pub(super) fn change(
         &mut self,
         index: Option<usize>,
@@ -114,8 +118,8 @@ impl Tries {
         Decided { reply, changed, counts }
     }
 
-    /// Call this after a change. Makes the record of the key that blocks the order the top-level record, so that
-    /// key listings and operators see that key, and the service is asked about it.
+    /// Call this after a change. Makes the record of the key that blocks the order the top-level
+    /// record, so that key listings and operators see that key, and the service is asked about it.
     pub(super) fn settle(&mut self, counts: &mut Counts, env: &Env) {
         if self.list.last().is_some_and(Record::frees_order)
             && let Some(holder) = self.holder_besides(self.current())
@@ -136,7 +140,8 @@ impl Tries {
         self.list.push(current);
     }
 
-    /// Drops the records of earlier keys that surely have not paid, if they have expired or the order has too many.
+    /// Drops the records of earlier keys that surely have not paid, if they have expired or the
+    /// order has too many.
     fn drop_expired(&mut self, env: &Env) {
         let mut excess = self.list.len().saturating_sub(TRIES_MAX - 1);
         self.list.retain(|tried| {
@@ -151,8 +156,8 @@ impl Tries {
         });
     }
 
-    /// Drops an order's old responses that exceed the size limit. A declined key keeps its status, and never
-    /// reruns.
+    /// Drops an order's old responses that exceed the size limit. A declined key keeps its status,
+    /// and never reruns.
     fn drop_old_responses(&mut self) {
         let mut bytes_left = EARLIER_RESPONSES_BYTES_MAX;
         for tried in self.list.iter_mut().rev().filter(|tried| tried.frees_order()) {
@@ -176,10 +181,11 @@ fn keep_if_it_fits(outcome: &mut Sealed, bytes_left: &mut usize) {
     }
 }
 
-/// Lets `change` add, remove and alter the per-key records of `order`, outside of any claim or gateway report.
+/// Lets `change` add, remove and alter the per-key records of `order`, outside of any claim or
+/// gateway report.
 ///
-/// The most important record becomes the top-level one: a key that is running or held for an operator, or else
-/// a success, or else any key that keeps other keys from paying the order.
+/// The most important record becomes the top-level one: a key that is running or held for an
+/// operator, or else a success, or else any key that keeps other keys from paying the order.
 pub(crate) fn rearrange(
     order: Option<Record>,
     change: impl FnOnce(&mut Vec<Record>),

@@ -1,4 +1,5 @@
-//! Whether a login session's next request runs under `one_at_a_time`, where its requests must not overlap.
+//! Whether a login session's next request runs under `one_at_a_time`, where its requests must not
+//! overlap.
 
 use super::{earlier, is_running};
 use crate::operation::{Claim, Reply, Verdict};
@@ -7,8 +8,8 @@ use crate::record::{Fence, Record, Sealed, State, Trail};
 use crate::time::{SECOND_US, StoreTime};
 use crate::transition::{Env, Step, claim as key_claim, verdict};
 
-/// How many guests of one session can have a cooldown or a lock. Further guests must come back later, because
-/// forgetting a guest would end that protection.
+/// How many guests of one session can have a cooldown or a lock. Further guests must come back
+/// later, because forgetting a guest would end that protection.
 const GUESTS_MAX: usize = 1024;
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
@@ -69,7 +70,8 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
         }
     }
 
-    // A running request stops all guests. After an unseen end, it stops only those whom it concerns.
+    // A running request stops all guests. After an unseen end, it stops only those whom it
+    // concerns.
     let has_ended = ended.iter().any(|earlier| earlier.fence == record.fence)
         || record.is_past_session(env.now);
     if matches!(record.state, State::InProgress { .. }) && !has_ended {

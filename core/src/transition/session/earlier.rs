@@ -1,5 +1,5 @@
-//! What a login session under `one_at_a_time` remembers of its earlier requests, such as responses to replay after a
-//! double click. Each request rewrites the record, so all of it is bounded.
+//! What a login session under `one_at_a_time` remembers of its earlier requests, such as responses
+//! to replay after a double click. Each request rewrites the record, so all of it is bounded.
 
 use crate::record::attempts::Fate;
 use crate::record::session::{Answered, Ended, Unknown};
@@ -7,15 +7,17 @@ use crate::record::{CompletedBy, ExecutionId, Fence, Record, State, Subject};
 use crate::time::StoreTime;
 use crate::transition::Env;
 
-/// How long a session keeps an earlier response, in µs. A waiting request polls at least once a second.
+/// How long a session keeps an earlier response, in µs. A waiting request polls at least once a
+/// second.
 const ANSWERED_US: u64 = 10_000_000;
 
-/// How many earlier responses a session keeps. A double click whose response was dropped counts as another request.
+/// How many earlier responses a session keeps. A double click whose response was dropped counts as
+/// another request.
 const ANSWERED_MAX: usize = 16;
 const ANSWERED_BYTES_MAX: usize = 1024 * 1024;
 
-/// How many requests a session keeps after a seen end, and how many after an unseen end, besides those with a
-/// cooldown or a lock.
+/// How many requests a session keeps after a seen end, and how many after an unseen end, besides
+/// those with a cooldown or a lock.
 const ENDED_MAX: usize = 64;
 
 impl Ended {
@@ -54,8 +56,8 @@ impl Ended {
     }
 }
 
-/// The session's requests that may have paid and still matter. This includes what no gateway reports: that the
-/// latest request's gateway is lost, or that an operator has decided the request.
+/// The session's requests that may have paid and still matter. This includes what no gateway
+/// reports: that the latest request's gateway is lost, or that an operator has decided the request.
 pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
     let mut ended = record.ended().to_vec();
     let is_latest_unseen =

@@ -1,8 +1,8 @@
 //! Under `one_at_a_time`, the requests of one login session run one after the other.
 //!
-//! The record is in progress while the service may work. Each request starts it anew as a first attempt, so no
-//! budget, pause or limit applies. If nobody sees the end of a request, the session stays taken until a late answer
-//! comes, or for five minutes. So it never needs an operator.
+//! The record is in progress while the service may work. Each request starts it anew as a first
+//! attempt, so no budget, pause or limit applies. If nobody sees the end of a request, the session
+//! stays taken until a late answer comes, or for five minutes. So it never needs an operator.
 //!
 //! | file | decides |
 //! |---|---|
@@ -27,8 +27,8 @@ use crate::record::attempts::Fate;
 use crate::record::session::Ended;
 use crate::record::{ExecutionId, FinalKind, Record, State};
 
-/// Classifies the service's response under a `one_at_a_time` rule. If the service has finished the request,
-/// even an error response is stored, to be replayed after a double click.
+/// Classifies the service's response under a `one_at_a_time` rule. If the service has finished the
+/// request, even an error response is stored, to be replayed after a double click.
 #[must_use]
 pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
     match for_key {
@@ -53,7 +53,8 @@ pub(super) fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     }
 }
 
-/// An operator's decision does not end the service's work, so the session still awaits that request's answer.
+/// An operator's decision does not end the service's work, so the session still awaits that
+/// request's answer.
 fn decide(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let running = record.as_ref().filter(|record| is_running(record, record.execution));
     let unseen = running.map(|record| Ended::unseen(record, env.now));

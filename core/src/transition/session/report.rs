@@ -1,7 +1,8 @@
-//! What the end of a request does to its login session, whose requests take turns under `one_at_a_time`.
+//! What the end of a request does to its login session, whose requests take turns under
+//! `one_at_a_time`.
 //!
-//! Only the running request's report changes the state. A late answer to an earlier request, whose end nobody had
-//! seen, changes only what the session remembers of that request.
+//! Only the running request's report changes the state. A late answer to an earlier request, whose
+//! end nobody had seen, changes only what the session remembers of that request.
 
 use super::{earlier, is_running};
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing};
@@ -87,7 +88,8 @@ fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
         return Step::unchanged(Some(record), Reply::Gone);
     }
 
-    // The lock expires five minutes after its lease, but not while the gateway waits for a late answer.
+    // The lock expires five minutes after its lease, but not while the gateway waits for a late
+    // answer.
     let lease_us = match fail.timing {
         Timing::TimedOut { listens_us } => listens_us.saturating_sub(SERVICE_WORKS_US),
         Timing::InTime | Timing::HungUp => 0,
@@ -106,7 +108,8 @@ fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
     Step::changed(Some(record), Reply::Reported)
 }
 
-/// Starts the cooldown of a response that may have paid, and finds the requests that a success may repeat.
+/// Starts the cooldown of a response that may have paid, and finds the requests that a success may
+/// repeat.
 fn note_response(
     mut record: Record,
     mut response: Ended,
@@ -117,7 +120,8 @@ fn note_response(
     let ended = &mut record.trail.get_or_insert_default().ended;
     let before = ended.extract_if(.., |earlier| earlier.fence == response.fence).last();
 
-    // If the lock has ended and the next request has begun, this answer comes too late to clear anything.
+    // If the lock has ended and the next request has begun, this answer comes too late to clear
+    // anything.
     response.unknown = match before {
         Some(before) if !is_latest && !before.locks_at(response.at) => before.unknown,
         Some(_) | None => None,

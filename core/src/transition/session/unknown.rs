@@ -1,7 +1,8 @@
 //! What the list of duplicates says about a session's requests with an unknown outcome.
 //!
-//! A session frees itself, so this list is the only place where an operator finds such a request later. The request
-//! first has an entry of its own. A late answer withdraws that entry, and a following success replaces it with a pair.
+//! A session frees itself, so this list is the only place where an operator finds such a request
+//! later. The request first has an entry of its own. A late answer withdraws that entry, and a
+//! following success replaces it with a pair.
 
 use super::earlier;
 use crate::operation::{Event, Fail, FilterEvent, Reply};
@@ -42,7 +43,8 @@ impl Entry {
         }
     }
 
-    /// The entries that `event` adds or withdraws. A repeated report adds the same ones, so a server's crash loses none.
+    /// The entries that `event` adds or withdraws. A repeated report adds the same ones, so a
+    /// server's crash loses none.
     #[must_use]
     pub fn changes(before: Option<Self>, event: &Event, step: &Step, env: &Env) -> Vec<Self> {
         let Some(record) = &step.record else { return Vec::new() };
@@ -85,7 +87,8 @@ impl Entry {
     fn without_report(before: Option<Self>, event: &Event, step: &Step, env: &Env) -> Option<Self> {
         let record = step.record.as_ref()?;
 
-        // A lost gateway reports nothing. So its request is listed when another request or a decision replaces it.
+        // A lost gateway reports nothing. So its request is listed when another request or a
+        // decision replaces it.
         if let Some(entry) = before
             && entry.is_replaced_in(record)
         {

@@ -1,5 +1,5 @@
-//! Servers up to 0.4.0 drop a record's list of attempts when they change it. So each record also has the
-//! [`OlderFields`], and the attempts are derived from those if they are missing.
+//! Servers up to 0.4.0 drop a record's list of attempts when they change it. So each record also
+//! has the [`OlderFields`], and the attempts are derived from those if they are missing.
 
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
@@ -7,7 +7,8 @@ use crate::record::{CompletedBy, Fence, FinalKind, Record, State};
 use crate::time::StoreTime;
 use crate::wire::record_v1 as wire;
 
-/// The record fields in which older servers track a key's attempts, besides its state and its earlier executions.
+/// The record fields in which older servers track a key's attempts, besides its state and its
+/// earlier executions.
 #[derive(Default)]
 pub(crate) struct OlderFields {
     pub(crate) listening: Vec<wire::OpenCall>,
@@ -54,8 +55,9 @@ impl OlderFields {
             &record.state,
             State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
         );
-        // If the service confirmed that an attempt took effect after an operator had recorded a failure, the attempt
-        // was flagged as a suspected duplicate. The operator's decision does not mark that attempt as without effect.
+        // If the service confirmed that an attempt took effect after an operator had recorded a
+        // failure, the attempt was flagged as a suspected duplicate. The operator's decision does
+        // not mark that attempt as without effect.
         let is_done_later = self.is_said_done
             && is_resolved_as_failed
             && record.history.iter().any(|past| past.suspected);
@@ -68,7 +70,8 @@ impl OlderFields {
         attempts.was_held =
             is_released || record.closed > 0 || matches!(record.state, State::Held { .. });
         if is_released {
-            // Assume that the operator released the key in spite of what other keys of the same order had done.
+            // Assume that the operator released the key in spite of what other keys of the same
+            // order had done.
             attempts.other_keys_accepted_at = record.changed_at;
         }
 
@@ -94,7 +97,8 @@ impl OlderFields {
         }
 
         for (fence, call) in timeouts {
-            // An earlier attempt that was not flagged as a suspected duplicate must have been released by an operator.
+            // An earlier attempt that was not flagged as a suspected duplicate must have been
+            // released by an operator.
             let released = Attempt {
                 cleared_by: Some(ClearedBy::Operator),
                 ..Attempt::unreported(fence, 0, at)
@@ -124,8 +128,8 @@ fn add_done_answer(record: &Record, attempts: &mut Attempts) {
     });
 }
 
-/// Corrects the results of attempts that version 0.5.0 has stored. That version recorded partial work on an order in
-/// the flag `is_unfinished`, and took a 302 for a success.
+/// Corrects the results of attempts that version 0.5.0 has stored. That version recorded partial
+/// work on an order in the flag `is_unfinished`, and took a 302 for a success.
 pub(crate) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
     if is_unfinished {
         record.attempts.set_fate(Fate::Partial, |attempt| attempt.fate == Fate::NoEffect);
@@ -141,7 +145,8 @@ pub(crate) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
     }
 }
 
-/// Derives the latest attempt from the state of a record that was stored without a list of attempts.
+/// Derives the latest attempt from the state of a record that was stored without a list of
+/// attempts.
 pub(crate) fn latest_attempt(record: &Record) -> Option<Attempt> {
     let unreported = Attempt::unreported(record.fence, record.attempt, record.changed_at);
     let ended = |fate, status| Attempt { fate, status, call: Call::Ended, ..unreported };

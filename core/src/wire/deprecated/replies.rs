@@ -1,8 +1,9 @@
-//! Replies that old filters do not know: `RuleChanged` and `Observed` up to 0.2.0, and a key's order up to 0.4.0.
+//! Replies that old filters do not know: `RuleChanged` and `Observed` up to 0.2.0, and a key's
+//! order up to 0.4.0.
 //!
-//! A filter takes an unknown reply for a failed call, and a rule that fails open would then run the request again. But
-//! every filter rejects a request whose record is `Unreadable`. So these replies travel inside that message, where newer
-//! filters find them.
+//! A filter takes an unknown reply for a failed call, and a rule that fails open would then run the
+//! request again. But every filter rejects a request whose record is `Unreadable`. So these replies
+//! travel inside that message, where newer filters find them.
 
 use crate::record::order::OrderDigest;
 use crate::wire::state_v1 as wire;

@@ -4,9 +4,9 @@ use crate::record::{CompletedBy, FinalKind, Subject};
 use crate::wire::final_kind::decode_kind;
 use crate::wire::state_v1 as wire;
 
-/// Classifies a result from a version up to 0.5.0 as declined or unclear, where its HTTP status is not enough:
-/// if an operator recorded it, or if the service rejected an order's request after possibly doing part of the
-/// work.
+/// Classifies a result from a version up to 0.5.0 as declined or unclear, where its HTTP status is
+/// not enough: if an operator recorded it, or if the service rejected an order's request after
+/// possibly doing part of the work.
 pub(crate) fn give_older_result_its_kind(
     sealed: &mut wire::Sealed,
     by: CompletedBy,

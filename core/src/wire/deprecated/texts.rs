@@ -1,5 +1,5 @@
-//! Error texts and metric names that older filters and servers match exactly, because their protocol had no
-//! numeric codes. Never reword them.
+//! Error texts and metric names that older filters and servers match exactly, because their
+//! protocol had no numeric codes. Never reword them.
 
 use crate::wire::state_v1::{WaitResult, Waited};
 
@@ -10,8 +10,8 @@ pub(crate) const RULE_FULL: &str =
 /// The error text of a server of 0.6.0 for an operation in the protobuf field `versioned`.
 const FORM_UNKNOWN: &str = "`kind` is missing";
 
-/// The metric names by which a 0.5.0 filter reports the result of a duplicate request that waited for the
-/// original.
+/// The metric names by which a 0.5.0 filter reports the result of a duplicate request that waited
+/// for the original.
 const WAIT_METRICS: [(WaitResult, &str); 10] = [
     (WaitResult::Replay, "latchkey_replays"),
     (WaitResult::Conflict, "latchkey_conflicts"),
@@ -38,8 +38,8 @@ impl Waited {
         Self { claim, metric: String::new(), status: status.into(), result: result.into() }
     }
 
-    /// The result of a duplicate request that waited for the original. For a 0.5.0 filter, it is derived from the
-    /// reported metric name.
+    /// The result of a duplicate request that waited for the original. For a 0.5.0 filter, it is
+    /// derived from the reported metric name.
     #[must_use]
     pub fn result_of_any_version(&self) -> WaitResult {
         if self.result() != WaitResult::Unspecified {

@@ -2,10 +2,11 @@
 //!
 //! A gateway encrypts an outcome (ChaCha20-Poly1305) with a key made from the deployment's secret,
 //! the client's own idempotency key, and the request's fingerprint. The store and the server have
-//! neither secret nor key once the outcome is there, so they can neither read nor forge it. An outcome
-//! that was changed, or belongs to another key or request, does not open.
+//! neither secret nor key once the outcome is there, so they can neither read nor forge it. An
+//! outcome that was changed, or belongs to another key or request, does not open.
 //!
-//! An order's responses are encrypted without the client's key, because the order's other keys get them too.
+//! An order's responses are encrypted without the client's key, because the order's other keys get
+//! them too.
 
 use chacha20poly1305::aead::{AeadInOut, KeyInit};
 use chacha20poly1305::{ChaCha20Poly1305, Nonce};
@@ -30,7 +31,8 @@ pub struct Lock<'a> {
 }
 
 impl Lock<'_> {
-    /// Encrypts `outcome`. Never reuse a `salt` for a different outcome. `kind` is set to the default for the status.
+    /// Encrypts `outcome`. Never reuse a `salt` for a different outcome. `kind` is set to the
+    /// default for the status.
     ///
     /// Returns `None` if the fingerprint's secret is not in `secrets`.
     #[must_use]
@@ -68,7 +70,8 @@ impl Lock<'_> {
         Some(LocationDigest::new(secret, salt, outcome.location()?))
     }
 
-    /// Decrypts `sealed`. Returns `None` if it was encrypted for another key or request, or was tampered with.
+    /// Decrypts `sealed`. Returns `None` if it was encrypted for another key or request, or was
+    /// tampered with.
     #[must_use]
     pub fn open(self, secrets: &[Secret], sealed: &Sealed) -> Option<Outcome> {
         let cipher = self.cipher(secrets, &sealed.salt, sealed.status)?;
@@ -93,10 +96,12 @@ impl Lock<'_> {
     }
 }
 
-/// The inputs for encrypting arbitrary bytes, such as an operator's proposal. Decryption needs the same values.
+/// The inputs for encrypting arbitrary bytes, such as an operator's proposal. Decryption needs the
+/// same values.
 #[derive(Clone, Copy, Debug)]
 pub struct BytesLock<'a> {
-    /// The name under which the encrypted bytes are stored. They cannot be decrypted under another name.
+    /// The name under which the encrypted bytes are stored. They cannot be decrypted under another
+    /// name.
     pub identity: &'a Identity,
     /// What the bytes are for. They cannot be decrypted with another purpose.
     pub purpose: &'a str,
@@ -104,8 +109,8 @@ pub struct BytesLock<'a> {
     pub secret: &'a Secret,
 }
 
-/// For compatibility with existing stores, arbitrary bytes are encrypted as the body of a response with this
-/// status.
+/// For compatibility with existing stores, arbitrary bytes are encrypted as the body of a response
+/// with this status.
 const BYTES_STATUS: u16 = 200;
 
 impl BytesLock<'_> {
@@ -120,8 +125,8 @@ impl BytesLock<'_> {
         Some([salt.as_slice(), &sealed.text].concat())
     }
 
-    /// Decrypts what [`Self::seal`] has returned. `None` if it was encrypted with another identity, purpose or
-    /// secret, or was tampered with.
+    /// Decrypts what [`Self::seal`] has returned. `None` if it was encrypted with another identity,
+    /// purpose or secret, or was tampered with.
     #[must_use]
     pub fn open(self, sealed_bytes: &[u8]) -> Option<Vec<u8>> {
         let (salt, text) = sealed_bytes.split_first_chunk()?;
@@ -135,7 +140,8 @@ impl BytesLock<'_> {
         }
     }
 
-    /// A dummy fingerprint with version 0, since these bytes belong to no request. Real versions start at 1.
+    /// A dummy fingerprint with version 0, since these bytes belong to no request. Real versions
+    /// start at 1.
     fn fingerprint(self) -> Fingerprint {
         Fingerprint { version: 0, secret: self.secret.id().to_owned(), digest: [0; 32] }
     }
@@ -151,7 +157,8 @@ impl Sealed {
         key: &str,
         candidates: &[Candidate],
     ) -> Option<Outcome> {
-        // Try each match: fingerprints that cover different headers or query parameters can have the same version.
+        // Try each match: fingerprints that cover different headers or query parameters can have
+        // the same version.
         candidates
             .iter()
             .map(|candidate| &candidate.fingerprint)

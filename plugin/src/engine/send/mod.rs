@@ -1,4 +1,5 @@
-//! Sends a request to the upstream once its claim is granted. No other code of the engine does that.
+//! Sends a request to the upstream once its claim is granted. No other code of the engine does
+//! that.
 
 mod repeats;
 
@@ -84,8 +85,9 @@ impl Execution {
         let ticket = self.ticket()?;
 
         let mut our_headers = Vec::with_capacity(8);
-        // Send no idempotency key under `one_at_a_time`, where the key stands for a login session. A service that
-        // deduplicates by key would treat the session's next purchase as a duplicate.
+        // Send no idempotency key under `one_at_a_time`, where the key stands for a login session.
+        // A service that deduplicates by key would treat the session's next purchase as a
+        // duplicate.
         if !rule.key.is_session {
             our_headers.push((ours::ATTEMPT.to_owned(), ticket.attempt.to_string()));
             our_headers.push((ours::FENCE.to_owned(), ticket.fence.0.to_string()));
@@ -127,9 +129,9 @@ impl Execution {
 
 /// Shows the upstream the same key in all attempts, also if the rule has changed between them.
 ///
-/// Say that attempt 1 of `order-7` sent the client's own key, and the rule now sends derived keys. An upstream that
-/// removes duplicates would take a derived key for a new payment. So the settings in the record decide, and attempt
-/// 2 sends `order-7` again.
+/// Say that attempt 1 of `order-7` sent the client's own key, and the rule now sends derived keys.
+/// An upstream that removes duplicates would take a derived key for a new payment. So the settings
+/// in the record decide, and attempt 2 sends `order-7` again.
 fn set_key_headers(
     request: &mut Request,
     our_headers: &mut Vec<(String, String)>,
@@ -140,9 +142,9 @@ fn set_key_headers(
     let rule_derives_key = derives_key(rule);
     let sends_derived_key = ticket.terms.derives_key.unwrap_or(rule_derives_key);
 
-    // Rebuild the idempotency key headers, which were prepared for the current rule. They are wrong if the record
-    // and the rule disagree on whether to send the client's key or a derived key. They may also be wrong if the
-    // client used the key header of a previous version of the rule.
+    // Rebuild the idempotency key headers, which were prepared for the current rule. They are wrong
+    // if the record and the rule disagree on whether to send the client's key or a derived key.
+    // They may also be wrong if the client used the key header of a previous version of the rule.
     let may_use_previous_header = !sends_derived_key && !rule.previous.is_empty();
     if sends_derived_key != rule_derives_key || may_use_previous_header {
         match &mut request.send {

@@ -1,7 +1,9 @@
-//! Calls the upstream again after a call that provably did not reach it, as during a rolling deploy.
+//! Calls the upstream again after a call that provably did not reach it, as during a rolling
+//! deploy.
 //!
-//! Envoy's own retries stay off, because a cluster's policy can make them repeat a request that was sent. So the
-//! engine keeps each request that it sends. All its calls are one attempt, with one claim, fence and upstream key.
+//! Envoy's own retries stay off, because a cluster's policy can make them repeat a request that was
+//! sent. So the engine keeps each request that it sends. All its calls are one attempt, with one
+//! claim, fence and upstream key.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -12,11 +14,13 @@ use crate::engine::report::route;
 use crate::engine::{Call, CallResult, Command, Engine};
 use crate::request::header_bytes;
 
-/// The pause before each repeat, in µs. A repeat that follows at once gets the next host of a round robin, before
-/// other requests take that turn. The one pause gives a restarting service time to listen again.
+/// The pause before each repeat, in µs. A repeat that follows at once gets the next host of a round
+/// robin, before other requests take that turn. The one pause gives a restarting service time to
+/// listen again.
 const PAUSES_US: [u64; 4] = [0, 0, 100_000, 0];
 
-/// The requests that the engine can still repeat, by execution. No limit on other requests counts their memory.
+/// The requests that the engine can still repeat, by execution. No limit on other requests counts
+/// their memory.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct KeptCalls {
     by_execution: BTreeMap<u64, KeptCall>,
@@ -28,8 +32,8 @@ struct KeptCall {
     call: Rc<Call>,
     bytes: u64,
     repeats: usize,
-    /// No repeat starts after half of the rule's timeout. A later one could time out while it still connects, and
-    /// so turn "not sent" into an unknown outcome.
+    /// No repeat starts after half of the rule's timeout. A later one could time out while it still
+    /// connects, and so turn "not sent" into an unknown outcome.
     last_start_us: u64,
     /// When the first call would have timed out. A repeat gets only the rest of that time.
     deadline_us: u64,
@@ -61,7 +65,8 @@ impl KeptCalls {
 }
 
 impl Engine {
-    /// A call of execution `id` has ended with `result`. Repeats the call if that is safe, and otherwise reports it.
+    /// A call of execution `id` has ended with `result`. Repeats the call if that is safe, and
+    /// otherwise reports it.
     pub(in crate::engine) fn repeat_or_report(
         &mut self,
         id: u64,
@@ -109,8 +114,9 @@ impl Engine {
         }
     }
 
-    /// Drops kept requests until they fit into half of the free memory. The other half is for bodies that streams
-    /// copy before the engine runs again. The oldest request goes first, since it has most likely reached its host.
+    /// Drops kept requests until they fit into half of the free memory. The other half is for
+    /// bodies that streams copy before the engine runs again. The oldest request goes first, since
+    /// it has most likely reached its host.
     pub(in crate::engine) fn trim_kept_calls(&mut self, now_us: u64, out: &mut Vec<Command>) {
         let free_bytes = self.config.limits.bytes_max.saturating_sub(self.memory.total().bytes);
         while self.kept_calls.bytes > free_bytes / 2

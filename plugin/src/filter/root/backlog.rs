@@ -1,14 +1,14 @@
-//! A queue of commands that act on an HTTP stream or call an upstream. Clients control how many commands arrive
-//! at once, so each callback from Envoy runs only a limited number.
+//! A queue of commands that act on an HTTP stream or call an upstream. Clients control how many
+//! commands arrive at once, so each callback from Envoy runs only a limited number.
 
 use std::collections::VecDeque;
 
 use super::Running;
 use crate::engine::{CallResult, Command, Input};
 
-/// The most actions, such as responses or upstream calls, in one callback. Envoy runs them when the callback
-/// returns, each nested in the one before. About 300 responses overflow V8's stack, which ends the VM and
-/// every request in it.
+/// The most actions, such as responses or upstream calls, in one callback. Envoy runs them when the
+/// callback returns, each nested in the one before. About 300 responses overflow V8's stack, which
+/// ends the VM and every request in it.
 pub(super) const ACTIONS_PER_CALLBACK: usize = 32;
 
 /// The engine's commands that have yet to run, such as answering a client, oldest first.
@@ -26,8 +26,8 @@ impl Backlog {
         self.0.push_back(action);
     }
 
-    /// Queues the commands that act on an HTTP stream or call an upstream. Returns the other commands, which can
-    /// run at once because the engine already limits their number.
+    /// Queues the commands that act on an HTTP stream or call an upstream. Returns the other
+    /// commands, which can run at once because the engine already limits their number.
     pub(super) fn queue_actions(&mut self, mut commands: Vec<Command>) -> Vec<Command> {
         self.0.extend(commands.extract_if(.., |command| is_action(command)));
         commands
@@ -35,7 +35,8 @@ impl Backlog {
 }
 
 impl Running {
-    /// Runs up to `actions_left` queued commands, such as answering a client. Returns failures as inputs for the engine.
+    /// Runs up to `actions_left` queued commands, such as answering a client. Returns failures as
+    /// inputs for the engine.
     pub(super) fn run_backlog(&mut self, actions_left: &mut usize, now_us: u64) -> Vec<Input> {
         let mut failures = Vec::new();
         while *actions_left > 0
@@ -46,7 +47,8 @@ impl Running {
             if let Some(execution) = execution_sent_by(&command)
                 && !self.engine.has_claim(execution, now_us)
             {
-                // Do not send the request: its lease ran out while it was queued, so another gateway may own the key.
+                // Do not send the request: its lease ran out while it was queued, so another
+                // gateway may own the key.
                 let answer = CallResult::NotDispatched;
                 failures.push(Input::UpstreamAnswered { execution, answer });
             } else {

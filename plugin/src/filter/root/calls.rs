@@ -23,7 +23,8 @@ pub(super) struct EndedCall {
 }
 
 impl Running {
-    /// Sends the queued background reports and request counts to the server. No request waits for this call.
+    /// Sends the queued background reports and request counts to the server. No request waits for
+    /// this call.
     pub(super) fn send_reports(&mut self) {
         let now_us = self.host.now_us();
         self.shared.results.tick(now_us, self.owes_done);
@@ -32,8 +33,8 @@ impl Running {
         }
     }
 
-    /// Calls the server on a free gRPC stream, or else over HTTP. If Envoy rejects the call, returns
-    /// that as an input for the engine.
+    /// Calls the server on a free gRPC stream, or else over HTTP. If Envoy rejects the call,
+    /// returns that as an input for the engine.
     pub(super) fn call_server(
         &mut self,
         pending: Pending,
@@ -128,7 +129,8 @@ impl Running {
         self.run_engine(input);
     }
 
-    /// Handles a finished call to the server or an upstream. Returns the resulting input for the engine, if any.
+    /// Handles a finished call to the server or an upstream. Returns the resulting input for the
+    /// engine, if any.
     pub(super) fn route_call_result(&mut self, call: EndedCall) -> Option<Input> {
         let EndedCall { pending, result } = call;
         match pending {
@@ -144,8 +146,8 @@ impl Running {
     }
 }
 
-/// The `:authority` of calls to the server. A proxy in front of the server, such as its sidecar, rejects a name
-/// like Istio's `outbound|7070||latchkey.latchkey.svc.cluster.local`.
+/// The `:authority` of calls to the server. A proxy in front of the server, such as its sidecar,
+/// rejects a name like Istio's `outbound|7070||latchkey.latchkey.svc.cluster.local`.
 pub(super) fn authority(cluster: &str) -> &str {
     let (host, port) = cluster.split_once(':').unwrap_or((cluster, "80"));
     let is_host = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));

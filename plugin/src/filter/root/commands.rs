@@ -36,7 +36,8 @@ impl Running {
             Command::AnswerAll { mut streams, mut answer } => {
                 let stream = streams.pop()?;
                 self.respond(stream, &mut answer, None);
-                // Requeue the unanswered duplicates at the back, so that they do not delay another client's payment.
+                // Requeue the unanswered duplicates at the back, so that they do not delay another
+                // client's payment.
                 self.backlog.push(Command::AnswerAll { streams, answer });
                 None
             }
@@ -74,8 +75,8 @@ impl Running {
         }
     }
 
-    /// Runs `action` in the context of `stream`. Returns false if the stream is gone, or its request is not in one of
-    /// `states`.
+    /// Runs `action` in the context of `stream`. Returns false if the stream is gone, or its
+    /// request is not in one of `states`.
     fn in_stream_context(
         &self,
         stream: u32,
@@ -167,7 +168,8 @@ impl Running {
 
     /// Lets the upstream's response, which `stream` has paused, go on to the client.
     fn release(&self, stream: u32, marks: FreshMarks, hint: Option<Hint>) {
-        // Resume a streamed response without changing its headers, because the client already has them.
+        // Resume a streamed response without changing its headers, because the client already has
+        // them.
         self.in_stream_context(stream, &[RequestState::Ending], |host| {
             self.shared.remove_stream(stream);
             self.shared.results.end(stream, || EXECUTED);

@@ -1,25 +1,29 @@
 //! How the workers of one Envoy share `limits.listening_max`.
 //!
-//! Envoy's circuit breakers count the calls of all workers together. With a limit for each worker, a
-//! large Envoy could fill them with calls that only wait for a late response, and new payments would be rejected.
+//! Envoy's circuit breakers count the calls of all workers together. With a limit for each worker,
+//! a large Envoy could fill them with calls that only wait for a late response, and new payments
+//! would be rejected.
 //!
-//! So each root context writes its number of calls with an extended timeout into Envoy's shared data, and reads those
-//! of the others. The sum can be a few calls behind. A root context that dies leaves its entry, which expires.
+//! So each root context writes its number of calls with an extended timeout into Envoy's shared
+//! data, and reads those of the others. The sum can be a few calls behind. A root context that dies
+//! leaves its entry, which expires.
 
 use crate::filter::host::Host;
 
-/// The key in Envoy's shared data for each worker's count of upstream calls with an extended timeout.
+/// The key in Envoy's shared data for each worker's count of upstream calls with an extended
+/// timeout.
 const NAME: &str = "latchkey-long-calls";
 
-/// Between two ticks, a root context publishes its count of upstream calls with an extended timeout to the
-/// other workers only if the count has changed by this much.
+/// Between two ticks, a root context publishes its count of upstream calls with an extended timeout
+/// to the other workers only if the count has changed by this much.
 const STEP: usize = 16;
 
 /// The age at which a count in Envoy's shared data belongs to a dead root context. A live root
 /// context renews its count every second while it has calls with an extended timeout.
 const EXPIRY_S: u64 = 5;
 
-/// The size of an entry in Envoy's shared data: a root context's id, its call count and the time, eight bytes each.
+/// The size of an entry in Envoy's shared data: a root context's id, its call count and the time,
+/// eight bytes each.
 const ENTRY_BYTES: usize = 24;
 
 /// One root context's count of upstream calls with an extended timeout, in Envoy's shared data.
@@ -30,7 +34,8 @@ struct Entry {
     unix_s: u64,
 }
 
-/// The count of upstream calls with an extended timeout that this root context last published to the other workers.
+/// The count of upstream calls with an extended timeout that this root context last published to
+/// the other workers.
 pub(super) struct LongCalls {
     published: Entry,
 }
@@ -41,8 +46,8 @@ impl LongCalls {
         Self { published: Entry { root, ..Entry::default() } }
     }
 
-    /// Whether the number of upstream `calls` with an extended timeout has changed so much that it must be
-    /// published to the other workers before the next tick.
+    /// Whether the number of upstream `calls` with an extended timeout has changed so much that it
+    /// must be published to the other workers before the next tick.
     pub(super) fn is_far_from(&self, calls: usize) -> bool {
         self.published.calls.abs_diff(calls as u64) >= STEP as u64
     }
@@ -67,7 +72,8 @@ impl LongCalls {
                 entries.push(own);
             }
             let bytes: Vec<_> = entries.iter().flat_map(Entry::encode).collect();
-            // If another root context has changed the shared data meanwhile, the write fails and the next tick retries.
+            // If another root context has changed the shared data meanwhile, the write fails and
+            // the next tick retries.
             if host.set_shared_data(NAME, &bytes, version) {
                 self.published = own;
             }

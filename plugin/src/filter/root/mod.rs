@@ -1,4 +1,5 @@
-//! A worker's root context: loads the configuration and the secrets, sets the tick, and owns the engine and all calls.
+//! A worker's root context: loads the configuration and the secrets, sets the tick, and owns the
+//! engine and all calls.
 //!
 //! While a configuration is replaced, a VM has two root contexts, each with its own engine, mailbox
 //! and queue. The old one returns false from `on_done` while it has calls, because Envoy would
@@ -62,7 +63,8 @@ struct Running {
     reports: Reports,
     /// Queued actions on streams and calls to upstreams, oldest first.
     backlog: Backlog,
-    /// Whether the root context is draining: `on_done` has returned false, and Envoy waits for a call of `done`.
+    /// Whether the root context is draining: `on_done` has returned false, and Envoy waits for a
+    /// call of `done`.
     owes_done: bool,
     tick_ms: u32,
 }
@@ -124,21 +126,24 @@ impl Root {
 
     /// Handles the inputs that HTTP streams have queued for the root context.
     pub fn on_queue_ready(&mut self, queue: u32) {
-        // Discard all wake-up messages: this one callback handles every input that HTTP streams have queued.
+        // Discard all wake-up messages: this one callback handles every input that HTTP streams
+        // have queued.
         while self.host.dequeue(queue) {}
         if let Some(running) = &mut self.running {
             running.run_engine([]);
         }
     }
 
-    /// Handles Envoy's periodic timer: checks deadlines and gRPC streams, and sends background reports.
+    /// Handles Envoy's periodic timer: checks deadlines and gRPC streams, and sends background
+    /// reports.
     pub fn on_tick(&mut self) {
         if let Some(running) = &mut self.running {
             running.on_tick();
         }
     }
 
-    /// Starts draining, because the configuration is being replaced. Returns false while work is in flight.
+    /// Starts draining, because the configuration is being replaced. Returns false while work is in
+    /// flight.
     pub fn on_done(&mut self) -> bool {
         self.running.as_mut().is_none_or(Running::drain)
     }

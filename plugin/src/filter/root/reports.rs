@@ -1,4 +1,5 @@
-//! Delivers all background reports in one way: a call has an id, and is sent again until a server has taken it.
+//! Delivers all background reports in one way: a call has an id, and is sent again until a server
+//! has taken it.
 
 use latchkey_core::time::SECOND_US;
 use latchkey_core::wire::state_v1::{Observations, ObservationsReply};
@@ -17,7 +18,8 @@ pub(super) struct Reports {
     worker: [u8; 16],
     /// How many calls have got an id.
     calls: u64,
-    /// The call that no server has taken yet. Its reports have the ages that they had at `last_call_us`.
+    /// The call that no server has taken yet. Its reports have the ages that they had at
+    /// `last_call_us`.
     unconfirmed: Option<Observations>,
     /// Whether that call has reports, and is not only a sign of life.
     call_has_reports: bool,

@@ -1,15 +1,17 @@
-//! A worker's gRPC streams to the server. A call uses a free stream if there is one, and otherwise HTTP.
+//! A worker's gRPC streams to the server. A call uses a free stream if there is one, and otherwise
+//! HTTP.
 //!
-//! Envoy picks a server only when a stream opens, and has no time limit for a message. So streams are checked
-//! every second, and end after any failure. They open and end in ticks, because Envoy goes on using a stream
-//! after its message's callback has returned (`Grpc::AsyncStreamImpl::onData`).
+//! Envoy picks a server only when a stream opens, and has no time limit for a message. So streams
+//! are checked every second, and end after any failure. They open and end in ticks, because Envoy
+//! goes on using a stream after its message's callback has returned
+//! (`Grpc::AsyncStreamImpl::onData`).
 //!
 //! A worker opens a stream when it has guarded requests. The stream gets calls only after its first
 //! ping has returned, so no request fails where streams cannot work. Streams share Envoy's circuit
 //! breakers with HTTP calls: see [`Shortage`].
 //!
-//! A VM may fail while its streams are open. Envoy clears its pointer to a stream that ends, also without the
-//! VM (`GrpcStreamClientHandler::onRemoteClose`, since Envoy's pull request 38865).
+//! A VM may fail while its streams are open. Envoy clears its pointer to a stream that ends, also
+//! without the VM (`GrpcStreamClientHandler::onRemoteClose`, since Envoy's pull request 38865).
 
 use latchkey_core::http::classify::SERVICE_TIME_HEADER;
 use latchkey_core::wire::NOT_APPLIED_HEADER;
@@ -20,22 +22,24 @@ use super::stream_obstacles::{Obstacle, Shortage};
 use crate::engine::CallResult;
 use crate::filter::host::Host;
 
-/// Envoy's router sets this header if a circuit breaker has dropped the request (`Filter::onUpstreamAbort` in its
-/// `router.cc`).
+/// Envoy's router sets this header if a circuit breaker has dropped the request
+/// (`Filter::onUpstreamAbort` in its `router.cc`).
 const OVERLOADED_HEADER: &str = "x-envoy-overloaded";
 
 /// The most gRPC streams to the server per worker. A worker rarely has more concurrent calls.
 const STREAMS_MAX: usize = 2;
 
-/// The lifetime of a gRPC stream to a server, limited so that load is rebalanced between servers. Envoy itself
-/// resets a stream when it drops the cached gRPC client, after 50 s
+/// The lifetime of a gRPC stream to a server, limited so that load is rebalanced between servers.
+/// Envoy itself resets a stream when it drops the cached gRPC client, after 50 s
 /// (`grpc_async_client_manager_config.max_cached_entry_idle_duration`).
 const LIFETIME_US: u64 = 30_000_000;
 
-/// A gRPC stream is pinged after this idle time. Envoy's health checks find an unresponsive server more slowly.
+/// A gRPC stream is pinged after this idle time. Envoy's health checks find an unresponsive server
+/// more slowly.
 const IDLE_US: u64 = 1_000_000;
 
-/// The timeout for opening, closing or pinging a gRPC stream. No client request waits for these steps.
+/// The timeout for opening, closing or pinging a gRPC stream. No client request waits for these
+/// steps.
 const STEP_TIMEOUT_US: u64 = 5_000_000;
 
 /// How long calls to the server use HTTP after a gRPC stream has failed.
@@ -53,7 +57,8 @@ const UNIMPLEMENTED: u32 = 12;
 
 pub(super) struct StateStreams {
     open: Vec<StateStream>,
-    /// Whether to open another gRPC stream, because a call has found no free stream and has succeeded over HTTP.
+    /// Whether to open another gRPC stream, because a call has found no free stream and has
+    /// succeeded over HTTP.
     is_wanted: bool,
     paused_until_us: u64,
     doublings: u32,
@@ -68,8 +73,8 @@ struct StateStream {
     deadline_us: u64,
     /// From this time on, the gRPC stream is not used for new calls to the server.
     retires_at_us: u64,
-    /// Whether the server has answered a ping on this gRPC stream. Some proxies break streams: they stop forwarding
-    /// a request's body once the response has begun.
+    /// Whether the server has answered a ping on this gRPC stream. Some proxies break streams: they
+    /// stop forwarding a request's body once the response has begun.
     is_proven: bool,
 }
 
@@ -130,7 +135,8 @@ impl StateStreams {
         }
     }
 
-    /// Stops watching an HTTP call. Tells all workers if its response `headers` show that a circuit breaker dropped it.
+    /// Stops watching an HTTP call. Tells all workers if its response `headers` show that a circuit
+    /// breaker dropped it.
     pub(super) fn http_call_ended(
         &mut self,
         host: &dyn Host,
@@ -143,12 +149,14 @@ impl StateStreams {
         }
     }
 
-    /// Asks the next tick to open a gRPC stream. A call over HTTP has succeeded, so the server is reachable.
+    /// Asks the next tick to open a gRPC stream. A call over HTTP has succeeded, so the server is
+    /// reachable.
     pub(super) const fn request_stream(&mut self) {
         self.is_wanted = true;
     }
 
-    /// Handles a message on a gRPC stream, and returns the call that it answers. An unreadable `message` is empty.
+    /// Handles a message on a gRPC stream, and returns the call that it answers. An unreadable
+    /// `message` is empty.
     pub(super) fn on_message(
         &mut self,
         token: u32,
@@ -192,7 +200,8 @@ impl StateStreams {
         token: u32,
         status: u32,
     ) -> Option<EndedCall> {
-        // Cancel our side too: Envoy keeps its entry for a gRPC stream until both sides have ended it.
+        // Cancel our side too: Envoy keeps its entry for a gRPC stream until both sides have ended
+        // it.
         host.cancel_stream(token);
         let index = self.open.iter().position(|stream| stream.token == token)?;
         let stream = self.open.swap_remove(index);
@@ -225,7 +234,8 @@ impl StateStreams {
         }
 
         let timed_out = self.cancel_timed_out(host, now_us);
-        // Reset outdated gRPC streams that never answered a ping, because a graceful close may get no answer either.
+        // Reset outdated gRPC streams that never answered a ping, because a graceful close may get
+        // no answer either.
         for stream in
             self.open.extract_if(.., |stream| !stream.is_proven && stream.is_retired(now_us))
         {
@@ -323,7 +333,8 @@ impl StateStreams {
         self.open.is_empty()
     }
 
-    /// Falls back from gRPC streams to HTTP with exponential backoff, because the cause of the failure may persist.
+    /// Falls back from gRPC streams to HTTP with exponential backoff, because the cause of the
+    /// failure may persist.
     fn back_off(&mut self, host: &dyn Host, obstacle: Obstacle) {
         obstacle.log_once(host);
 
@@ -332,8 +343,8 @@ impl StateStreams {
         self.doublings = self.doublings.saturating_add(1).min(DOUBLINGS_MAX);
     }
 
-    /// Stops using all gRPC streams, and opens none for `pause_us`. Calls use HTTP meanwhile, so Envoy
-    /// picks a server for each call.
+    /// Stops using all gRPC streams, and opens none for `pause_us`. Calls use HTTP meanwhile, so
+    /// Envoy picks a server for each call.
     fn pause(&mut self, now_us: u64, pause_us: u64) {
         self.paused_until_us = self.paused_until_us.max(now_us.saturating_add(pause_us));
         for stream in &mut self.open {
@@ -371,10 +382,11 @@ impl Phase {
 
 /// Converts a reply on a gRPC stream to the result that the call would have had over HTTP.
 fn as_http_reply(status: Option<u16>, body: Vec<u8>) -> CallResult {
-    // Add the service time header, or the server's report of a store failure would look like Envoy's own error.
+    // Add the service time header, or the server's report of a store failure would look like
+    // Envoy's own error.
     let mut headers = vec![(SERVICE_TIME_HEADER.to_owned(), Vec::new())];
-    // Mark a 401 as "not applied" too, so that the call is retried without waiting for its deadline: a new
-    // connection may have a new TLS certificate.
+    // Mark a 401 as "not applied" too, so that the call is retried without waiting for its
+    // deadline: a new connection may have a new TLS certificate.
     if matches!(status, Some(NOT_APPLIED | 401)) {
         headers.push((NOT_APPLIED_HEADER.to_owned(), Vec::new()));
     }

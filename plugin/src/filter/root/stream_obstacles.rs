@@ -1,5 +1,5 @@
-//! Why a worker temporarily falls back from gRPC streams to HTTP for its calls to the server, and how it tells
-//! Envoy's other workers.
+//! Why a worker temporarily falls back from gRPC streams to HTTP for its calls to the server, and
+//! how it tells Envoy's other workers.
 
 use crate::filter::host::{Host, IdMap};
 
@@ -15,7 +15,8 @@ pub(super) enum Obstacle {
 }
 
 impl Obstacle {
-    /// Logs why gRPC streams are not used, once per Envoy. This is not a warning, because HTTP works too.
+    /// Logs why gRPC streams are not used, once per Envoy. This is not a warning, because HTTP
+    /// works too.
     pub(super) fn log_once(self, host: &dyn Host) {
         let name = format!("latchkey-logged-{self:?}");
         let (logged, version) = host.shared_data(&name);
@@ -39,17 +40,18 @@ impl Obstacle {
 
 /// Detects when gRPC streams may be using up the connections or requests that HTTP calls need.
 ///
-/// A stream counts towards `max_connections` and `max_requests` of its cluster, also while it is idle. With
-/// `max_requests: 2`, the streams of one worker would make every call of the other workers fail. So if a circuit
-/// breaker rejects a call, all workers end their streams. They learn of it by the version of a shared value.
+/// A stream counts towards `max_connections` and `max_requests` of its cluster, also while it is
+/// idle. With `max_requests: 2`, the streams of one worker would make every call of the other
+/// workers fail. So if a circuit breaker rejects a call, all workers end their streams. They learn
+/// of it by the version of a shared value.
 ///
-/// A slow call may be waiting for a connection, which its own worker can free. Other failures, such as a server's
-/// error, say nothing about streams.
+/// A slow call may be waiting for a connection, which its own worker can free. Other failures, such
+/// as a server's error, say nothing about streams.
 pub(super) struct Shortage {
     name: String,
     seen_version: u32,
-    /// The HTTP calls in flight that began while a gRPC stream was open, and when each counts as slow: after half
-    /// of its timeout.
+    /// The HTTP calls in flight that began while a gRPC stream was open, and when each counts as
+    /// slow: after half of its timeout.
     slow_at_us: IdMap<u64>,
 }
 
@@ -59,7 +61,8 @@ impl Shortage {
         Self { name, seen_version: 0, slow_at_us: IdMap::default() }
     }
 
-    /// Starts timing an HTTP call to the server. A slow call may be waiting for a connection held by a gRPC stream.
+    /// Starts timing an HTTP call to the server. A slow call may be waiting for a connection held
+    /// by a gRPC stream.
     pub(super) fn watch(&mut self, host: &dyn Host, token: u32, timeout_ms: u32) {
         let half_timeout_us = u64::from(timeout_ms).saturating_mul(500);
         self.slow_at_us.insert(token, host.now_us().saturating_add(half_timeout_us));
@@ -69,8 +72,8 @@ impl Shortage {
         self.slow_at_us.remove(&token);
     }
 
-    /// Tells all workers that Envoy has rejected an HTTP call to the server, by bumping a shared value's version.
-    /// A concurrent write by another worker has the same effect.
+    /// Tells all workers that Envoy has rejected an HTTP call to the server, by bumping a shared
+    /// value's version. A concurrent write by another worker has the same effect.
     pub(super) fn announce(&self, host: &dyn Host) {
         let (_, version) = host.shared_data(&self.name);
         host.set_shared_data(&self.name, b"1", version);
@@ -92,7 +95,8 @@ impl Shortage {
         is_slow || was_rejected
     }
 
-    /// Forgets earlier HTTP calls that were slow or rejected by Envoy, so that the next gRPC stream is not blamed.
+    /// Forgets earlier HTTP calls that were slow or rejected by Envoy, so that the next gRPC stream
+    /// is not blamed.
     pub(super) fn reset(&mut self, host: &dyn Host) {
         self.slow_at_us.clear();
         let (_, version) = host.shared_data(&self.name);

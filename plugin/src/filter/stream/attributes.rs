@@ -1,4 +1,5 @@
-//! Reads Envoy's attributes of the active stream, such as its route's cluster and who has answered it.
+//! Reads Envoy's attributes of the active stream, such as its route's cluster and who has answered
+//! it.
 
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 

@@ -20,11 +20,12 @@ use crate::filter::shared::Shared;
 use crate::filter::uploads::{Upload, UploadState};
 use crate::request::{self, Admission, BodySoFar, Decision, Headers, Undecided};
 
-/// The client to which a body is charged until its rule is known. No real client has a control character in its name.
+/// The client to which a body is charged until its rule is known. No real client has a control
+/// character in its name.
 pub(super) const UNKNOWN_CLIENT: &str = "\0";
 
-/// Up to this size, the copy of an upload counts towards no limit, like the request's headers. So slow uploads never
-/// crowd out a payment.
+/// Up to this size, the copy of an upload counts towards no limit, like the request's headers. So
+/// slow uploads never crowd out a payment.
 const UNCOUNTED_BYTES: usize = 16 * 1024;
 
 /// A stalled upload goes on in pieces of at least this size, which bounds how often it is read.
@@ -79,7 +80,8 @@ impl Choosing {
             && size > UNCOUNTED_BYTES
             && !shared.uploads.has_room(size, &shared.config.limits);
 
-        // No rule could guard an upload of this length. So it passes without room, instead of getting 503.
+        // No rule could guard an upload of this length. So it passes without room, instead of
+        // getting 503.
         let passes_unread = is_unwatched || (is_out_of_room && self.is_too_long());
         if size > self.request.bytes_max || passes_unread {
             return Some(Arrived::TooMuch);
@@ -160,8 +162,8 @@ impl Stream {
         if must_wait { Turn::Pause } else { Turn::Continue }
     }
 
-    /// Chooses the request's rule once enough of its body has arrived. Envoy shows `size` bytes: the whole body so
-    /// far if it buffers, and otherwise the next piece. Trailers have no `size`.
+    /// Chooses the request's rule once enough of its body has arrived. Envoy shows `size` bytes:
+    /// the whole body so far if it buffers, and otherwise the next piece. Trailers have no `size`.
     pub(super) fn choose_rule(&mut self, size: Option<usize>, is_whole: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
         let StreamState::Choosing(mut choosing) = state else { return Turn::Pause };
@@ -248,7 +250,8 @@ impl Stream {
         admission: Admission,
         is_whole: bool,
     ) -> Turn {
-        // Drop the provisional rule from the statistics: with its body, the request may match another rule, or none.
+        // Drop the provisional rule from the statistics: with its body, the request may match
+        // another rule, or none.
         shared.results.cancel(self.id);
 
         let progress = match choosing.body {
@@ -348,7 +351,8 @@ impl Stream {
     }
 }
 
-/// A short body is read after each piece, and a longer one whenever it has doubled. So the work grows like the body.
+/// A short body is read after each piece, and a longer one whenever it has doubled. So the work
+/// grows like the body.
 fn next_read_size(size: usize) -> usize {
     match size {
         ..2048 => size.saturating_add(1),
@@ -365,7 +369,8 @@ pub(in crate::filter) fn would_pass(
     length: Option<u64>,
     bytes: &[u8],
 ) -> bool {
-    // A service that has all of `Content-Length` acts at once, but Envoy shows the end in a later callback.
+    // A service that has all of `Content-Length` acts at once, but Envoy shows the end in a later
+    // callback.
     let is_whole = length == Some(bytes.len() as u64);
     let arrived = if is_whole { Arrived::Whole } else { Arrived::TooMuch };
     let body = BodySoFar { arrived, bytes };

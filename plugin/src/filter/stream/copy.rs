@@ -1,6 +1,7 @@
 //! A response that is streamed to its client. It has an outcome only when it has ended.
 //!
-//! The filter keeps a copy, and stores that if it fits the rule's limit. Of a larger response, it stores the status.
+//! The filter keeps a copy, and stores that if it fits the rule's limit. Of a larger response, it
+//! stores the status.
 
 use latchkey_core::http::classify::Origin;
 use latchkey_core::http::hint::Hint;
@@ -83,7 +84,8 @@ impl Stream {
         Turn::Pause
     }
 
-    /// Appends the next `size` bytes to `body`. `None` if a limit is exceeded, or Envoy returns fewer bytes.
+    /// Appends the next `size` bytes to `body`. `None` if a limit is exceeded, or Envoy returns
+    /// fewer bytes.
     fn append_chunk(&self, mut body: BodyCopy, size: usize, sent: Sent) -> Option<BodyCopy> {
         if body.bytes.len().saturating_add(size) > sent.response_body_max_bytes {
             return None;

@@ -32,8 +32,9 @@ impl Stream {
         }
     }
 
-    /// The rule and client under which the statistics count the request. This copies the headers from Envoy
-    /// again, so guarded requests avoid it and reuse the client's name that is already known.
+    /// The rule and client under which the statistics count the request. This copies the headers
+    /// from Envoy again, so guarded requests avoid it and reuse the client's name that is already
+    /// known.
     pub(super) fn attribution(&self, shared: &Shared) -> Attribution {
         self.attribution_from(shared, &Headers(self.host.map(Map::RequestHeaders)))
     }
@@ -46,8 +47,8 @@ impl Stream {
         Attribution { rule: self.rule, client: client.unwrap_or_default() }
     }
 
-    /// Lets a request pass that its rule does not guard. Envoy's retries are still disabled for it, unless the rule
-    /// allows them or only observes.
+    /// Lets a request pass that its rule does not guard. Envoy's retries are still disabled for it,
+    /// unless the rule allows them or only observes.
     pub(super) fn pass_unguarded(
         &mut self,
         shared: &Shared,
@@ -89,10 +90,12 @@ impl Stream {
         Turn::Continue
     }
 
-    /// The statistics label for a guarded request whose stream has ended before the filter answered it.
+    /// The statistics label for a guarded request whose stream has ended before the filter answered
+    /// it.
     pub(super) fn unanswered_result(&self) -> &'static str {
         let details = self.response_code_details();
-        // Count an internal redirect as executed: the request has reached the service. Its next hop is not counted.
+        // Count an internal redirect as executed: the request has reached the service. Its next hop
+        // is not counted.
         if details == INTERNAL_REDIRECT {
             EXECUTED
         } else if is_ended_by_client(&details) {

@@ -26,7 +26,8 @@ impl Stream {
 
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));
         if let StreamState::Observed(observed) = state {
-            // After an internal redirect, the new stream reports the request, so do not report it twice.
+            // After an internal redirect, the new stream reports the request, so do not report it
+            // twice.
             if self.response_code_details() != INTERNAL_REDIRECT {
                 self.report_observed(&shared, *observed);
             }
@@ -99,8 +100,9 @@ impl Stream {
     /// is unknown, unless the service is known to have finished the response.
     fn ended_while_streaming(&self, sent: Sent, mut response: Response) -> Input {
         let details = self.response_code_details();
-        // If the client hung up, the response's status still decides the outcome, provided that the service sent
-        // `Content-Length`: that shows that it had already produced the whole response.
+        // If the client hung up, the response's status still decides the outcome, provided that the
+        // service sent `Content-Length`: that shows that it had already produced the whole
+        // response.
         let has_only_client_left =
             response.content_length().is_some() && is_ended_by_client(&details);
         // The response may have ended unseen: when a paused body continues, trailers that Envoy

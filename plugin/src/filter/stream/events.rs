@@ -1,5 +1,5 @@
-//! Reports webhook events that could be lost unnoticed: those that the gateway rejects permanently, and those that get
-//! the replay of a delivery with a different body.
+//! Reports webhook events that could be lost unnoticed: those that the gateway rejects permanently,
+//! and those that get the replay of a delivery with a different body.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::problem::Kind;
@@ -16,7 +16,8 @@ use crate::request::{self, Headers};
 /// The most bytes of a webhook event's id that are reported to operators.
 const ID_BYTES_MAX: usize = 255;
 
-/// A report about a webhook event, prepared in advance: the request's headers are gone when the report is needed.
+/// A report about a webhook event, prepared in advance: the request's headers are gone when the
+/// report is needed.
 pub(super) struct Event {
     rule: usize,
     report: Observation,
@@ -37,7 +38,8 @@ impl Stream {
         }
     }
 
-    /// Looks for the id of a rejected webhook event in the `size` bytes that have arrived of its body.
+    /// Looks for the id of a rejected webhook event in the `size` bytes that have arrived of its
+    /// body.
     pub(super) fn find_event_id_in_body(&mut self, rule: &Rule, size: usize) {
         if self.event.is_none() || !rule.key.reads_body() || size == 0 {
             return;

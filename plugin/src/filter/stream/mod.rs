@@ -1,10 +1,10 @@
 //! The state of one HTTP stream. Envoy calls it in `request.rs`, then in `response.rs`, and last in
 //! `end.rs`.
 //!
-//! A stream is in exactly one [`StreamState`]. It answers at most once and never resumes itself: Envoy
-//! would send a request twice or crash if a callback did both. A guarded stream pauses in every
-//! callback until the root context has decided, since one Continue would send the request upstream.
-//! The stream finds the decision in [`Shared`] at its next callback.
+//! A stream is in exactly one [`StreamState`]. It answers at most once and never resumes itself:
+//! Envoy would send a request twice or crash if a callback did both. A guarded stream pauses in
+//! every callback until the root context has decided, since one Continue would send the request
+//! upstream. The stream finds the decision in [`Shared`] at its next callback.
 
 mod attributes;
 mod choosing;
@@ -52,11 +52,13 @@ enum StreamState {
     Submitted,
     /// The filter buffers the response.
     Responding { sent: Sent, response: Response },
-    /// The response goes to the client as it comes. The filter keeps a copy while that is small enough.
+    /// The response goes to the client as it comes. The filter keeps a copy while that is small
+    /// enough.
     Streaming { sent: Sent, response: Response, body: Option<BodyCopy> },
     /// The filter pauses the response until the root context resumes or replaces it.
     ResponsePaused,
-    /// The client has a response. Holds its status if this stream, and not the root context, sent the response.
+    /// The client has a response. Holds its status if this stream, and not the root context, sent
+    /// the response.
     Answered(Option<u16>),
 }
 
@@ -76,9 +78,11 @@ pub struct Stream {
     /// `None` if the root context has no valid configuration.
     shared: Option<Rc<Shared>>,
     state: StreamState,
-    /// The bytes of the incomplete request body that are charged to the memory limit in [`Shared::arriving`].
+    /// The bytes of the incomplete request body that are charged to the memory limit in
+    /// [`Shared::arriving`].
     charged_bytes: Option<usize>,
-    /// Set during the callback that chooses an upload's rule: its body so far, of which Envoy shows only the last piece.
+    /// Set during the callback that chooses an upload's rule: its body so far, of which Envoy shows
+    /// only the last piece.
     held_body: Option<Vec<u8>>,
     /// Whether the request has an `Origin` header, so that its response needs CORS headers.
     has_origin: bool,

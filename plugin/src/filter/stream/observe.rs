@@ -1,7 +1,8 @@
 //! Requests that pass unchanged under a rule that only observes.
 //!
-//! The filter copies the body while it passes, and reports the request after its response. It never delays a request.
-//! If the queue is full or the server is unreachable, the report is dropped and counted.
+//! The filter copies the body while it passes, and reports the request after its response. It never
+//! delays a request. If the queue is full or the server is unreachable, the report is dropped and
+//! counted.
 
 use latchkey_core::config::{Execute, Rule, UnkeyedRetries};
 use latchkey_core::fingerprint::Secret;
@@ -34,7 +35,8 @@ use crate::responses::{ResponseFacts, retry_after_us};
 pub(super) struct Observed {
     rule: usize,
     request: ObservedRequest,
-    /// When the request went upstream, as wall-clock time, so that requests of all workers and gateways can be ordered.
+    /// When the request went upstream, as wall-clock time, so that requests of all workers and
+    /// gateways can be ordered.
     began_us: u64,
     /// When the response began. Its client can send the next request before this stream has ended.
     responded_us: Option<u64>,
@@ -131,7 +133,8 @@ impl Stream {
         Turn::Continue
     }
 
-    /// Reports that `rule`, which is in observe mode, would have rejected the request. Needs the request's headers.
+    /// Reports that `rule`, which is in observe mode, would have rejected the request. Needs the
+    /// request's headers.
     pub(super) fn report_refused(&self, shared: &Shared, rule: &Rule, problem: &Problem) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         let attributes = HostAttributes(self.host.as_ref());
@@ -141,7 +144,8 @@ impl Stream {
         shared.observations.push_observed(&shared.metrics, now_us, observation);
     }
 
-    /// Classifies the response of a finished request in observe mode, and queues a report for the server.
+    /// Classifies the response of a finished request in observe mode, and queues a report for the
+    /// server.
     pub(super) fn report_observed(&self, shared: &Shared, observed: Observed) {
         let Observed {
             rule, request, began_us, responded_us, needs_body, mut headers, body, ..
@@ -149,7 +153,8 @@ impl Stream {
         let Some(rule) = shared.config.rules.get(rule) else { return };
 
         headers.extend(self.origin_headers());
-        // Envoy shows a rewritten host only now, which would be too late for an attached rule that enforces.
+        // Envoy shows a rewritten host only now, which would be too late for an attached rule that
+        // enforces.
         if rule.statuses.needs_hosts()
             && rule.execute != Execute::Attached
             && let Some(host) = self.host.property(&["request", "host"])
@@ -163,7 +168,8 @@ impl Stream {
         let described =
             rule.statuses.describe_at(own_hosts, status.unwrap_or(0), &headers, raw_body);
 
-        // Decompress the body, because in enforce mode the gateway would have asked for an uncompressed response.
+        // Decompress the body, because in enforce mode the gateway would have asked for an
+        // uncompressed response.
         let encoding = take_content_encoding(&mut headers);
         let body = body.and_then(|body| challenge::decoded(&body.bytes, &encoding));
         let has_body = body.is_some();
@@ -295,7 +301,8 @@ impl Exchange<'_> {
         observation.resent = observe::is_resent(&self.response);
     }
 
-    /// The outcome that the gateway would have reported in enforce mode. Only the response's status is stored.
+    /// The outcome that the gateway would have reported in enforce mode. Only the response's status
+    /// is stored.
     fn result(
         &self,
         claim: &Claim,

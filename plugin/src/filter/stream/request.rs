@@ -1,4 +1,5 @@
-//! Envoy's callbacks for a request: admits it, buffers its body, and submits it to the root context.
+//! Envoy's callbacks for a request: admits it, buffers its body, and submits it to the root
+//! context.
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
 use latchkey_core::http::retry_after::Backoff;
@@ -111,7 +112,8 @@ impl Stream {
         shared.mailbox.put(host, Input::Adopted { execution: sent.execution, stream: self.id });
         self.state = StreamState::Submitted;
 
-        // Disable retries again: the router removed its `x-envoy-` headers when it sent the first hop.
+        // Disable retries again: the router removed its `x-envoy-` headers when it sent the first
+        // hop.
         disable_retries(host);
         let (name, value) = NO_PER_TRY_TIMEOUT;
         host.set_header(Map::RequestHeaders, name, value.as_bytes());
@@ -199,7 +201,8 @@ impl Stream {
         let cluster = match &rule.execute {
             Execute::Detached { to: ExecuteTo::Direct, .. } => {
                 let Some(cluster) = route_cluster(self.host.as_ref()) else {
-                    // Let the request pass: its route is a redirect or a direct response, so it reaches no upstream.
+                    // Let the request pass: its route is a redirect or a direct response, so it
+                    // reaches no upstream.
                     return self.pass();
                 };
                 Some(cluster)
@@ -286,7 +289,8 @@ impl Stream {
         if !shared.reserve_memory(plan.client(), size) {
             return self.reject_overloaded(&shared, rule);
         }
-        // Reject the request unless its whole body can be copied: a truncated body would be a different request.
+        // Reject the request unless its whole body can be copied: a truncated body would be a
+        // different request.
         let Some(body) = self.read_request_body(size) else {
             return self.reject_overloaded(&shared, rule);
         };

@@ -83,8 +83,9 @@ impl Stream {
         Turn::Continue
     }
 
-    /// Removes the headers that the route has added to a replay a second time. Needed only if Envoy's router sends
-    /// the requests (attached mode), because only then does the stored response include the route's headers.
+    /// Removes the headers that the route has added to a replay a second time. Needed only if
+    /// Envoy's router sends the requests (attached mode), because only then does the stored
+    /// response include the route's headers.
     fn fix_replay_headers(&self, shared: &Shared) {
         if let Some(original) = shared.take_replay_headers(self.id)
             && self.is_attached
@@ -111,7 +112,8 @@ impl Stream {
     fn start_response(&mut self, mut sent: Sent, end_of_stream: bool) -> Turn {
         let response = self.read_response_headers();
         if response.status.is_some_and(|status| rpc::depends_on_body(status, &response.headers)) {
-            // Buffer enough to read an RPC failure's status from the body, even if the rule stores no bodies.
+            // Buffer enough to read an RPC failure's status from the body, even if the rule stores
+            // no bodies.
             sent.response_body_max_bytes = sent.response_body_max_bytes.max(LAST_FRAME_MAX_BYTES);
         }
 

@@ -5,8 +5,9 @@ use crate::driver::stamps::Inspection;
 use crate::driver::transaction::Transaction;
 
 impl Driver {
-    /// Checks the store for lost data, if a claim must not run after a loss. A store can be emptied at any
-    /// time, so the last regular inspection is not enough. If the store may have moved, all claims wait for this check.
+    /// Checks the store for lost data, if a claim must not run after a loss. A store can be emptied
+    /// at any time, so the last regular inspection is not enough. If the store may have moved, all
+    /// claims wait for this check.
     pub(super) async fn check_for_data_loss(&self, transactions: &mut [Transaction<'_>]) {
         let may_have_moved = self.stamps.may_have_moved(self.clocks.local.now());
         let mut parts = Vec::new();
@@ -19,8 +20,8 @@ impl Driver {
             return;
         }
 
-        // Always check partition 0 of the store: the write times that gateways remember come from it. The keys
-        // are sorted, so their partitions are too.
+        // Always check partition 0 of the store: the write times that gateways remember come from
+        // it. The keys are sorted, so their partitions are too.
         parts.insert(0, 0);
         parts.dedup();
         let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
@@ -48,7 +49,8 @@ impl<'o> Transaction<'o> {
         self.claims().any(|claim| claim.heeds_loss || may_have_moved)
     }
 
-    /// The key's namespace, if the rule of one of its claims suspends requests after the store has lost data.
+    /// The key's namespace, if the rule of one of its claims suspends requests after the store has
+    /// lost data.
     fn namespace_that_heeds_losses(&self) -> Option<&'o str> {
         self.claims().find(|claim| claim.heeds_loss).map(|claim| claim.subject.namespace.as_str())
     }

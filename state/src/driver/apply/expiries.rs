@@ -1,11 +1,13 @@
-//! Saves a note for the audit log before a new request replaces a key that expired while its outcome was still unknown.
+//! Saves a note for the audit log before a new request replaces a key that expired while its
+//! outcome was still unknown.
 
 use crate::driver::transaction::Transaction;
 use crate::{Driver, Write};
 
 impl Driver {
-    /// A record that has expired with an unknown outcome must not be replaced before its expiry is saved for the
-    /// audit log. If that write fails, the operations on these keys fail. The batch's other keys go on.
+    /// A record that has expired with an unknown outcome must not be replaced before its expiry is
+    /// saved for the audit log. If that write fails, the operations on these keys fail. The batch's
+    /// other keys go on.
     pub(super) async fn note_expired_keys(
         &self,
         active: &mut Vec<&mut Transaction<'_>>,

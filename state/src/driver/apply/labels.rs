@@ -1,5 +1,5 @@
-//! Keeps each label's history up to date during a batch. A label is the user's own name for an operation, and its
-//! history lists the keys that have had it.
+//! Keeps each label's history up to date during a batch. A label is the user's own name for an
+//! operation, and its history lists the keys that have had it.
 
 use futures_util::future::join_all;
 use latchkey_core::label::history_name;
@@ -10,7 +10,8 @@ use crate::labels::SeenHistories;
 use crate::{Driver, Name};
 
 impl Driver {
-    /// A second key for an order needs the history of its label, and a claim does not show whether its key is the first.
+    /// A second key for an order needs the history of its label, and a claim does not show whether
+    /// its key is the first.
     pub(super) async fn prefetch_labels(&self, histories: Vec<Name>, seen: &SeenHistories) {
         if !histories.is_empty() {
             Box::pin(self.bookkeeping.labels.read_ahead(histories, seen)).await;
@@ -30,9 +31,9 @@ impl Driver {
         join_all(reads).await;
     }
 
-    /// Updates the history of each label. A claim is granted only after that history has its key. An
-    /// operator's change waits for the history too, because it can extend the key's retention. Other updates are
-    /// written in the background.
+    /// Updates the history of each label. A claim is granted only after that history has its key.
+    /// An operator's change waits for the history too, because it can extend the key's retention.
+    /// Other updates are written in the background.
     pub(super) async fn write_labels(
         &self,
         transactions: &mut [Transaction<'_>],
@@ -60,7 +61,8 @@ impl Driver {
                 // Fail the claim. The gateway repeats it, as after any lost reply.
                 transaction.fail(error);
             } else {
-                // Retry in the background: the operator's change is made, so it must not look as if it had failed.
+                // Retry in the background: the operator's change is made, so it must not look as if
+                // it had failed.
                 self.bookkeeping.note_label_later(note);
             }
         }

@@ -1,4 +1,5 @@
-//! Applies a batch of operations on keys, such as claims and results, to the store. Every payment comes through here.
+//! Applies a batch of operations on keys, such as claims and results, to the store. Every payment
+//! comes through here.
 
 mod data_loss;
 mod expiries;
@@ -27,7 +28,8 @@ pub struct Applied {
     pub now: StoreTime,
     /// One result for each operation, in their order.
     pub results: Vec<Result<Reply, StoreError>>,
-    /// For each rejected or replayed operation: where its key stands, such as running, succeeded or declined.
+    /// For each rejected or replayed operation: where its key stands, such as running, succeeded or
+    /// declined.
     pub standings: Vec<Option<KeyStanding>>,
     /// The incidents that this batch caused or revealed.
     pub incidents: Vec<Incident>,
@@ -37,12 +39,14 @@ impl Driver {
     /// Applies `operations` and answers in their order. Each operation stands alone: some may fail.
     /// Operations on one key are applied in the order given.
     ///
-    /// For example, a batch claims the key `order-1`, completes `order-2`, and claims `order-1` for a second
-    /// request. That makes two writes, one for each key, and both go to the store in one request. The record
-    /// of `order-1` is written once: its first claim is granted, and its second one finds the key running.
+    /// For example, a batch claims the key `order-1`, completes `order-2`, and claims `order-1` for
+    /// a second request. That makes two writes, one for each key, and both go to the store in one
+    /// request. The record of `order-1` is written once: its first claim is granted, and its second
+    /// one finds the key running.
     ///
-    /// Most batches reach the store only to swap records. That takes one round trip, if this server has
-    /// guessed each record: a claimed key is new, and a completed key is as this server has granted it.
+    /// Most batches reach the store only to swap records. That takes one round trip, if this server
+    /// has guessed each record: a claimed key is new, and a completed key is as this server has
+    /// granted it.
     ///
     /// # Errors
     /// If the store has answered for none of the operations.
@@ -72,13 +76,14 @@ impl Driver {
         let mut results = vec![Err(busy()); operations.len()];
         let mut standings = vec![None; results.len()];
 
-        // 1. A key can have storage names from earlier configurations. If its record belongs under one of them,
-        //    the gateway is told to claim that name instead, and the claim takes no further step. A key that
-        //    is used for an order gets a pointer to the order's record.
+        // 1. A key can have storage names from earlier configurations. If its record belongs under
+        //    one of them, the gateway is told to claim that name instead, and the claim takes no
+        //    further step. A key that is used for an order gets a pointer to the order's record.
         let mut locations = self.find_locations(&operations).await;
         let mut operations = redirect_claims(operations, &locations, &mut results, &mut standings);
 
-        // 2. Group the operations by key, for one write each. The sort is stable, so they stay in their order.
+        // 2. Group the operations by key, for one write each. The sort is stable, so they stay in
+        //    their order.
         operations.sort_by_key(BatchOperation::identity);
         let mut transactions = Vec::with_capacity(operations.len());
         for operations_on_key in
@@ -94,8 +99,8 @@ impl Driver {
         // 3. Check the store for data loss, if a claim's rule suspends requests after such a loss.
         self.check_for_data_loss(&mut transactions).await;
 
-        // 4. `core` decides, and the store writes the records. The same request can create the history
-        //    of a new label.
+        // 4. `core` decides, and the store writes the records. The same request can create the
+        //    history of a new label.
         self.swap_until_finished(&mut transactions, seen).await;
 
         // 5. Add the key to its label's history before the gateway hears that its claim is granted.
@@ -122,8 +127,8 @@ impl Driver {
         }
     }
 
-    /// Each round is one request to the store, for all keys that are not finished. A key needs another
-    /// round if the store has a different record than expected.
+    /// Each round is one request to the store, for all keys that are not finished. A key needs
+    /// another round if the store has a different record than expected.
     async fn swap_until_finished(
         &self,
         transactions: &mut [Transaction<'_>],
@@ -155,7 +160,8 @@ impl Driver {
         }
     }
 
-    /// Sends one write for each key in `active`, and hands the store's answer to that key's `Transaction`.
+    /// Sends one write for each key in `active`, and hands the store's answer to that key's
+    /// `Transaction`.
     async fn swap_once(&self, mut active: Vec<&mut Transaction<'_>>, writes: Vec<Write>) {
         let mut histories = Vec::new();
         for (index, transaction) in active.iter().enumerate() {

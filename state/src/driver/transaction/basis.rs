@@ -16,7 +16,8 @@ pub(super) enum Basis {
     Unknown,
     /// A guess about the key's stored value, which the next compare-and-swap checks.
     Assumed(Content),
-    /// The key's value as the store returned it during the current batch, and the time of that answer.
+    /// The key's value as the store returned it during the current batch, and the time of that
+    /// answer.
     Confirmed(Content, Moment),
 }
 
@@ -40,8 +41,9 @@ impl Basis {
         let Event::Filter { event, .. } = event else { return Self::Unknown };
         let execution = match event {
             FilterEvent::Claim(claim) => {
-                // Most claims are for new keys. But a claim without a budget may be a retry that has just been granted
-                // a retry token. This server cached the record of such a retry a moment ago.
+                // Most claims are for new keys. But a claim without a budget may be a retry that
+                // has just been granted a retry token. This server cached the record of such a
+                // retry a moment ago.
                 let may_have_retry_token = claim.budget == Budget::default();
                 let retried = if may_have_retry_token { owned.take_retryable(&name) } else { None };
                 return Self::Assumed(retried.map_or(Content::Nothing, Content::Record));

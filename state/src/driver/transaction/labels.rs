@@ -1,5 +1,5 @@
-//! What one key's transaction (its compare-and-swap loop) reads and writes about the keys that share its label, such as
-//! an order number. A label is the user's own name for the operation.
+//! What one key's transaction (its compare-and-swap loop) reads and writes about the keys that
+//! share its label, such as an order number. A label is the user's own name for the operation.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::recheck::{self, LabelPeer};
@@ -15,7 +15,8 @@ use crate::{Addition, StoreError};
 
 /// What is known about the other keys of this key's label.
 pub(super) enum OtherKeys {
-    /// The label's other keys are only needed to rerun a key that was blocked after an unknown outcome.
+    /// The label's other keys are only needed to rerun a key that was blocked after an unknown
+    /// outcome.
     NotNeeded,
     Needed(Box<Subject>),
     /// The label's other keys, or `None` if they are unreadable.
@@ -27,7 +28,8 @@ impl OtherKeys {
         matches!(self, Self::NotNeeded) && record.is_some_and(Record::looks_at_other_keys)
     }
 
-    /// Asks for the other keys, and returns true, if `replies` would run a released key without a look at them.
+    /// Asks for the other keys, and returns true, if `replies` would run a released key without a
+    /// look at them.
     pub(super) fn demand_for(&mut self, record: Option<&Record>, replies: &[Reply]) -> bool {
         if self.may_be_needed_for(record)
             && decision::begins_attempt(replies)
@@ -66,8 +68,9 @@ impl Transaction<'_> {
         matches!(self.other_keys, OtherKeys::Needed(_)) && !self.is_finished()
     }
 
-    /// A new list of the keys used for this key's label, to be stored together with the write at `write_index`.
-    /// `None` unless that write grants a claim of a new key: the label of an older key already has such a list.
+    /// A new list of the keys used for this key's label, to be stored together with the write at
+    /// `write_index`. `None` unless that write grants a claim of a new key: the label of an older
+    /// key already has such a list.
     pub(in crate::driver) fn new_history(&self, write_index: usize) -> Option<Addition> {
         let note = self.updates.label.as_ref()?;
         let sent = self.sent.as_ref()?;
@@ -77,14 +80,14 @@ impl Transaction<'_> {
         note.to_addition(write_index)
     }
 
-    /// Drops the update for the label's [list of keys](Self::new_history), because the store has just created
-    /// that list with this key in it.
+    /// Drops the update for the label's [list of keys](Self::new_history), because the store has
+    /// just created that list with this key in it.
     pub(in crate::driver) fn drop_label_note(&mut self) {
         self.updates.label = None;
     }
 
-    /// The update for the list of keys used for this key's label. `None` unless the store has written or
-    /// confirmed the record.
+    /// The update for the list of keys used for this key's label. `None` unless the store has
+    /// written or confirmed the record.
     pub(in crate::driver) fn take_label_note(&mut self) -> Option<LabelNote> {
         match self.status {
             Status::Succeeded => self.updates.label.take(),

@@ -1,10 +1,11 @@
-//! The compare-and-swap loop for one key of a batch: guess its record, decide, swap, and retry after a wrong guess.
+//! The compare-and-swap loop for one key of a batch: guess its record, decide, swap, and retry
+//! after a wrong guess.
 //!
-//! * The key `order-1` is new. The loop guesses that there is no record, and sends a running record. The
-//!   store has none, so it writes. The claim is granted after one round.
-//! * The key `order-2` is completed. The loop guesses and sends the same. The store writes nothing, and returns
-//!   the record that it has. The loop decides again with that record, and now the reply is a replay.
-//!   A replay changes nothing, so the loop needs no second round.
+//! * The key `order-1` is new. The loop guesses that there is no record, and sends a running
+//!   record. The store has none, so it writes. The claim is granted after one round.
+//! * The key `order-2` is completed. The loop guesses and sends the same. The store writes nothing,
+//!   and returns the record that it has. The loop decides again with that record, and now the reply
+//!   is a replay. A replay changes nothing, so the loop needs no second round.
 
 mod basis;
 mod labels;
@@ -47,8 +48,8 @@ pub(super) struct Transaction<'o> {
     sent: Option<SentChange>,
     /// The store's clock in its last answer.
     store_time: Option<StoreTime>,
-    /// The replies from the state machine's latest run on this key. Like the next three fields, they are valid only
-    /// if the compare-and-swap succeeds.
+    /// The replies from the state machine's latest run on this key. Like the next three fields,
+    /// they are valid only if the compare-and-swap succeeds.
     replies: Vec<Reply>,
     standings: Vec<Option<KeyStanding>>,
     incidents: Vec<Incident>,
@@ -58,7 +59,8 @@ pub(super) struct Transaction<'o> {
 
 enum Status {
     Unfinished,
-    /// The compare-and-swap has written or confirmed the key's record, so the replies computed from it are valid.
+    /// The compare-and-swap has written or confirmed the key's record, so the replies computed from
+    /// it are valid.
     Succeeded,
     /// All operations on the key get this error instead of a reply.
     Failed(StoreError),
@@ -74,7 +76,8 @@ struct SentChange {
     running_record: Option<Record>,
     /// The claim or the outcome that this write stores, remembered to detect data loss.
     tracked: Option<TrackedWrite>,
-    /// What the audit log needs about the replaced record, if that record has expired with an unknown outcome.
+    /// What the audit log needs about the replaced record, if that record has expired with an
+    /// unknown outcome.
     replaced_expiry: Option<Expiry>,
 }
 
@@ -99,15 +102,17 @@ impl<'o> Transaction<'o> {
         }
     }
 
-    /// Starts the compare-and-swap loop from the value that this batch has already read, instead of guessing it.
+    /// Starts the compare-and-swap loop from the value that this batch has already read, instead of
+    /// guessing it.
     pub(super) fn start_from(&mut self, value: ReadValue) {
         let ReadValue { version, stored, moment } = value;
         self.basis = Basis::Confirmed(Content::of_stored(version, stored), moment);
         self.store_time = Some(moment.now);
     }
 
-    /// Applies the operations to the key's expected record, and returns the next request to the store. `None` if
-    /// the work on this key is finished, or [its label's other keys](Self::needs_other_keys) must be read first.
+    /// Applies the operations to the key's expected record, and returns the next request to the
+    /// store. `None` if the work on this key is finished, or [its label's other
+    /// keys](Self::needs_other_keys) must be read first.
     pub(super) fn next_write(&mut self, driver: &Driver) -> Option<Write> {
         if self.is_finished() {
             return None;
@@ -124,8 +129,8 @@ impl<'o> Transaction<'o> {
 
         let expiry = content.record().and_then(|record| Expiry::of(self.name, record, moment));
         if expiry.is_some() && certainty == Certainty::Assumed {
-            // The cached record may be stale. Read it first, so that a key that has an outcome by now is not
-            // reported as expired without one.
+            // The cached record may be stale. Read it first, so that a key that has an outcome by
+            // now is not reported as expired without one.
             return Some(ask_for_record);
         }
 
@@ -163,7 +168,8 @@ impl<'o> Transaction<'o> {
                 if self.needs_retry_token()
                     && let Content::Record(unchanged) = Content::of_record(expected, record)
                 {
-                    // Cache the record: the claim is sent again as soon as the budget grants a retry token.
+                    // Cache the record: the claim is sent again as soon as the budget grants a
+                    // retry token.
                     driver.owned.put(self.name, unchanged);
                 }
                 self.status = Status::Succeeded;
@@ -224,7 +230,8 @@ impl<'o> Transaction<'o> {
         Change::Put(Value { version, bytes: encode_record(record) }, kept)
     }
 
-    /// The write's deadline: the earliest deadline of its operations, at most [`WRITE_LIVES_US`] after the decision.
+    /// The write's deadline: the earliest deadline of its operations, at most [`WRITE_LIVES_US`]
+    /// after the decision.
     fn void_after(&self, decided_at: Moment) -> StoreTime {
         let mut earliest = decided_at.now.plus(WRITE_LIVES_US);
         for operation in self.operations {
@@ -250,8 +257,8 @@ impl<'o> Transaction<'o> {
         match (result, self.sent.take()) {
             (Swapped::Done, Some(sent)) => self.finish_write(sent, moment, driver),
             (Swapped::Done, None) => {
-                // The store has confirmed the guessed value. If there was no guess, it has confirmed that the key
-                // is absent.
+                // The store has confirmed the guessed value. If there was no guess, it has
+                // confirmed that the key is absent.
                 let content = match self.basis.take() {
                     Basis::Assumed(content) => content,
                     Basis::Unknown | Basis::Confirmed(..) => Content::Nothing,
@@ -262,7 +269,8 @@ impl<'o> Transaction<'o> {
                 Ok(content) => self.basis = Basis::Confirmed(content, moment),
                 Err(error) => self.fail(error),
             },
-            // The write missed its deadline. Decide again: the store's time now shows which operations came too late.
+            // The write missed its deadline. Decide again: the store's time now shows which
+            // operations came too late.
             (Swapped::Void, _) => self.basis = Basis::Unknown,
         }
     }
@@ -283,8 +291,8 @@ impl<'o> Transaction<'o> {
         }
     }
 
-    /// Puts each result at its operation's index. If the compare-and-swap succeeded, also reports incidents and
-    /// updates the search index.
+    /// Puts each result at its operation's index. If the compare-and-swap succeeded, also reports
+    /// incidents and updates the search index.
     pub(super) fn deliver_results(
         self,
         results: &mut [Result<Reply, StoreError>],
@@ -331,12 +339,14 @@ impl<'o> Transaction<'o> {
         self.store_time
     }
 
-    /// What the audit log needs about an expired record. It must be stored before that record is replaced.
+    /// What the audit log needs about an expired record. It must be stored before that record is
+    /// replaced.
     pub(super) fn replaced_expiry(&self) -> Option<&Expiry> {
         self.sent.as_ref()?.replaced_expiry.as_ref()
     }
 
-    /// The attempts that may have run twice. Empty unless the store has written or confirmed the record.
+    /// The attempts that may have run twice. Empty unless the store has written or confirmed the
+    /// record.
     pub(super) fn take_duplicates(&mut self) -> Vec<Duplicate> {
         match self.status {
             Status::Succeeded => std::mem::take(&mut self.updates.duplicates),

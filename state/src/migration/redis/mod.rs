@@ -1,4 +1,5 @@
-//! Migrates the first release's data in Redis. That release used other Redis keys, which stay as a backup.
+//! Migrates the first release's data in Redis. That release used other Redis keys, which stay as a
+//! backup.
 
 mod record;
 
@@ -19,8 +20,8 @@ use crate::{Collection, Entry, Name, Store as _, StoreError, Value, migration};
 /// How many keys, or entries of the audit log, are read at once.
 const PAGE_SIZE: usize = 256;
 
-/// A script that tells whether to migrate: a first-release server has written its `clock` key since the last migration,
-/// or a migration was interrupted.
+/// A script that tells whether to migrate: a first-release server has written its `clock` key since
+/// the last migration, or a migration was interrupted.
 const IS_NEEDED: &str = "
     for _, clock in ipairs(KEYS) do
         local found = redis.pcall('GET', clock)
@@ -29,8 +30,9 @@ const IS_NEEDED: &str = "
     end
     return 0";
 
-/// Locks out first-release servers by turning each `clock` key into a hash. Their scripts begin with `SET clock … GET`,
-/// which then fails. So they change nothing from now on, and their gateways return 503.
+/// Locks out first-release servers by turning each `clock` key into a hash. Their scripts begin
+/// with `SET clock … GET`, which then fails. So they change nothing from now on, and their gateways
+/// return 503.
 const FENCE: &str = "for _, clock in ipairs(KEYS) do redis.call('DEL', clock) \
                      redis.call('HINCRBY', clock, ARGV[1], 1) end";
 
@@ -49,7 +51,8 @@ fn in_each_shard(what: &str) -> Vec<String> {
 }
 
 impl RedisStore {
-    /// Whether Redis has data of the first release to migrate. Never in a cluster, which that release did not support.
+    /// Whether Redis has data of the first release to migrate. Never in a cluster, which that
+    /// release did not support.
     pub(crate) async fn has_first_format(&self) -> Result<bool, StoreError> {
         Ok(self.parts() == 1 && self.script(IS_NEEDED, &in_each_shard("clock"), "").await?)
     }
@@ -62,7 +65,8 @@ impl RedisStore {
     pub(crate) async fn migrate(&self, secrets: &[String]) -> Result<(), StoreError> {
         tracing::info!("migrating the store from the first format");
 
-        // Dry run before locking out the old servers, so that they keep serving if something cannot be migrated.
+        // Dry run before locking out the old servers, so that they keep serving if something cannot
+        // be migrated.
         self.convert(secrets, Pass::DryRun).await?;
 
         self.script::<()>(FENCE, &in_each_shard("clock"), "migrating").await?;
@@ -152,7 +156,8 @@ impl RedisStore {
         let entries =
             tokens.iter().map(|(id, text)| migration::token(id, text)).collect::<Result<_, _>>()?;
 
-        // Do not revive operators' old access tokens in a store that is already used with the current format.
+        // Do not revive operators' old access tokens in a store that is already used with the
+        // current format.
         if pass == Pass::Write && self.is_in_use().await? {
             return Ok(());
         }
@@ -165,7 +170,8 @@ impl RedisStore {
         keys: Vec<Vec<u8>>,
         migration: &mut Migration<'_>,
     ) -> Result<Vec<Entry>, StoreError> {
-        // Skip Redis keys of the current format. They can have any bytes, and so match the scan's pattern.
+        // Skip Redis keys of the current format. They can have any bytes, and so match the scan's
+        // pattern.
         let is_old = |key: &String| matches!(key.split(':').nth(2), Some("r" | "60"));
         let mut keys: Vec<_> =
             keys.into_iter().flat_map(String::from_utf8).filter(is_old).collect();
@@ -215,7 +221,8 @@ fn replaces_present(migrated: &Entry, present: &Value) -> bool {
     replaces(&migrated, &present)
 }
 
-/// Parses one counter. Its field name has the statistic, the length of the rule's name, and then rule and client.
+/// Parses one counter. Its field name has the statistic, the length of the rule's name, and then
+/// rule and client.
 fn parse_row(key: &str, field: &str, count: &[u8]) -> Option<Row> {
     let [what, length, names] = field.splitn(3, ' ').collect::<Vec<_>>()[..] else { return None };
     let (rule, client) = names.split_at_checked(length.parse().ok()?)?;

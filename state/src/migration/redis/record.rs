@@ -1,5 +1,5 @@
-//! Parses the first release's records: Redis hashes with text fields. `state/src/redis/prelude.lua` at `ee00a7c`
-//! describes the fields.
+//! Parses the first release's records: Redis hashes with text fields. `state/src/redis/prelude.lua`
+//! at `ee00a7c` describes the fields.
 
 use std::collections::BTreeMap;
 

@@ -12,8 +12,8 @@ use crate::tables::buffered::Mergeable;
 /// How many days of a client's request outcomes are kept, including today.
 pub const HISTORY_DAYS: u64 = 90;
 
-/// How long the request history of an idle client without rejections is kept. Short, since each user of an app
-/// can be a separate client.
+/// How long the request history of an idle client without rejections is kept. Short, since each
+/// user of an app can be a separate client.
 pub const IDLE_DAYS: u64 = 3;
 
 /// The most namespaces in which request outcomes are kept for one client name.
@@ -25,8 +25,8 @@ const EXAMPLES_MAX: usize = 5;
 /// A client's library retries a few times, and its developer may ask about any of these requests.
 const EARLIER_IDS_MAX: usize = 5;
 
-/// How many of its latest keys a search for a client's name finds. In the search index, one large client would fill
-/// a whole partition.
+/// How many of its latest keys a search for a client's name finds. In the search index, one large
+/// client would fill a whole partition.
 const LATEST_MAX: usize = 10;
 
 /// A client's daily request counts, with examples of rejections. The maps use each statistic's
@@ -75,7 +75,8 @@ impl Histories {
         let Some(history) = self.history_mut(&who.namespace) else { return };
 
         history.add(now, what, who);
-        // The server counts this retry as a replay, but the gateway has no response for it, and answers 409.
+        // The server counts this retry as a replay, but the gateway has no response for it, and
+        // answers 409.
         if note.detail() == Some(Statistic::StatusOnly) {
             history.add_example(now, Statistic::StatusOnly, who);
         }
@@ -198,7 +199,8 @@ impl History {
         }
         example.earlier_request_ids.truncate(EARLIER_IDS_MAX);
 
-        // Always make room for the newest key among the examples, so that its count of rejections can grow.
+        // Always make room for the newest key among the examples, so that its count of rejections
+        // can grow.
         examples.truncate(EXAMPLES_MAX - 1);
         examples.insert(0, example);
         examples.sort_by_key(|example| Reverse((example.last_at_us / DAY_US, example.count)));

@@ -1,4 +1,5 @@
-//! Each client's request outcomes in the last months, for the report that operators share with that client.
+//! Each client's request outcomes in the last months, for the report that operators share with that
+//! client.
 
 mod history;
 
@@ -16,13 +17,14 @@ use history::Histories;
 
 const HISTORY_US: u64 = HISTORY_DAYS * DAY_US;
 
-/// Each client's daily request outcomes from all servers, including what this server has not written yet.
+/// Each client's daily request outcomes from all servers, including what this server has not
+/// written yet.
 #[derive(Debug, Default)]
 pub struct ClientReports {
     clients: Buffered<Histories>,
     unauthenticated_clients: Allowances,
-    /// Limits how many distinct clients are tracked from gateways' error reports. A request that is rejected
-    /// without a claim can carry any client name.
+    /// Limits how many distinct clients are tracked from gateways' error reports. A request that is
+    /// rejected without a claim can carry any client name.
     rejected_clients: Allowances,
 }
 
@@ -54,15 +56,15 @@ impl ClientReports {
         }
     }
 
-    /// Whether this client fits the quota of clients whose outcomes are kept. If a rule takes the client from a header,
-    /// an unauthenticated sender can make up any number of clients.
+    /// Whether this client fits the quota of clients whose outcomes are kept. If a rule takes the
+    /// client from a header, an unauthenticated sender can make up any number of clients.
     fn may_have_history(&self, now: StoreTime, who: &Who) -> bool {
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: HISTORY_US };
         let client = who.client.as_bytes();
         match who.unauthenticated {
             Some(_) => self.unauthenticated_clients.admit(share, client, KEYS_MAX_DEFAULT, now),
-            // Only claims say whether the sender is authenticated. So skip any other operation if the quota for
-            // unauthenticated clients has no room for its client.
+            // Only claims say whether the sender is authenticated. So skip any other operation if
+            // the quota for unauthenticated clients has no room for its client.
             None => !self.unauthenticated_clients.excludes(share, client, KEYS_MAX_DEFAULT),
         }
     }

@@ -1,7 +1,8 @@
 //! Keys that were rejected because another request has them, or whose request may have run twice.
 //!
-//! This shows which key a client sends again and again, or with another body. The list has identities and labels, not
-//! the keys of clients. A full list evicts the key that was rejected longest ago.
+//! This shows which key a client sends again and again, or with another body. The list has
+//! identities and labels, not the keys of clients. A full list evicts the key that was rejected
+//! longest ago.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,11 +14,12 @@ use serde::{Deserialize, Serialize};
 use crate::statistics::Width;
 use crate::tables::buffered::Mergeable;
 
-/// The most keys in the list of recent conflicts. Only a new key needs a search for the oldest, which takes
-/// microseconds.
+/// The most keys in the list of recent conflicts. Only a new key needs a search for the oldest,
+/// which takes microseconds.
 pub const CLASHES_MAX: usize = 512;
 
-/// A key stays in the list of recent conflicts as long as the statistics that count its rejections are kept.
+/// A key stays in the list of recent conflicts as long as the statistics that count its rejections
+/// are kept.
 const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
 
 /// A key that was rejected recently.

@@ -1,4 +1,5 @@
-//! Which keys had their requests rejected: the latest conflicts and reused keys, and each key's count of rejections.
+//! Which keys had their requests rejected: the latest conflicts and reused keys, and each key's
+//! count of rejections.
 
 mod blocked;
 mod clashes;
@@ -16,7 +17,8 @@ use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, IncidentKind, StoreError};
 use clashes::Clashes;
 
-/// The rejected requests that all servers have seen, with those that this server has not written yet.
+/// The rejected requests that all servers have seen, with those that this server has not written
+/// yet.
 #[derive(Debug, Default)]
 pub struct Conflicts {
     clashes: Buffered<Clashes>,
@@ -27,8 +29,8 @@ pub struct Conflicts {
 impl Conflicts {
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
         for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
-            // Also count a retry while the server asks the service for the outcome. It is no conflict, but it shows
-            // operators that the client still waits.
+            // Also count a retry while the server asks the service for the outcome. It is no
+            // conflict, but it shows operators that the client still waits.
             if Statistic::REJECTIONS.contains(&what) || what == Statistic::Asking {
                 self.note_key(now, what, who);
             }
@@ -43,7 +45,8 @@ impl Conflicts {
         }
     }
 
-    /// Whether a key's rejection count may be stored for `lifetime_us`. Unauthenticated senders' keys have a quota.
+    /// Whether a key's rejection count may be stored for `lifetime_us`. Unauthenticated senders'
+    /// keys have a quota.
     fn may_count_for_key(
         &self,
         now: StoreTime,
@@ -53,8 +56,9 @@ impl Conflicts {
     ) -> bool {
         let Some(limits) = who.unauthenticated else { return true };
 
-        // The quota for unauthenticated senders exempts a stuck key if its sender might be authenticated: that key is
-        // never evicted, and operators need to know whether its client waits.
+        // The quota for unauthenticated senders exempts a stuck key if its sender might be
+        // authenticated: that key is never evicted, and operators need to know whether its client
+        // waits.
         let is_stuck = matches!(what, Statistic::Held | Statistic::Asking | Statistic::Exhausted);
         if is_stuck && !limits.is_certain {
             return true;
@@ -80,7 +84,8 @@ impl Conflicts {
         }
 
         if is_mismatch || what == Statistic::Conflicts {
-            // Omit the label of a request that reused the key: it would name an operation that never ran.
+            // Omit the label of a request that reused the key: it would name an operation that
+            // never ran.
             let label = if is_mismatch { String::new() } else { who.label.clone() };
             let clash = Clash {
                 namespace: who.namespace.clone(),

@@ -1,4 +1,5 @@
-//! Finds requests in observe mode that look like retries, although they have a different key or none.
+//! Finds requests in observe mode that look like retries, although they have a different key or
+//! none.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +21,8 @@ struct Candidate<'a> {
     request: RecentRequest,
 }
 
-/// Finds likely retries in observe mode, by comparing each request that ran with the latest request of the same
-/// content. Skips failed requests, after which a client is right to use a new key.
+/// Finds likely retries in observe mode, by comparing each request that ran with the latest request
+/// of the same content. Skips failed requests, after which a client is right to use a new key.
 pub(super) async fn note(
     driver: &Driver,
     tally: &Tally<'_>,
@@ -38,8 +39,8 @@ pub(super) async fn note(
     };
     let results = table.update_all(&names, compare_group).await;
 
-    // Count a likely retry only after the compare-and-swap succeeds: another gateway's report can replace the
-    // stored request that it was compared with.
+    // Count a likely retry only after the compare-and-swap succeeds: another gateway's report can
+    // replace the stored request that it was compared with.
     for (name, retries) in names.iter().zip(results) {
         for listed in retries? {
             tally.add_finding(&name.0, listed, &[What::Alike.statistic()]);

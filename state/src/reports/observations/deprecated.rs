@@ -1,5 +1,5 @@
-//! Reads an order's payment count, which servers of 0.5.0 stored separately in observe mode. The order itself
-//! was stored with only its first successful payment.
+//! Reads an order's payment count, which servers of 0.5.0 stored separately in observe mode. The
+//! order itself was stored with only its first successful payment.
 
 use latchkey_core::key::identity::Identity;
 use serde::{Deserialize, Serialize};

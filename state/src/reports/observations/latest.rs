@@ -1,5 +1,5 @@
-//! A bounded list, to which all servers add, of the last day's *findings*: requests, such as duplicates, that a rule in
-//! observe mode has noticed but let pass.
+//! A bounded list, to which all servers add, of the last day's *findings*: requests, such as
+//! duplicates, that a rule in observe mode has noticed but let pass.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,12 +14,14 @@ use crate::tables::buffered::Mergeable;
 /// A finding of observe mode is kept as long as the statistics that count it.
 const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
 
-/// The most findings of observe mode in one list: a few screens of them. A full list evicts its oldest finding.
+/// The most findings of observe mode in one list: a few screens of them. A full list evicts its
+/// oldest finding.
 pub const LISTED_MAX: usize = 512;
 
 /// A finding of observe mode that can be kept in a [`LatestList`].
 pub(super) trait ListEntry: Clone + Serialize + DeserializeOwned {
-    /// The tag that keeps this type of list apart from other values in the store. See [`Mergeable::KIND`].
+    /// The tag that keeps this type of list apart from other values in the store. See
+    /// [`Mergeable::KIND`].
     const KIND: &str;
 
     /// When this finding of observe mode was last reported, in µs.

@@ -1,4 +1,5 @@
-//! Lists for operators the latest requests that a rule in observe mode let pass, and what enforcing would have done.
+//! Lists for operators the latest requests that a rule in observe mode let pass, and what enforcing
+//! would have done.
 
 use latchkey_core::hex;
 use latchkey_core::key::identity::framed_digest;
@@ -24,7 +25,8 @@ pub enum What {
     Alike,
     /// The request's key belongs to a different request.
     KeyReused,
-    /// In enforce mode, the rule would have rejected the request, for a reason that no other variant covers.
+    /// In enforce mode, the rule would have rejected the request, for a reason that no other
+    /// variant covers.
     Rejected,
 }
 
@@ -47,17 +49,18 @@ pub struct Listed {
     pub other_request_id: String,
     /// The access log's reason for the rejection, or why observe mode cannot predict the result.
     pub rejected: String,
-    /// Whether only Envoy's own retry is known. This is not a variant of [`What`], because older servers
-    /// could then not parse the stored findings of observe mode.
+    /// Whether only Envoy's own retry is known. This is not a variant of [`What`], because older
+    /// servers could then not parse the stored findings of observe mode.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resent: bool,
     /// How often this finding of observe mode occurred.
     pub count: u64,
-    /// How much to subtract from `count`, because a gateway's later report has corrected observe mode's prediction.
+    /// How much to subtract from `count`, because a gateway's later report has corrected observe
+    /// mode's prediction.
     #[serde(default)]
     pub(super) withdrawn: u64,
-    /// What the client would have got in enforce mode: an error's code, or `replay`. Empty if the request would
-    /// have run, or if that is unknown.
+    /// What the client would have got in enforce mode: an error's code, or `replay`. Empty if the
+    /// request would have run, or if that is unknown.
     #[serde(default)]
     pub code: String,
     /// When this finding of observe mode last occurred, in µs.
@@ -84,14 +87,15 @@ impl Listed {
         }
     }
 
-    /// A negative copy of this finding of observe mode: merging the two cancels the finding's count.
+    /// A negative copy of this finding of observe mode: merging the two cancels the finding's
+    /// count.
     pub(super) fn withdrawal(self) -> Self {
         Self { count: 0, withdrawn: self.count, ..self }
     }
 }
 
-/// The findings of observe mode: an entry for each request, or for all rejected requests of a client with the same path
-/// and reason.
+/// The findings of observe mode: an entry for each request, or for all rejected requests of a
+/// client with the same path and reason.
 pub(super) type List = LatestList<Listed>;
 
 /// Which of the two stored [`List`]s is meant.
@@ -142,7 +146,8 @@ impl From<Finding> for What {
 // === impl List ===
 
 impl List {
-    /// Adds a finding of observe mode. `name` is the digest of the key, order or request content that it is about.
+    /// Adds a finding of observe mode. `name` is the digest of the key, order or request content
+    /// that it is about.
     pub(super) fn add(&mut self, name: &[u8], listed: Listed) {
         let Listed { what, namespace, rule, client, request, rejected, code, resent, .. } = &listed;
         let name = if rejected.is_empty() { name } else { request.as_bytes() };
@@ -179,8 +184,8 @@ impl ListEntry for Listed {
         Self { count, withdrawn, ..details }
     }
 
-    /// The list of observe mode's findings evicts rejections first: clients can cause them on any number of paths,
-    /// and they must not evict duplicates.
+    /// The list of observe mode's findings evicts rejections first: clients can cause them on any
+    /// number of paths, and they must not evict duplicates.
     fn is_low_priority(&self) -> bool {
         self.what == What::Rejected
     }

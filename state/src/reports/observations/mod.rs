@@ -1,7 +1,8 @@
 //! What the rules in observe mode would have done if they were enforced.
 //!
-//! Gateways report requests after their responses. The driver writes each into its record, so duplicates are found
-//! over all gateways and servers. This module counts what that shows, and lists the latest findings.
+//! Gateways report requests after their responses. The driver writes each into its record, so
+//! duplicates are found over all gateways and servers. This module counts what that shows, and
+//! lists the latest findings.
 
 mod alike;
 pub mod deprecated;
@@ -65,7 +66,8 @@ impl Observations {
         self.read_findings(driver, ListName::Findings).await
     }
 
-    /// The last day's requests whose result observe mode cannot predict, with the reason in `rejected`.
+    /// The last day's requests whose result observe mode cannot predict, with the reason in
+    /// `rejected`.
     ///
     /// # Errors
     /// If the store cannot be reached.

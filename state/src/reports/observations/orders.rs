@@ -1,4 +1,5 @@
-//! The day's summary of the orders that were paid twice in observe mode. The list of duplicates has each payment.
+//! The day's summary of the orders that were paid twice in observe mode. The list of duplicates has
+//! each payment.
 
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::journal::Journal;
@@ -27,7 +28,8 @@ pub struct ListedOrder {
     pub last_at_us: u64,
 }
 
-/// The orders that were paid twice. They have their own list, so that no other finding of observe mode evicts them.
+/// The orders that were paid twice. They have their own list, so that no other finding of observe
+/// mode evicts them.
 pub(super) type OrderList = LatestList<ListedOrder>;
 
 /// How many payments of one order keep their request ids.
@@ -63,7 +65,8 @@ impl ListEntry for ListedOrder {
     }
 
     fn merged_with(self, later: Self) -> Self {
-        // Servers' writes arrive in any sequence, so treat the order's summary with more payments as the newer one.
+        // Servers' writes arrive in any sequence, so treat the order's summary with more payments
+        // as the newer one.
         if self.payments > later.payments { self } else { later }
     }
 }

@@ -1,4 +1,5 @@
-//! Turns reports of requests in observe mode into statistics, findings and entries of the list of duplicates.
+//! Turns reports of requests in observe mode into statistics, findings and entries of the list of
+//! duplicates.
 
 use std::collections::BTreeSet;
 
@@ -21,11 +22,12 @@ use crate::incidents::duplicates::Duplicate;
 use crate::statistics::{Names, Statistic, Statistics, is_not_done_without_error, seconds};
 use crate::tables::buffered::Buffered;
 
-/// The most duplicates of a rule in observe mode that a server lists for operators in a day. Retry budgets do
-/// not limit clients in observe mode.
+/// The most duplicates of a rule in observe mode that a server lists for operators in a day. Retry
+/// budgets do not limit clients in observe mode.
 const DAILY_DUPLICATES_MAX: u32 = 10_000;
 
-/// The buffered findings and the quotas of observe mode, which a server keeps between gateways' reports.
+/// The buffered findings and the quotas of observe mode, which a server keeps between gateways'
+/// reports.
 #[derive(Debug, Default)]
 pub(super) struct Lists {
     pub(super) findings: Buffered<List>,
@@ -34,14 +36,16 @@ pub(super) struct Lists {
     retries: Allowances,
 }
 
-/// Collects the statistics, findings and duplicates from one gateway's report of requests in observe mode.
+/// Collects the statistics, findings and duplicates from one gateway's report of requests in
+/// observe mode.
 pub(super) struct Tally<'a> {
     pub(super) lists: &'a Lists,
     statistics: &'a Statistics,
     pub(super) namespace: &'a str,
     pub(super) now: StoreTime,
     pub(super) duplicates: Vec<Duplicate>,
-    /// The statistics already counted for each request. It counts once, even if its forecast changes.
+    /// The statistics already counted for each request. It counts once, even if its forecast
+    /// changes.
     counted: BTreeSet<(ExecutionId, Statistic)>,
 }
 
@@ -55,8 +59,9 @@ impl<'a> Tally<'a> {
         Self { lists, statistics, namespace, now, duplicates: Vec::new(), counted: BTreeSet::new() }
     }
 
-    /// Counts the findings of observe mode that need no key record: rejections and Envoy's own retries. `key` has
-    /// the key's identity and the request's details, if the request has a record.
+    /// Counts the findings of observe mode that need no key record: rejections and Envoy's own
+    /// retries. `key` has the key's identity and the request's details, if the request has a
+    /// record.
     pub(super) fn add_observation(
         &mut self,
         observation: &Observation,
@@ -75,7 +80,8 @@ impl<'a> Tally<'a> {
         if observation.resent {
             let what = if observation.may_resend { What::Allowed } else { What::Prevented };
             let listed = Listed { resent: true, ..self.entry(what, observation) };
-            // Envoy also retries after a failed connection. So this is no known duplicate, but somebody should check it.
+            // Envoy also retries after a failed connection. So this is no known duplicate, but
+            // somebody should check it.
             self.add_finding(&observation.name, listed, &[Statistic::ObservedResent]);
 
             let (identity, subject) = key.unwrap_or((Identity([0; 32]), &subject));
@@ -111,8 +117,8 @@ impl<'a> Tally<'a> {
         self.add_to_list(ListName::CannotTell, &[], listed);
     }
 
-    /// Adds to the statistics and findings what enforce mode would have done with the observed requests that were
-    /// just stored in the record of `identity`.
+    /// Adds to the statistics and findings what enforce mode would have done with the observed
+    /// requests that were just stored in the record of `identity`.
     pub(super) fn count_added_runs(&mut self, identity: Identity, added: AddedRuns) {
         let AddedRuns { news, record, payments_before } = added;
 
@@ -190,7 +196,8 @@ impl<'a> Tally<'a> {
         self.lists.orders.add(&[], self.now, |list| list.put(key, listed));
     }
 
-    /// Adds a finding of observe mode to the list for operators, and counts it in these `statistics`.
+    /// Adds a finding of observe mode to the list for operators, and counts it in these
+    /// `statistics`.
     pub(super) fn add_finding(&self, name: &[u8], listed: Listed, statistics: &[Statistic]) {
         let names: Names<'_> = [self.namespace, &listed.rule, &listed.client];
         for statistic in statistics {
@@ -204,8 +211,8 @@ impl<'a> Tally<'a> {
         Listed::new(what, &observation.subject(self.namespace), self.now)
     }
 
-    /// The findings that show what enforce mode would have done with a request, each with the name of the list of
-    /// findings that it belongs in.
+    /// The findings that show what enforce mode would have done with a request, each with the name
+    /// of the list of findings that it belongs in.
     fn entries(&self, forecast: &Forecast) -> Vec<(ListName, Listed)> {
         let subject = &forecast.subject;
         let mut entries = Vec::new();
@@ -214,7 +221,8 @@ impl<'a> Tally<'a> {
             entries.push((ListName::CannotTell, self.cannot_tell_entry(subject, reason)));
         }
 
-        // If enforce mode would stop the request and no other finding applies, report it as a prevented duplicate.
+        // If enforce mode would stop the request and no other finding applies, report it as a
+        // prevented duplicate.
         let code = stop_code(forecast);
         let default_finding = code.is_some().then_some(Finding::Prevented);
         if let Some(finding) = forecast.finding.or(default_finding) {
@@ -236,7 +244,8 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Whether this server has seen more retries in one window than a retry budget's `min_per_s` guarantees.
+    /// Whether this server has seen more retries in one window than a retry budget's `min_per_s`
+    /// guarantees.
     fn may_exceed_budget(&self, forecast: &Forecast) -> bool {
         let Forecast { answer, subject, execution, .. } = forecast;
         let Some(Answer::Runs(Budget { rule, client })) = answer else { return false };
@@ -277,8 +286,8 @@ impl<'a> Tally<'a> {
             rule,
             client,
             label,
-            // In observe mode, the upstream got the client's own key. Store that key only if it belongs to an order:
-            // any other key can decrypt its stored response.
+            // In observe mode, the upstream got the client's own key. Store that key only if it
+            // belongs to an order: any other key can decrypt its stored response.
             upstream_key: if order.is_some() { key } else { String::new() },
             request_id,
             earlier_request_id: None,

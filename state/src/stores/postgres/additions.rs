@@ -1,9 +1,9 @@
-//! *Additions*: [extra entries](crate::Store::swap_and_add) that are created only if a compare-and-swap succeeds. They
-//! are pipelined behind it.
+//! *Additions*: [extra entries](crate::Store::swap_and_add) that are created only if a
+//! compare-and-swap succeeds. They are pipelined behind it.
 //!
-//! The procedure `swap` writes to one collection and commits, and the user of an existing database may not be allowed
-//! to change it. So a second transaction creates the entries. It is sent without waiting for the first one's answer,
-//! and takes no round trip of its own.
+//! The procedure `swap` writes to one collection and commits, and the user of an existing database
+//! may not be allowed to change it. So a second transaction creates the entries. It is sent without
+//! waiting for the first one's answer, and takes no round trip of its own.
 
 use std::time::Duration;
 
@@ -36,8 +36,8 @@ impl Request for SwapAndAdd {
         // The client sends requests in the order in which their futures are first polled.
         let (swapped, added) = join(self.swap.run(client), adding).await;
 
-        // If inserting the batch's extra store entries failed, report them as skipped. The caller then writes
-        // them separately.
+        // If inserting the batch's extra store entries failed, report them as skipped. The caller
+        // then writes them separately.
         let added = added.unwrap_or_default();
         let versions: Vec<_> = added.iter().filter_map(|row| row.get(0)?.parse().ok()).collect();
 
@@ -49,8 +49,8 @@ impl Request for SwapAndAdd {
     }
 }
 
-/// A script that inserts each extra entry whose write has succeeded, which the write's random version in `collection`
-/// proves. `None` if there is nothing to add.
+/// A script that inserts each extra entry whose write has succeeded, which the write's random
+/// version in `collection` proves. `None` if there is nothing to add.
 pub(super) fn script(
     schema: &str,
     lock_timeout: Duration,
@@ -82,7 +82,8 @@ pub(super) fn script(
     let rows = rows.join(",");
     let lock_timeout_ms = lock_timeout.as_millis();
     let collection = collection as i16;
-    // Use the same settings as the procedure `swap`, and the same lock order, which prevents deadlocks.
+    // Use the same settings as the procedure `swap`, and the same lock order, which prevents
+    // deadlocks.
     Some(Script(format!(
         "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
          SET LOCAL lock_timeout = {lock_timeout_ms}; SET LOCAL enable_seqscan = off; \

@@ -1,4 +1,5 @@
-//! The arguments and results of the stored procedure `swap`, which runs a batch of compare-and-swaps.
+//! The arguments and results of the stored procedure `swap`, which runs a batch of
+//! compare-and-swaps.
 
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
@@ -8,7 +9,8 @@ use tokio_postgres::types::Type;
 use super::request::{Parameter, parameter};
 use crate::{Change, Collection, Kept, StoreError, SwapResult, Swapped, Value, Version, Write};
 
-/// Each counter is sharded over this many rows, because a row stays locked until its commit reaches the standby.
+/// Each counter is sharded over this many rows, because a row stays locked until its commit reaches
+/// the standby.
 const COUNTER_ROWS: u8 = 64;
 
 /// The version that stands for a row that does not exist.
@@ -103,8 +105,8 @@ impl Batch {
                 let version = Version(version.cast_unsigned());
                 (began_us, Swapped::Changed(content.map(|bytes| Value { version, bytes })))
             } else if write.new_version == write.expected_version {
-                // Report the batch's start time: a write that only compares versions holds no lock, so the
-                // row may have changed before the batch ended.
+                // Report the batch's start time: a write that only compares versions holds no lock,
+                // so the row may have changed before the batch ended.
                 (began_us, Swapped::Done)
             } else {
                 (ended_us, Swapped::Done)

@@ -16,7 +16,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 pub(super) struct Connection {
     pub(super) client: Client,
-    /// The highest known WAL timeline when the connection was opened. A failover raises the timeline.
+    /// The highest known WAL timeline when the connection was opened. A failover raises the
+    /// timeline.
     pub(super) timeline: u32,
     tls: MakeRustlsConnect,
     /// Dropping this sender stops the connection's I/O task, after [`CLOSE_TIMEOUT`].

@@ -1,4 +1,5 @@
-//! Sends requests through the [pool](super::pool), and opens connections on demand. Connects and requests time out.
+//! Sends requests through the [pool](super::pool), and opens connections on demand. Connects and
+//! requests time out.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,7 +28,8 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// How long connecting may take. It continues after the request that needs it has failed.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a connection still waits for Postgres after its caller has timed out, before it is replaced.
+/// How long a connection still waits for Postgres after its caller has timed out, before it is
+/// replaced.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// For this long after a lock timeout, other requests that time out report the same lock.
@@ -76,7 +78,8 @@ struct Failure {
 // === impl Connections ===
 
 impl Connections {
-    /// Connects and prepares the schema. Also returns the warnings that are raised if periodic reconnects fail.
+    /// Connects and prepares the schema. Also returns the warnings that are raised if periodic
+    /// reconnects fail.
     pub(super) async fn open(settings: Settings) -> Result<(Self, Arc<Risks>), StoreError> {
         let settings = Arc::new(settings);
         let primary = Primary::follow(&settings).await;
@@ -223,8 +226,9 @@ impl Inner {
             self.state().pool.close_older(began);
             self.state().has_abandoned = true;
 
-            // Cancel a query: a Postgres session that waits for a lock does not notice that its client is gone.
-            // Compare-and-swaps have a lock timeout, and if cancelled would not wait for a synchronous standby.
+            // Cancel a query: a Postgres session that waits for a lock does not notice that its
+            // client is gone. Compare-and-swaps have a lock timeout, and if cancelled would not
+            // wait for a synchronous standby.
             if matches!(weight, Weight::Query | Weight::Slow) && slot.is_alone() {
                 let _may_be_gone = timeout(GRACE, connection.cancel()).await;
             }
@@ -280,7 +284,8 @@ impl Inner {
         }
     }
 
-    /// Takes a slot if one is free. If no connection is idle and the pool has room, opens another in the background.
+    /// Takes a slot if one is free. If no connection is idle and the pool has room, opens another
+    /// in the background.
     fn try_acquire_slot(self: &Arc<Self>, weight: Weight) -> Result<Option<Slot>, StoreError> {
         let mut state = self.state();
         if let Some(error) = &state.damaged {
@@ -327,8 +332,8 @@ impl Inner {
 
     async fn add(&self, new: Connection) -> Result<(), StoreError> {
         let began = Instant::now();
-        // Identify the Postgres instance by its start time. A promoted standby has the same store id and system
-        // identifier as its old primary.
+        // Identify the Postgres instance by its start time. A promoted standby has the same store
+        // id and system identifier as its old primary.
         let select = "SELECT extract(epoch FROM pg_postmaster_start_time())::text";
         let timed = async { (new.client.query_typed_one(select, &[]).await, began.elapsed()) };
         // Pipelined, so that checking the durability settings costs no round trip.
@@ -351,7 +356,8 @@ impl Inner {
         if has_moved && connected.is_err() {
             pool.close_older(Instant::now());
         }
-        // In a full pool, close old connections even if connecting failed: Postgres may not allow another connection.
+        // In a full pool, close old connections even if connecting failed: Postgres may not allow
+        // another connection.
         if connected.is_ok() || pool.len() >= self.settings.connections {
             pool.retire();
         }

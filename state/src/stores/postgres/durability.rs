@@ -10,7 +10,8 @@ const SELECT: &str = "SELECT current_setting('fsync') = 'off' AS skips_fsync,
         OR current_setting('synchronous_commit') = 'local' AS is_asynchronous,
     EXISTS (SELECT FROM pg_stat_replication) AS has_standby";
 
-/// Records in `settings` how the primary could lose commits. If the query fails, the earlier risks stay.
+/// Records in `settings` how the primary could lose commits. If the query fails, the earlier risks
+/// stay.
 pub(super) async fn check(client: &Client, settings: &Settings) {
     let Ok(row) = client.query_typed_one(SELECT, &[]).await else { return };
 

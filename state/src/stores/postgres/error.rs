@@ -30,8 +30,8 @@ pub(super) async fn lock_error(client: &Client, schema: &str) -> StoreError {
     StoreError::Late(format!("Postgres waits for a lock: {holder}. End that transaction"))
 }
 
-/// Fails while Postgres still runs many compare-and-swaps whose callers have timed out. New ones would block too, and
-/// use up all connections of Postgres.
+/// Fails while Postgres still runs many compare-and-swaps whose callers have timed out. New ones
+/// would block too, and use up all connections of Postgres.
 pub(super) async fn ensure_not_stalled(
     client: &Client,
     settings: &Settings,
@@ -54,7 +54,8 @@ pub(super) async fn ensure_not_stalled(
 /// Classifies a failure to connect as an outage or as a configuration error.
 pub(super) fn cannot_connect(error: &Error) -> StoreError {
     if let Some(code) = error.code() {
-        // These SQLSTATE classes are temporary: connection errors, too many clients, and a server that starts or stops.
+        // These SQLSTATE classes are temporary: connection errors, too many clients, and a server
+        // that starts or stops.
         let is_temporary = matches!(&code.code()[..2], "08" | "53" | "57");
         return if is_temporary { unavailable(error) } else { StoreError::Unfit(reason(error)) };
     }
@@ -84,7 +85,8 @@ fn is_tls_error(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>())
 }
 
-/// The error's message. Details of Postgres's own errors stay out, since they may show stored values.
+/// The error's message. Details of Postgres's own errors stay out, since they may show stored
+/// values.
 pub(super) fn reason(error: &Error) -> String {
     match (error.as_db_error(), error.source()) {
         (Some(error), _) => error.message().to_owned(),

@@ -1,4 +1,5 @@
-//! A store in Postgres. One stored procedure carries out a whole batch of writes: see `postgres/schema.sql`.
+//! A store in Postgres. One stored procedure carries out a whole batch of writes: see
+//! `postgres/schema.sql`.
 
 mod additions;
 mod batch;
@@ -169,7 +170,8 @@ impl Store for PostgresStore {
         collection: Collection,
         names: Vec<Name>,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        // `OFFSET 0` keeps the planner from reading the whole collection when its statistics are old.
+        // `OFFSET 0` keeps the planner from reading the whole collection when its statistics are
+        // old.
         let select = format!(
             "SELECT found.* FROM unnest($2) AS wanted (name), LATERAL (
                  SELECT name, version, value FROM {}.entries

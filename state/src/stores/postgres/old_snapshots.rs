@@ -11,13 +11,14 @@ use super::connections::Connections;
 /// transactions of other users began, so their age in seconds cannot decide.
 const CONFIRMATION_PAUSE: Duration = Duration::from_secs(2);
 
-/// How often at most Postgres is asked for its oldest snapshot, and how often the log repeats the same snapshot.
+/// How often at most Postgres is asked for its oldest snapshot, and how often the log repeats the
+/// same snapshot.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// What keeps Postgres from removing dead rows for the longest: a session, a replication slot, or a
-/// prepared transaction. Younger snapshots inherit the horizon of an open write, so the writer wins a
-/// tie. Autovacuum has no user, and our own scans are not to blame.
+/// prepared transaction. Younger snapshots inherit the horizon of an open write, so the writer wins
+/// a tie. Autovacuum has no user, and our own scans are not to blame.
 const OLDEST: &str = "
     SELECT pid, application, horizon::text, extract(epoch FROM now() - began)::bigint, age(horizon)
     FROM (
@@ -63,14 +64,15 @@ struct Holder {
 
 struct Snapshot {
     holder: Holder,
-    /// The snapshot's age. Unknown for sessions of other Postgres users, unless ours has the role `pg_read_all_stats`.
+    /// The snapshot's age. Unknown for sessions of other Postgres users, unless ours has the role
+    /// `pg_read_all_stats`.
     age_s: Option<i64>,
     age_transactions: i32,
 }
 
 impl Holder {
-    /// The SQL statement that releases the Postgres snapshot of this session, replication slot or prepared
-    /// transaction. Only a session has a process to terminate.
+    /// The SQL statement that releases the Postgres snapshot of this session, replication slot or
+    /// prepared transaction. Only a session has a process to terminate.
     fn remedy(&self) -> &'static str {
         match self.pid {
             None if self.application.starts_with("prepared") => "ROLLBACK PREPARED 'NAME'",

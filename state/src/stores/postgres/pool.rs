@@ -1,8 +1,9 @@
-//! The connection pool. When latency is low, each connection carries one request at a time. When latency is high,
-//! requests are pipelined.
+//! The connection pool. When latency is low, each connection carries one request at a time. When
+//! latency is high, requests are pipelined.
 //!
-//! `deadpool-postgres` does not fit, because it lends each connection to one caller. This pool shares connections by
-//! load, and drops those on an old [timeline](super::primary) after a failover.
+//! `deadpool-postgres` does not fit, because it lends each connection to one caller. This pool
+//! shares connections by load, and drops those on an old [timeline](super::primary) after a
+//! failover.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +23,8 @@ const LIFETIME: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Weight {
     Swap,
-    /// A statement other than a compare-and-swap. It can take long, so compare-and-swaps prefer other connections.
+    /// A statement other than a compare-and-swap. It can take long, so compare-and-swaps prefer
+    /// other connections.
     Query,
     /// A large write. No request is pipelined behind it.
     Large,
@@ -36,7 +38,8 @@ pub(super) struct Pool {
     open: VecDeque<Arc<PooledConnection>>,
     /// Identifies the Postgres process behind the connections, by its start time.
     instance: String,
-    /// The lowest latency since the last connection was made. An average would include the disk time of writes.
+    /// The lowest latency since the last connection was made. An average would include the disk
+    /// time of writes.
     round_trip: Duration,
 }
 
@@ -59,7 +62,8 @@ impl Pool {
         self.open.len()
     }
 
-    /// Adds a connection. If it reaches a different Postgres instance, the store has moved, so drops all the others.
+    /// Adds a connection. If it reaches a different Postgres instance, the store has moved, so
+    /// drops all the others.
     pub(super) fn add(&mut self, connection: Connection, instance: String, round_trip: Duration) {
         self.round_trip = round_trip;
         if self.instance != instance {

@@ -1,7 +1,7 @@
 //! Which of several hosts is the primary.
 //!
-//! An old primary takes writes until it is stopped. A promotion begins a new timeline (Postgres' manual,
-//! "Timelines"), so the host with the highest timeline is the current primary.
+//! An old primary takes writes until it is stopped. A promotion begins a new timeline (Postgres'
+//! manual, "Timelines"), so the host with the highest timeline is the current primary.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
@@ -26,8 +26,8 @@ const TIMELINE: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN '0'
                         ELSE left(pg_walfile_name(pg_current_wal_lsn()), 8) END, system_identifier \
                         FROM pg_control_system()";
 
-/// The SQLSTATE classes of transient errors: connection, rollback, resources and operator intervention (Postgres'
-/// manual, appendix A).
+/// The SQLSTATE classes of transient errors: connection, rollback, resources and operator
+/// intervention (Postgres' manual, appendix A).
 const TRANSIENT_ERROR_CLASSES: [&str; 4] = ["08", "40", "53", "57"];
 
 pub(super) struct Primary {
@@ -97,8 +97,8 @@ impl Primary {
         }
     }
 
-    /// The highest WAL timeline of all hosts. 0 if they do not report it, or have no common history, as
-    /// with logical replication.
+    /// The highest WAL timeline of all hosts. 0 if they do not report it, or have no common
+    /// history, as with logical replication.
     pub(super) fn timeline(&self) -> u32 {
         if self.hides_timeline.load(Ordering::Relaxed) || !self.have_common_history() {
             return 0;
@@ -130,7 +130,8 @@ impl Primary {
         Ok(connection)
     }
 
-    /// Polls the WAL timeline of the host at `index`. Returns the connection for reuse if the host has answered.
+    /// Polls the WAL timeline of the host at `index`. Returns the connection for reuse if the host
+    /// has answered.
     async fn poll(
         &self,
         settings: &Settings,
@@ -174,12 +175,12 @@ impl Primary {
     }
 }
 
-/// Whether a host will always reject [`TIMELINE`]. The user may lack the privilege, and managed services with their own
-/// storage engine may lack the functions.
+/// Whether a host will always reject [`TIMELINE`]. The user may lack the privilege, and managed
+/// services with their own storage engine may lack the functions.
 async fn is_permanent(client: &Client, error: &Error) -> bool {
     let code = error.code().map_or("", |code| code.code());
     let is_transient = TRANSIENT_ERROR_CLASSES.iter().any(|class| code.starts_with(class));
-    // Treat the error as permanent only if other queries work. With `serializable` as the default isolation level,
-    // a standby rejects every query, but only until its promotion.
+    // Treat the error as permanent only if other queries work. With `serializable` as the default
+    // isolation level, a standby rejects every query, but only until its promotion.
     !is_transient && client.query_typed_one("SELECT 1", &[]).await.is_ok()
 }

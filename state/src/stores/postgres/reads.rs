@@ -1,11 +1,12 @@
 //! Reads that create no dead rows.
 //!
-//! The procedure `swap` waits for writes in progress by inserting a row and deleting it again. While
-//! an old snapshot is open, Postgres keeps each of these rows, and the next read of the name is slower.
-//! [`Change::Read`](crate::Change::Read) need not wait, so it uses the script in this file instead.
+//! The procedure `swap` waits for writes in progress by inserting a row and deleting it again.
+//! While an old snapshot is open, Postgres keeps each of these rows, and the next read of the name
+//! is slower. [`Change::Read`](crate::Change::Read) need not wait, so it uses the script in this
+//! file instead.
 //!
-//! The statements are not in the schema, because the user of an existing database may not be allowed
-//! to change that.
+//! The statements are not in the schema, because the user of an existing database may not be
+//! allowed to change that.
 
 use std::time::Duration;
 
@@ -17,13 +18,15 @@ use super::batch::NO_ROW;
 use super::request::Script;
 use crate::{Collection, StoreError, SwapResult, Swapped, Value, Version, Write};
 
-/// An SQL script that returns one row with the clock, and then one for each entry of `reads` that exists.
+/// An SQL script that returns one row with the clock, and then one for each entry of `reads` that
+/// exists.
 ///
-/// * The `DELETE` changes nothing. It fails wherever a write would: on a standby, in a database that
-///   is read-only, and behind a lock on the table.
-/// * An old snapshot also keeps all versions of a row that changes often, such as the last write time. The index
-///   has them in physical order, and new versions lie later in the table. So a backward scan meets
-///   the current version first. With `=` instead of two bounds, the planner would scan forward.
+/// * The `DELETE` changes nothing. It fails wherever a write would: on a standby, in a database
+///   that is read-only, and behind a lock on the table.
+/// * An old snapshot also keeps all versions of a row that changes often, such as the last write
+///   time. The index has them in physical order, and new versions lie later in the table. So a
+///   backward scan meets the current version first. With `=` instead of two bounds, the planner
+///   would scan forward.
 pub(super) fn script(
     schema: &str,
     lock_timeout: Duration,
@@ -63,7 +66,8 @@ pub(super) fn script(
     ))
 }
 
-/// Parses the `rows` that Postgres returned for `reads` into one result per read, in the same order.
+/// Parses the `rows` that Postgres returned for `reads` into one result per read, in the same
+/// order.
 pub(super) fn results(
     reads: &[Write],
     rows: &[SimpleQueryRow],

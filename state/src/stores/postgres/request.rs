@@ -1,4 +1,5 @@
-//! Requests to Postgres: one statement with parameters, or a script of several. Each takes one round trip.
+//! Requests to Postgres: one statement with parameters, or a script of several. Each takes one
+//! round trip.
 
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error, Row, SimpleQueryMessage, SimpleQueryRow};

@@ -1,11 +1,12 @@
 //! Statements that pass over many rows: lists, expiry and counts.
 //!
-//! Each claim leaves a dead entry in the index `listed`, and each expired key one in `ends`. While an
-//! old snapshot is open, as during `pg_dump`, Postgres cannot remove them, and scans take seconds.
+//! Each claim leaves a dead entry in the index `listed`, and each expired key one in `ends`. While
+//! an old snapshot is open, as during `pg_dump`, Postgres cannot remove them, and scans take
+//! seconds.
 //!
-//! A scan first gets the time limit of a claim, so that an outage is reported quickly. If the scan is
-//! slow although Postgres answers, it is repeated as [`Weight::Slow`]: with a longer limit, and on few
-//! connections, so that claims do not wait for it. Later scans of its kind start that way.
+//! A scan first gets the time limit of a claim, so that an outage is reported quickly. If the scan
+//! is slow although Postgres answers, it is repeated as [`Weight::Slow`]: with a longer limit, and
+//! on few connections, so that claims do not wait for it. Later scans of its kind start that way.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -18,12 +19,12 @@ use super::pool::Weight;
 use super::request::Statement;
 use crate::{Collection, StoreError};
 
-/// How long a kind of Postgres scan is treated as slow after a slow run. One quick run does not reset this,
-/// because it may be just one page of a long listing.
+/// How long a kind of Postgres scan is treated as slow after a slow run. One quick run does not
+/// reset this, because it may be just one page of a long listing.
 const SLOW_REMEMBERED: Duration = Duration::from_secs(300);
 
-/// How often a slow expiry scan restarts from the beginning, instead of skipping the range that it has deleted.
-/// Restoring a backup can add entries in that range.
+/// How often a slow expiry scan restarts from the beginning, instead of skipping the range that it
+/// has deleted. Restoring a backup can add entries in that range.
 const EXPIRY_RESTART_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A kind of Postgres statement that scans many rows.
@@ -49,7 +50,8 @@ struct State {
 // === impl Scans ===
 
 impl Scans {
-    /// The expiry time, in µs, from which the expiry scan starts. A slow scan skips the range that it has deleted.
+    /// The expiry time, in µs, from which the expiry scan starts. A slow scan skips the range that
+    /// it has deleted.
     pub(super) fn expiry_start_us(&self) -> i64 {
         let is_slow = self.is_slow(Scan::Expiry);
         let mut state = self.state();
@@ -78,7 +80,8 @@ impl Scans {
 // === impl PostgresStore ===
 
 impl PostgresStore {
-    /// Runs `statement`. After a timeout, retries it once as [`Weight::Slow`] if Postgres still answers.
+    /// Runs `statement`. After a timeout, retries it once as [`Weight::Slow`] if Postgres still
+    /// answers.
     pub(super) async fn scan_rows(
         &self,
         scan: Scan,

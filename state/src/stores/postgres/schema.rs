@@ -23,7 +23,8 @@ pub(super) async fn prepare(
             return Err(StoreError::Absent);
         }
         let created = client.batch_execute(&SCHEMA.replace("latchkey", schema)).await;
-        // Read the version even if creating the schema failed: another server may have created it at the same time.
+        // Read the version even if creating the schema failed: another server may have created it
+        // at the same time.
         selected = client.query_typed(&select, &[]).await;
         selected = selected.map_err(|error| created.err().unwrap_or(error));
     }
@@ -52,8 +53,8 @@ pub(super) async fn prepare(
     }
 }
 
-/// Builds an error that shows the `GRANT` statement for the privileges that the Postgres user lacks. The
-/// statement needs no superuser, since managed services have none.
+/// Builds an error that shows the `GRANT` statement for the privileges that the Postgres user
+/// lacks. The statement needs no superuser, since managed services have none.
 async fn missing_rights(client: &Client, schema: &str, why: &str) -> StoreError {
     let select = format!(
         "SELECT CASE

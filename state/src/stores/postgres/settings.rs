@@ -34,7 +34,8 @@ const IGNORED_OPTIONS: [&str; 3] = ["application_name", "connect_timeout", "targ
 /// The connection settings from a Postgres URL.
 pub(super) struct Settings {
     pub(super) url: StoreUrl,
-    /// The client's configuration without hosts and credentials, which are added for each connection.
+    /// The client's configuration without hosts and credentials, which are added for each
+    /// connection.
     config: Config,
     pub(super) schema: String,
     /// How many connections there are at most.
@@ -120,8 +121,8 @@ impl Settings {
         tcp.chain(socket).collect()
     }
 
-    /// The configuration for the URL's hosts at the indexes `hosts`. Reads credentials and certificates on each call,
-    /// since administrators rotate these files.
+    /// The configuration for the URL's hosts at the indexes `hosts`. Reads credentials and
+    /// certificates on each call, since administrators rotate these files.
     pub(super) fn current(
         &self,
         hosts: &[usize],
@@ -156,7 +157,8 @@ fn uses_tls(url: &StoreUrl) -> Result<bool, StoreError> {
         return Ok(false);
     }
 
-    // Default to TLS, not to libpq's `prefer`: an attacker on the network could say that the server has no TLS.
+    // Default to TLS, not to libpq's `prefer`: an attacker on the network could say that the server
+    // has no TLS.
     match url.option("sslmode") {
         None | Some("require" | "verify-ca" | "verify-full") => Ok(true),
         Some("disable") => Ok(false),

@@ -76,7 +76,8 @@ impl Connection {
             silent_since: Mutex::new(Instant::now()),
         };
 
-        // Log in here: the crate `redis` reports any error as a failed login, even "too many clients".
+        // Log in here: the crate `redis` reports any error as a failed login, even "too many
+        // clients".
         let commands = login_commands(login, database);
         for reply in join_all(commands.iter().map(|command| this.send(command))).await {
             reply.map_err(|error| this.explain(&error))?;
@@ -91,9 +92,9 @@ impl Connection {
         exchange: impl Future<Output = Result<T, StoreError>>,
     ) -> Result<T, StoreError> {
         timeout_at(deadline, exchange).await.unwrap_or_else(|_| {
-            // Drop the connection only if Redis has been silent for a full timeout. A caller that had to wait
-            // for a reconnect times out sooner. If that dropped the connection, each reconnect would cause
-            // another.
+            // Drop the connection only if Redis has been silent for a full timeout. A caller that
+            // had to wait for a reconnect times out sooner. If that dropped the connection, each
+            // reconnect would cause another.
             if self.silent_since.lock().elapsed() >= self.settings.timeout.get() {
                 self.fail();
             }
@@ -101,7 +102,8 @@ impl Connection {
         })
     }
 
-    /// Notes that Redis has just answered. A timeout drops the connection only after a long silence.
+    /// Notes that Redis has just answered. A timeout drops the connection only after a long
+    /// silence.
     pub(super) fn record_reply(&self) {
         *self.silent_since.lock() = Instant::now();
     }
@@ -111,7 +113,8 @@ impl Connection {
         !self.failed.load(Ordering::Relaxed) && !self.task.is_closed()
     }
 
-    /// Marks the connection as failed, so later requests use a new one. Requests in flight still get their answers.
+    /// Marks the connection as failed, so later requests use a new one. Requests in flight still
+    /// get their answers.
     pub(super) fn fail(&self) {
         self.failed.store(true, Ordering::Relaxed);
     }
@@ -192,8 +195,8 @@ fn explain(address: &Address, error: &RedisError) -> StoreError {
     }
 }
 
-/// The error for a command that is renamed, or that the ACL forbids. Matches the text, because errors from scripts have
-/// no code for these cases.
+/// The error for a command that is renamed, or that the ACL forbids. Matches the text, because
+/// errors from scripts have no code for these cases.
 pub(super) fn forbidden(error: &str) -> Option<StoreError> {
     // Cut off the arguments, which contain the script's source.
     let error = error.split(", with args").next().unwrap_or(error);

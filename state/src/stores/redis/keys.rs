@@ -4,8 +4,8 @@
 
 use crate::{Collection, Name};
 
-/// The hash tag of each shard, and the slot that a cluster keeps it in. The slots are evenly spread, and
-/// the tags are in order.
+/// The hash tag of each shard, and the slot that a cluster keeps it in. The slots are evenly
+/// spread, and the tags are in order.
 const TAGS: [(&str, i64); Name::SHARDS] = [
     ("04s", 512),
     ("15s", 1537),
@@ -35,8 +35,8 @@ pub(super) fn counts(shard: usize) -> String {
     format!("lk:{{{}}}:counts", TAGS[shard].0)
 }
 
-/// The key of the sorted set that lists a shard's entries without an expiry. All have the score 0, so
-/// they sort by name.
+/// The key of the sorted set that lists a shard's entries without an expiry. All have the score 0,
+/// so they sort by name.
 pub(super) fn list(collection: Collection, shard: usize) -> String {
     format!("lk:{{{}}}:{}", TAGS[shard].0, collection.name())
 }

@@ -7,7 +7,8 @@ use super::keys;
 use super::settings::Address;
 use crate::StoreError;
 
-/// The master of `shard`, according to a cluster `node`. `None` if the node does not support `CLUSTER SLOTS`.
+/// The master of `shard`, according to a cluster `node`. `None` if the node does not support
+/// `CLUSTER SLOTS`.
 pub(super) async fn in_cluster(
     node: &Connection,
     shard: usize,

@@ -1,8 +1,9 @@
-//! Finds the master of each shard and connects to it: on a single server, through Sentinels, or in a cluster.
+//! Finds the master of each shard and connects to it: on a single server, through Sentinels, or in
+//! a cluster.
 //!
-//! The `sentinel` and `cluster` features of the crate `redis` are not used. Its Sentinel client does not compare
-//! [epochs](super::sentinels), so it can pick an old master. Its cluster client retries failed commands by default, and
-//! a store must send nothing twice.
+//! The `sentinel` and `cluster` features of the crate `redis` are not used. Its Sentinel client
+//! does not compare [epochs](super::sentinels), so it can pick an old master. Its cluster client
+//! retries failed commands by default, and a store must send nothing twice.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,7 +113,8 @@ impl Masters {
         connected.map(drop)
     }
 
-    /// Polls the Sentinels until the store is closed, and drops the connections to an old master after a failover.
+    /// Polls the Sentinels until the store is closed, and drops the connections to an old master
+    /// after a failover.
     pub(super) fn watch_sentinels(&self) {
         self.repeat(SENTINEL_INTERVAL, |this, deadline| async move {
             let Topology::Sentinel(name) = &this.settings.topology else { return };
@@ -170,17 +172,20 @@ impl Masters {
         });
     }
 
-    /// The group of `shard`: the shards that one command can use together, identified by the first of them.
+    /// The group of `shard`: the shards that one command can use together, identified by the first
+    /// of them.
     pub(super) fn group(&self, shard: usize) -> usize {
         if self.0.settings.topology == Topology::Cluster { shard } else { 0 }
     }
 
-    /// The groups of shards that one command can use together: one per shard in a cluster, and otherwise only one.
+    /// The groups of shards that one command can use together: one per shard in a cluster, and
+    /// otherwise only one.
     pub(super) fn groups(&self) -> impl Iterator<Item = usize> {
         (0..Name::SHARDS).filter(|shard| self.group(*shard) == *shard)
     }
 
-    /// Runs `send` on the connection to the Redis master of the shard group `group`, within the request timeout.
+    /// Runs `send` on the connection to the Redis master of the shard group `group`, within the
+    /// request timeout.
     pub(super) async fn request<F: Future<Output = RedisResult<Value>>>(
         &self,
         group: usize,
@@ -202,7 +207,8 @@ impl Masters {
         self.0.masters.get(group, || self.clone().find(group)).await
     }
 
-    /// Tries all hosts concurrently, since some may be down or partitioned. Returns the first master that is found.
+    /// Tries all hosts concurrently, since some may be down or partitioned. Returns the first
+    /// master that is found.
     async fn find(self, group: usize) -> Connected {
         let settings = &self.0.settings;
         let hosts = match &settings.topology {
@@ -233,15 +239,16 @@ impl Masters {
         if self.0.settings.topology == Topology::Cluster {
             match master.until(self.deadline(), locate::in_cluster(&master, group)).await? {
                 Some(address) => master = self.server(address).await?,
-                // Without `CLUSTER SLOTS`, assume a sharding proxy that serves all hash slots. Accept that only if
-                // the URL has a single host: several could be separate stores.
+                // Without `CLUSTER SLOTS`, assume a sharding proxy that serves all hash slots.
+                // Accept that only if the URL has a single host: several could be separate stores.
                 None if self.0.settings.hosts == [master.address().clone()] => hides_nodes = true,
                 None => return Err(unnamed_nodes(master.address())),
             }
         }
 
         let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
-        // Probe the master with the write script. Replicas reject the call, and clusters reject it for several shards.
+        // Probe the master with the write script. Replicas reject the call, and clusters reject it
+        // for several shards.
         let check = async {
             Call::checks(shards).run(&master).await.map_err(|error| {
                 let why = master.give_up(&error);
@@ -251,7 +258,8 @@ impl Masters {
         };
         let reply = master.until(self.deadline(), check).await?;
 
-        // Restart the timer that drops an unresponsive connection, because callers could not use it until now.
+        // Restart the timer that drops an unresponsive connection, because callers could not use it
+        // until now.
         master.record_reply();
 
         for result in reply.as_sequence().unwrap_or_default() {

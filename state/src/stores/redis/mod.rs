@@ -1,11 +1,13 @@
 //! A store in Redis (6.2 or later) or Valkey.
 //!
-//! A batch is one call of a script, `swap.lua`; in a cluster, one for each shard. Nothing is sent twice:
-//! if an answer is missing, the write may have happened, but it cannot happen after its deadline, `void_after`.
+//! A batch is one call of a script, `swap.lua`; in a cluster, one for each shard. Nothing is sent
+//! twice: if an answer is missing, the write may have happened, but it cannot happen after its
+//! deadline, `void_after`.
 //!
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
 //!
-//! A cluster skips an [extra entry](Store::swap_and_add) that belongs to another shard than its write.
+//! A cluster skips an [extra entry](Store::swap_and_add) that belongs to another shard than its
+//! write.
 
 mod connection;
 mod connections;
@@ -47,10 +49,12 @@ pub struct RedisStore {
     renewal_risks: Arc<Risks>,
 }
 
-/// A page of statistics with more entries than this is read over the connections for large requests.
+/// A page of statistics with more entries than this is read over the connections for large
+/// requests.
 const SMALL_PAGE: usize = 32;
 
-/// The write results and the successful dependent inserts of one group of shards, by their index in the batch.
+/// The write results and the successful dependent inserts of one group of shards, by their index in
+/// the batch.
 struct GroupAnswers {
     results: Vec<(usize, Result<SwapResult, StoreError>)>,
     added_indexes: Vec<usize>,
@@ -77,8 +81,8 @@ impl RedisStore {
         Ok(Self { masters, bulk, renewal_risks })
     }
 
-    /// Runs the writes of one group of shards, which are sorted by their index in the batch. Sends only the extra
-    /// entries (`additions`) that are in the same group as their write.
+    /// Runs the writes of one group of shards, which are sorted by their index in the batch. Sends
+    /// only the extra entries (`additions`) that are in the same group as their write.
     async fn swap_in(
         &self,
         group: usize,
@@ -193,7 +197,8 @@ impl RedisStore {
 
         let mut entries = Vec::new();
         for (key, reply) in keys.iter().zip(replies) {
-            // Skip entries that were deleted meanwhile. Damaged entries are reported when they are used.
+            // Skip entries that were deleted meanwhile. Damaged entries are reported when they are
+            // used.
             if let Some(name) = keys::name(key)
                 && let Ok(Some(value)) = script::decode_value(reply)
             {
@@ -258,12 +263,14 @@ impl Store for RedisStore {
         loop {
             let wanted = limit - page.len();
             let keys = self.listed(collection, after, wanted).await?;
-            // A page of statistics can have megabytes, so read it over the connections for large requests.
+            // A page of statistics can have megabytes, so read it over the connections for large
+            // requests.
             let is_bulk = collection == Collection::Statistics && keys.len() > SMALL_PAGE;
             let masters = if is_bulk { &self.bulk } else { &self.masters };
             page.extend(Self::entries(masters, &keys).await?);
 
-            // Return fewer than `limit` entries only if Redis has no more: callers take a short page for the last.
+            // Return fewer than `limit` entries only if Redis has no more: callers take a short
+            // page for the last.
             if keys.len() < wanted || page.len() == limit {
                 return Ok(page);
             }

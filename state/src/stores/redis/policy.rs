@@ -7,7 +7,8 @@ use super::settings::{Address, REQUIRED_POLICY, Settings, Topology};
 use crate::StoreError;
 use crate::stores::risks::StoreRisk;
 
-/// Records the Redis server's risks of data loss in `settings`. Rejects an eviction policy other than `noeviction`.
+/// Records the Redis server's risks of data loss in `settings`. Rejects an eviction policy other
+/// than `noeviction`.
 pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<(), StoreError> {
     let info = read_info(server).await?;
     let address = server.address();
@@ -75,8 +76,9 @@ fn tolerated_risks(info: &str, settings: &Settings, address: &Address) -> Vec<St
         risks.push(if is_single { StoreRisk::MemoryOnly } else { StoreRisk::NoAppendOnlyFile });
     }
 
-    // `INFO` shows `min_slaves_good_slaves` only if `min-replicas-to-write` and `min-replicas-max-lag` are set.
-    // Without them, a master that is cut off from its replicas keeps accepting writes.
+    // `INFO` shows `min_slaves_good_slaves` only if `min-replicas-to-write` and
+    // `min-replicas-max-lag` are set. Without them, a master that is cut off from its replicas
+    // keeps accepting writes.
     if matches!(settings.topology, Topology::Sentinel(_))
         && info_field(info, "min_slaves_good_slaves").is_none()
     {

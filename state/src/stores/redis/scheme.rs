@@ -1,7 +1,8 @@
-//! Finds out whether a store failed to open because its URL has the wrong scheme, or Redis is in protected mode.
+//! Finds out whether a store failed to open because its URL has the wrong scheme, or Redis is in
+//! protected mode.
 //!
-//! The error alone does not show that. For example, a Redis without TLS ignores a handshake, which looks like a slow
-//! network. So we probe the hosts. A store that is already open never does.
+//! The error alone does not show that. For example, a Redis without TLS ignores a handshake, which
+//! looks like a slow network. So we probe the hosts. A store that is already open never does.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ use crate::stores::tls_client;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Replaces `error` with advice if the scheme is wrong for all hosts. Otherwise, a retry may reach a host that works.
+/// Replaces `error` with advice if the scheme is wrong for all hosts. Otherwise, a retry may reach
+/// a host that works.
 pub(super) async fn explain(settings: &Arc<Settings>, error: StoreError) -> StoreError {
     let is_temporary = error.is_temporary();
     let probes = settings.hosts.iter().map(|host| diagnose(settings, host, is_temporary));
@@ -48,7 +50,8 @@ async fn diagnose(
     Some(StoreError::Unfit(format!("Redis at {host} {advice}")))
 }
 
-/// A protected Redis sends `-DENIED` unasked and hangs up, so the client often reports only a broken pipe.
+/// A protected Redis sends `-DENIED` unasked and hangs up, so the client often reports only a
+/// broken pipe.
 async fn protection_advice(settings: &Settings, host: &Address) -> Option<String> {
     let tls = settings.tls().ok()?;
     let reply = timeout(PROBE_TIMEOUT, ping(tls, host)).await.ok()?.ok()?;
@@ -89,7 +92,8 @@ async fn ping(tls: Option<TlsConnector>, host: &Address) -> io::Result<[u8; 5]> 
     Ok(reply)
 }
 
-/// Whether the host presents a certificate. The probe trusts no authority, so its handshake ends there.
+/// Whether the host presents a certificate. The probe trusts no authority, so its handshake ends
+/// there.
 async fn has_tls(host: &Address) -> bool {
     let Ok(config) = tls_client::unused_config() else { return false };
     let handshake = timeout(PROBE_TIMEOUT, stream(Some(Arc::new(config).into()), host)).await;

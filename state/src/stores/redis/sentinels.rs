@@ -1,8 +1,9 @@
 //! Which master the Sentinels have chosen.
 //!
-//! In a network partition, the Sentinels cannot demote the old master, and a Sentinel on that master's side still names
-//! it. The highest epoch is the latest choice (Redis' manual for Sentinel, "Configuration epochs"). The `sentinel`
-//! feature of the crate `redis` does not compare epochs, so it is not used.
+//! In a network partition, the Sentinels cannot demote the old master, and a Sentinel on that
+//! master's side still names it. The highest epoch is the latest choice (Redis' manual for
+//! Sentinel, "Configuration epochs"). The `sentinel` feature of the crate `redis` does not compare
+//! epochs, so it is not used.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -38,7 +39,8 @@ impl Sentinels {
         Self { settings, connections: Connections::new(), latest: Mutex::default() }
     }
 
-    /// Asks all Sentinels until `deadline`, and returns the master with the highest epoch. Votes break a tie.
+    /// Asks all Sentinels until `deadline`, and returns the master with the highest epoch. Votes
+    /// break a tie.
     pub(super) async fn master(
         &self,
         name: &str,
@@ -56,7 +58,8 @@ impl Sentinels {
             return Err(no_master(replies.into_iter().filter_map(Result::err)));
         };
 
-        // Accept a lower epoch only if most Sentinels have answered. Epochs begin again if all Sentinels are replaced.
+        // Accept a lower epoch only if most Sentinels have answered. Epochs begin again if all
+        // Sentinels are replaced.
         let most_have_answered = 2 * votes.len() > replies.len();
         let mut latest = self.latest.lock();
         if let Some(known) = &*latest

@@ -31,7 +31,8 @@ pub(super) struct Settings {
     pub(super) encrypted: bool,
     /// How long a request may take.
     pub(super) timeout: TimeLimit,
-    /// Whether the URL states that Redis evicts no keys. Used only if Redis hides its `maxmemory-policy`.
+    /// Whether the URL states that Redis evicts no keys. Used only if Redis hides its
+    /// `maxmemory-policy`.
     pub(super) states_policy: bool,
     /// The risks found in the configuration of each Redis server.
     pub(super) risks: Risks,
@@ -95,13 +96,14 @@ impl Settings {
         self.url.login()
     }
 
-    /// The TLS connector, if the URL asks for TLS. Reads the certificates on each call, so that they can be rotated.
+    /// The TLS connector, if the URL asks for TLS. Reads the certificates on each call, so that
+    /// they can be rotated.
     pub(super) fn tls(&self) -> Result<Option<TlsConnector>, StoreError> {
         if !self.encrypted {
             return Ok(None);
         }
-        // Clusters and Sentinels often announce IP addresses that no certificate has. The hosts in the URL already
-        // decide where we connect, so accept their certificates from any node.
+        // Clusters and Sentinels often announce IP addresses that no certificate has. The hosts in
+        // the URL already decide where we connect, so accept their certificates from any node.
         let hosts: Vec<_> = self.url.hosts.iter().map(|(host, _)| host.as_str()).collect();
         Ok(Some(Arc::new(tls_client::config(&self.url, &hosts)?).into()))
     }

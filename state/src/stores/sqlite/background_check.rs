@@ -1,7 +1,9 @@
-//! Looks for damage in the SQLite file while the server serves: reads every entry, and looks it up in its indexes.
+//! Looks for damage in the SQLite file while the server serves: reads every entry, and looks it up
+//! in its indexes.
 //!
-//! SQLite's own check is one transaction, which would block WAL checkpoints until a busy server fills the disk. So this
-//! check takes short steps, each in its own transaction. It skips free pages.
+//! SQLite's own check is one transaction, which would block WAL checkpoints until a busy server
+//! fills the disk. So this check takes short steps, each in its own transaction. It skips free
+//! pages.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -14,7 +16,8 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension as _, Row, params};
 use super::damage::Damage;
 use crate::StoreError;
 
-/// How long one step of the integrity check reads, and how long it then leaves the disk and the processor to requests.
+/// How long one step of the integrity check reads, and how long it then leaves the disk and the
+/// processor to requests.
 const STEP: Duration = Duration::from_millis(10);
 
 /// The thread that checks the SQLite file for damage. Dropping this stops it.
@@ -24,16 +27,16 @@ pub(super) struct BackgroundCheck {
     thread: Option<JoinHandle<()>>,
 }
 
-/// Lets the writer checkpoint the WAL between two steps of the integrity check. Otherwise the writer would mistake the
-/// check for another program's reader.
+/// Lets the writer checkpoint the WAL between two steps of the integrity check. Otherwise the
+/// writer would mistake the check for another program's reader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StepLock(Arc<Mutex<()>>);
 
 /// How far the background integrity check has come.
 struct Position {
     checked_id: i64,
-    /// The last row id that the integrity check reads. Later rows were added since the check began, perhaps
-    /// faster than it can read them.
+    /// The last row id that the integrity check reads. Later rows were added since the check began,
+    /// perhaps faster than it can read them.
     last_id: Option<i64>,
 }
 
@@ -119,8 +122,8 @@ fn run(
     }
 }
 
-/// Checks the next SQLite rows against their indexes. The index look-ups share the transaction of the running
-/// `SELECT`, so concurrent writes cannot look like damage.
+/// Checks the next SQLite rows against their indexes. The index look-ups share the transaction of
+/// the running `SELECT`, so concurrent writes cannot look like damage.
 fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Progress> {
     let started = Instant::now();
     let last_id = match position.last_id {
@@ -164,7 +167,8 @@ fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Pr
     Ok(Progress::Finished)
 }
 
-/// Whether the entry is in the index of names, and in the index of non-expiring or of expiring entries.
+/// Whether the entry is in the index of names, and in the index of non-expiring or of expiring
+/// entries.
 fn is_indexed(connection: &Connection, entry: &Row<'_>) -> rusqlite::Result<bool> {
     let id: i64 = entry.get(0)?;
     let collection: i64 = entry.get(1)?;

@@ -1,4 +1,5 @@
-//! Detects corruption. SQLite reports it only for pages that it reads, so a damaged file can silently miss a key.
+//! Detects corruption. SQLite reports it only for pages that it reads, so a damaged file can
+//! silently miss a key.
 
 use std::fs::metadata;
 use std::path::{Path, PathBuf};
@@ -41,7 +42,8 @@ impl Damage {
         }
     }
 
-    /// Converts a SQLite error to a store error, and remembers it if it means that the file is corrupt.
+    /// Converts a SQLite error to a store error, and remembers it if it means that the file is
+    /// corrupt.
     pub(super) fn explain(&self, error: &rusqlite::Error) -> StoreError {
         match error.sqlite_error_code() {
             Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
@@ -64,7 +66,8 @@ impl Damage {
             self.record(report.lines().last().unwrap_or_default());
         }
 
-        // SQLite pads a truncated last page with zeros. After a crash, the WAL may still have that page.
+        // SQLite pads a truncated last page with zeros. After a crash, the WAL may still have that
+        // page.
         let log = metadata(format!("{}-wal", connection.path().unwrap_or_default()));
         let has_log = log.is_ok_and(|log| log.len() > 0);
         let page_bytes: u64 = connection.pragma_query_value(None, "page_size", |row| row.get(0))?;
@@ -74,7 +77,8 @@ impl Damage {
         Ok(())
     }
 
-    /// Makes the next server that starts run a full integrity check of the SQLite file before it serves.
+    /// Makes the next server that starts run a full integrity check of the SQLite file before it
+    /// serves.
     pub(super) fn suspect(&self) {
         Trust::revoke(&self.path);
     }
@@ -90,8 +94,8 @@ impl Damage {
         self.found.get_or_init(|| StoreError::Damaged(why)).clone()
     }
 
-    /// The SQLite file's size and modification time. Does not open the file, because closing it would drop SQLite's
-    /// locks: see `schema::make_private`.
+    /// The SQLite file's size and modification time. Does not open the file, because closing it
+    /// would drop SQLite's locks: see `schema::make_private`.
     pub(super) fn file_state(&self) -> Option<FileState> {
         let file = metadata(&self.path).ok()?;
         Some(FileState { bytes: file.len(), modified: file.modified().ok()? })

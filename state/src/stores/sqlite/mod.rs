@@ -1,10 +1,10 @@
 //! Entries in one SQLite file: the store that needs no setup.
 //!
-//! One thread writes. Waiting compare-and-swaps share one transaction and one flush to the disk, and get their results
-//! after it. Lists use a second connection, so they do not block writes.
+//! One thread writes. Waiting compare-and-swaps share one transaction and one flush to the disk,
+//! and get their results after it. Lists use a second connection, so they do not block writes.
 //!
-//! A server checks the whole file before it serves, unless the file is large and an earlier check is valid (`trust`).
-//! Then `background_check` looks for damage while the server serves.
+//! A server checks the whole file before it serves, unless the file is large and an earlier check
+//! is valid (`trust`). Then `background_check` looks for damage while the server serves.
 
 mod background_check;
 mod damage;
@@ -32,15 +32,15 @@ use crate::{
     Store, StoreError, StoreUrl, SwapResult, Value, Version, Write,
 };
 
-/// A server checks a SQLite file of up to this size for damage before every start, because that takes
-/// less than a second.
+/// A server checks a SQLite file of up to this size for damage before every start, because that
+/// takes less than a second.
 pub const ALWAYS_CHECKED_BYTES: u64 = 16 * 1024 * 1024;
 
 /// A store in one file, for servers on one machine.
 #[derive(Debug)]
 pub struct SqliteStore {
-    // The drop order matters. The writer closes the last connection, which checkpoints the WAL. Only then can `trust`
-    // record a clean stop.
+    // The drop order matters. The writer closes the last connection, which checkpoints the WAL.
+    // Only then can `trust` record a clean stop.
     background_check: OnceLock<BackgroundCheck>,
     reader: Arc<Mutex<Connection>>,
     writer: Writer,
@@ -53,8 +53,8 @@ pub struct SqliteStore {
 // === impl SqliteStore ===
 
 impl SqliteStore {
-    /// Opens the store in the file that `url` names. Creates the file and its folder, for their owner
-    /// only, if they do not exist. Blocks on the disk.
+    /// Opens the store in the file that `url` names. Creates the file and its folder, for their
+    /// owner only, if they do not exist. Blocks on the disk.
     ///
     /// # Errors
     /// [`StoreError::Unfit`] if the file is not a store of this version.
@@ -62,8 +62,8 @@ impl SqliteStore {
         Self::open_file(url).map_err(schema::OpenFileError::into_store_error)
     }
 
-    /// Opens the SQLite file that `url` names. Unlike with [`Self::open`], the error tells whether it
-    /// needs a migration.
+    /// Opens the SQLite file that `url` names. Unlike with [`Self::open`], the error tells whether
+    /// it needs a migration.
     pub(crate) fn open_file(url: &StoreUrl) -> Result<Self, schema::OpenFileError> {
         url.allow(&["synchronous"])?;
         url.warn_about(&super::url::COMMON, "the store is a file");
@@ -94,7 +94,8 @@ impl SqliteStore {
         Ok(Self::start(write_connection, read_connection, path, trust)?)
     }
 
-    /// Opens a store or a backup, which may be on a read-only disk, without changing it. Writes fail.
+    /// Opens a store or a backup, which may be on a read-only disk, without changing it. Writes
+    /// fail.
     ///
     /// # Errors
     /// [`StoreError::Unfit`] if the file is not a store of this version.
@@ -132,7 +133,8 @@ impl SqliteStore {
         Ok(())
     }
 
-    /// Records that the SQLite file has passed its integrity check, so that the next server can skip the check.
+    /// Records that the SQLite file has passed its integrity check, so that the next server can
+    /// skip the check.
     fn remember_check(&self) {
         if self.trust.get().is_some() {
             return;
@@ -301,7 +303,8 @@ impl Inventory for SqliteStore {
         self.remember_check();
 
         if is_large && !thorough {
-            // Check the indexes in the background, because SQLite's quick check has not compared them with the table.
+            // Check the indexes in the background, because SQLite's quick check has not compared
+            // them with the table.
             self.start_background_check()?;
         }
         Ok(())

@@ -12,10 +12,12 @@ use rusqlite::{Connection, OpenFlags};
 
 use super::damage::{Damage, FileState};
 
-/// How long writes wait for an integrity check. The check of a large file continues in the background.
+/// How long writes wait for an integrity check. The check of a large file continues in the
+/// background.
 const CHECK_WAIT: Duration = Duration::from_secs(2);
 
-/// For this long after another connection has written, a change of the file may be that connection's checkpoint.
+/// For this long after another connection has written, a change of the file may be that
+/// connection's checkpoint.
 const SHARED_FOR: Duration = Duration::from_secs(30);
 
 /// Compares the SQLite file before each transaction with what the last transaction has left.
@@ -50,8 +52,8 @@ impl OverwriteDetector {
         Self { last_state, files, folder, data_version, other_write_at: None, check: None }
     }
 
-    /// Checks the SQLite file for damage if it has changed since [`Self::after_write`], unless a write by another
-    /// connection explains the change.
+    /// Checks the SQLite file for damage if it has changed since [`Self::after_write`], unless a
+    /// write by another connection explains the change.
     pub(super) fn before_write(&mut self, connection: &Connection, damage: &Damage) {
         if let Some(path) = self.removed_file() {
             damage.record(&format!("another program has removed or replaced {}", path.display()));
@@ -103,7 +105,8 @@ impl OverwriteDetector {
         let _either_way = ended.recv_timeout(CHECK_WAIT);
     }
 
-    /// The database or WAL file that was removed or replaced, if any. Moving the whole folder is allowed.
+    /// The database or WAL file that was removed or replaced, if any. Moving the whole folder is
+    /// allowed.
     fn removed_file(&self) -> Option<&Path> {
         let file = self.files.iter().find(|file| inode(&file.path) != file.inode)?;
 

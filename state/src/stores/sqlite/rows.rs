@@ -1,4 +1,5 @@
-//! The statements that change the table of entries. Each page that they touch goes to the disk, so they touch few.
+//! The statements that change the table of entries. Each page that they touch goes to the disk, so
+//! they touch few.
 
 use rusqlite::{Connection, OptionalExtension as _, params};
 
@@ -41,22 +42,24 @@ impl Rows<'_> {
             .query_row([found.id], |row| value_at(row, 0))
     }
 
-    /// Writes `entry`, in place of its `present` row. The row keeps its id, because scans go by ids.
+    /// Writes `entry`, in place of its `present` row. The row keeps its id, because scans go by
+    /// ids.
     pub(super) fn put(&self, present: Option<FoundRow>, entry: &Entry) -> rusqlite::Result<()> {
         let Some(row) = present else { return self.insert(None, entry) };
         let version = entry.value.version.0.cast_signed();
         let ends_at_us = end_us(entry.kept);
 
         if row.ends_at_us == ends_at_us {
-            // Leave out `ends_at_us`: SQLite rewrites the index of each column that an update names,
-            // even if its value stays.
+            // Leave out `ends_at_us`: SQLite rewrites the index of each column that an update
+            // names, even if its value stays.
             self.connection
                 .prepare_cached("UPDATE entries SET version = ?2, value = ?3 WHERE id = ?1")?
                 .execute(params![row.id, version, entry.value.bytes])?;
         } else if self.has_small_pages && row.ends_at_us.is_none() {
-            // Delete and reinsert the row. A running key's record fills a small page. The completed record may need
-            // only 50 bytes of that page, because the rest goes to overflow pages. SQLite merges pages after a
-            // deletion, but not after an update, which would leave this page nearly empty.
+            // Delete and reinsert the row. A running key's record fills a small page. The completed
+            // record may need only 50 bytes of that page, because the rest goes to overflow pages.
+            // SQLite merges pages after a deletion, but not after an update, which would leave this
+            // page nearly empty.
             self.delete(row)?;
             self.insert(Some(row.id), entry)?;
         } else {

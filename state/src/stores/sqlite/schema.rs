@@ -1,4 +1,5 @@
-//! The SQLite file: its tables, and how it is opened, with its page size, busy timeout and write-ahead log.
+//! The SQLite file: its tables, and how it is opened, with its page size, busy timeout and
+//! write-ahead log.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -19,28 +20,29 @@ pub(crate) const SCHEMA_VERSION: i32 = 4;
 /// The schema version of the first release.
 pub(crate) const FIRST_VERSION: i32 = 3;
 
-/// How long to wait for another server that writes to the file. Longer than any transaction takes, and
-/// no longer than gateways wait.
+/// How long to wait for another server that writes to the file. Longer than any transaction takes,
+/// and no longer than gateways wait.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The page size of new files. Existing files keep theirs, and every version reads every size.
 ///
-/// A commit writes each page that it has changed as a whole, and a row can waste half a page. With SQLite's usual
-/// 4,096 bytes, a payment writes 35 kB to the log, and a record of 2,200 bytes takes 4,096. With 512 bytes, a payment
-/// writes 11 kB, and no record wastes more than 260 bytes. The price is that a whole check needs more reads.
+/// A commit writes each page that it has changed as a whole, and a row can waste half a page. With
+/// SQLite's usual 4,096 bytes, a payment writes 35 kB to the log, and a record of 2,200 bytes takes
+/// 4,096. With 512 bytes, a payment writes 11 kB, and no record wastes more than 260 bytes. The
+/// price is that a whole check needs more reads.
 pub(super) const PAGE_BYTES: u64 = 512;
 
 /// The most pages that a file can have (sqlite.org/limits.html).
 pub(super) const PAGES_MAX: u64 = 0xffff_fffe;
 
-/// The WAL size, in small pages, that triggers a checkpoint, which costs three more flushes to the disk. SQLite's
-/// default of 1,000 would be reached after 50 payments.
+/// The WAL size, in small pages, that triggers a checkpoint, which costs three more flushes to the
+/// disk. SQLite's default of 1,000 would be reached after 50 payments.
 const LOG_PAGES: u64 = 4_000;
 
 const PERMISSIONS_ADVICE: &str = "This user has to be able to write to the file and to its folder";
 
-/// `entries` is a rowid table, because its rows may hold a response each: a look-up walks the small index of names and
-/// not the large rows. `Store::list` returns the entries without an expiry time.
+/// `entries` is a rowid table, because its rows may hold a response each: a look-up walks the small
+/// index of names and not the large rows. `Store::list` returns the entries without an expiry time.
 pub(crate) const SCHEMA: &str = "
     CREATE TABLE entries (
         id INTEGER PRIMARY KEY,
@@ -85,7 +87,8 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFil
     let store_error = |error| explain(path, &error);
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
 
-    // Put `./` before a relative path, because SQLite would read a name that begins with `file:` as a URI.
+    // Put `./` before a relative path, because SQLite would read a name that begins with `file:` as
+    // a URI.
     let connection =
         Connection::open_with_flags(Path::new(".").join(path), flags).map_err(store_error)?;
     // SQLite silently opens a write-protected file as read-only.
@@ -121,14 +124,16 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFil
     Ok(connection)
 }
 
-/// Whether the file has pages of [`PAGE_BYTES`]. Files that 0.3.0 or an older version has created have larger ones.
+/// Whether the file has pages of [`PAGE_BYTES`]. Files that 0.3.0 or an older version has created
+/// have larger ones.
 pub(super) fn has_small_pages(connection: &Connection) -> rusqlite::Result<bool> {
     let page_bytes: u64 = connection.pragma_query_value(None, "page_size", |row| row.get(0))?;
     Ok(page_bytes == PAGE_BYTES)
 }
 
-/// Enables the WAL, and returns the journal mode. Retries while the file is busy: if two servers change the mode at
-/// once, SQLite fails one without waiting, to avoid a deadlock (`sqlite3_busy_handler` in its manual).
+/// Enables the WAL, and returns the journal mode. Retries while the file is busy: if two servers
+/// change the mode at once, SQLite fails one without waiting, to avoid a deadlock
+/// (`sqlite3_busy_handler` in its manual).
 fn start_log(connection: &Connection) -> rusqlite::Result<String> {
     let began = Instant::now();
     loop {
@@ -148,8 +153,8 @@ pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
         || StoreError::Unfit("the file is missing or unreadable. Check its path".to_owned());
     let path = &path.canonicalize().map_err(|_| missing())?;
 
-    // Open as `immutable`, so that SQLite need not create files next to the database. But not if the database has a
-    // WAL, because it may then be in use.
+    // Open as `immutable`, so that SQLite need not create files next to the database. But not if
+    // the database has a WAL, because it may then be in use.
     let has_log = Path::new(&format!("{}-wal", path.display())).exists();
     let file = percent_encode(path.as_os_str().as_encoded_bytes(), NON_ALPHANUMERIC);
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
@@ -162,13 +167,14 @@ pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
     Ok(connection)
 }
 
-/// With `keep`, SQLite does not checkpoint on close. If a backup was copied over the database file, a
-/// checkpoint of the old file's WAL would corrupt that backup.
+/// With `keep`, SQLite does not checkpoint on close. If a backup was copied over the database file,
+/// a checkpoint of the old file's WAL would corrupt that backup.
 pub(super) fn keep_log(connection: &Connection, keep: bool) -> rusqlite::Result<()> {
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep).map(drop)
 }
 
-/// Truncates the write-ahead log, which still holds deleted values. Returns whether a reader prevented that.
+/// Truncates the write-ahead log, which still holds deleted values. Returns whether a reader
+/// prevented that.
 pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
     connection.busy_timeout(Duration::ZERO)?;
     let emptied = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
@@ -223,11 +229,12 @@ fn is_empty(connection: &Connection, path: &Path) -> Result<bool, OpenFileError>
     }
 }
 
-/// Creates the file and its folder for their owner only: responses are other people's payments. SQLite
-/// gives its log the same rights.
+/// Creates the file and its folder for their owner only: responses are other people's payments.
+/// SQLite gives its log the same rights.
 pub(crate) fn make_private(path: &Path) -> Result<(), StoreError> {
-    // Closing a file drops all locks of this process on it. The next reader would then delete the WAL ("How To Corrupt
-    // An SQLite Database File", 2.2). So only SQLite may open an existing database file.
+    // Closing a file drops all locks of this process on it. The next reader would then delete the
+    // WAL ("How To Corrupt An SQLite Database File", 2.2). So only SQLite may open an existing
+    // database file.
     crate::stores::files::create(path, 0o700).map_err(|error| {
         StoreError::Down(format!("cannot create {}: {error}. {PERMISSIONS_ADVICE}", path.display()))
     })
@@ -247,8 +254,9 @@ fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {
     }
 }
 
-/// Warns if the file is on a network file system. A write-ahead log needs shared memory (sqlite.org/wal.html), but
-/// SQLite does not notice that servers on two machines have none. One server alone works.
+/// Warns if the file is on a network file system. A write-ahead log needs shared memory
+/// (sqlite.org/wal.html), but SQLite does not notice that servers on two machines have none. One
+/// server alone works.
 pub(super) fn warn_if_remote(path: &Path) {
     if let Ok(file_system) = rustix::fs::statfs(path)
         && let Some(kind) = network_file_system(file_system.f_type as u32)

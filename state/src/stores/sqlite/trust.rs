@@ -1,15 +1,18 @@
-//! Records across restarts that the SQLite file has passed its integrity check, and that only Latchkey has changed it
-//! since.
+//! Records across restarts that the SQLite file has passed its integrity check, and that only
+//! Latchkey has changed it since.
 //!
 //! A marker file next to it, such as `state.sqlite-checked`, says one of three things:
 //!
-//! * **Open.** This counts only while a process holds a shared lock on the marker, so a crash ends it.
-//! * **Closed**, with the file's inode, size and time. This counts only while the file still has them, and has no WAL.
-//! * **Doubted.** Somebody has found damage, or could not finish looking for it. The next check must also compare the
-//!   indexes, because SQLite's quick check passes a file whose index lacks keys.
+//! * **Open.** This counts only while a process holds a shared lock on the marker, so a crash ends
+//!   it.
+//! * **Closed**, with the file's inode, size and time. This counts only while the file still has
+//!   them, and has no WAL.
+//! * **Doubted.** Somebody has found damage, or could not finish looking for it. The next check
+//!   must also compare the indexes, because SQLite's quick check passes a file whose index lacks
+//!   keys.
 //!
-//! Only a server that has checked the file creates the marker. CLI commands and later servers update it.
-//! If anything here fails, the next server checks the whole file before it serves.
+//! Only a server that has checked the file creates the marker. CLI commands and later servers
+//! update it. If anything here fails, the next server checks the whole file before it serves.
 
 use std::fs::{File, OpenOptions, metadata};
 use std::io;
@@ -23,14 +26,17 @@ const MARKER_SUFFIX: &str = "-checked";
 
 const DOUBTED_TEXT: &str = "doubted\n";
 
-/// The most bytes to read from the `-checked` file, which records a passed integrity check. Its text is always shorter.
+/// The most bytes to read from the `-checked` file, which records a passed integrity check. Its
+/// text is always shorter.
 const MARKER_BYTES_MAX: usize = 256;
 
-/// A few attempts are enough: other processes hold the exclusive lock only to read and write one line.
+/// A few attempts are enough: other processes hold the exclusive lock only to read and write one
+/// line.
 const LOCK_ATTEMPTS: usize = 20;
 const LOCK_PAUSE: Duration = Duration::from_millis(5);
 
-/// Proof that the SQLite file has passed its integrity check. Drop this after all connections to the file.
+/// Proof that the SQLite file has passed its integrity check. Drop this after all connections to
+/// the file.
 #[derive(Debug)]
 pub(super) struct Trust {
     store: PathBuf,
@@ -47,8 +53,8 @@ enum Holders {
 // === impl Trust ===
 
 impl Trust {
-    /// Takes over the proof of a passed integrity check from the process that closed the SQLite file, or that still has
-    /// it open. Call this before SQLite opens the file.
+    /// Takes over the proof of a passed integrity check from the process that closed the SQLite
+    /// file, or that still has it open. Call this before SQLite opens the file.
     pub(super) fn inherit(store: &Path) -> Option<Self> {
         let path = next_to(store, MARKER_SUFFIX);
         let marker = OpenOptions::new().read(true).write(true).open(path).ok()?;
@@ -62,8 +68,9 @@ impl Trust {
             return Self::hold(store, marker).ok();
         }
 
-        // Empty the `-checked` file, whose proof of an integrity check is stale. Otherwise a process that starts
-        // now could mistake our lock on it for a running server's, and trust that proof.
+        // Empty the `-checked` file, whose proof of an integrity check is stale. Otherwise a
+        // process that starts now could mistake our lock on it for a running server's, and trust
+        // that proof.
         if holders == Holders::OnlyThisProcess && text != DOUBTED_TEXT {
             let _emptied = marker.set_len(0);
         }
@@ -77,9 +84,9 @@ impl Trust {
         Self::hold(store, marker)
     }
 
-    /// Makes the next server run a full integrity check of the SQLite file, by replacing its `-checked` marker
-    /// file. Running processes only have the unlinked marker open, so they cannot undo this. A SQLite file that
-    /// no server has used, such as a backup, gets no marker.
+    /// Makes the next server run a full integrity check of the SQLite file, by replacing its
+    /// `-checked` marker file. Running processes only have the unlinked marker open, so they cannot
+    /// undo this. A SQLite file that no server has used, such as a backup, gets no marker.
     pub(super) fn revoke(store: &Path) {
         let path = next_to(store, MARKER_SUFFIX);
         if Self::is_revoked(store) || std::fs::remove_file(&path).is_err() {
@@ -90,7 +97,8 @@ impl Trust {
         }
     }
 
-    /// Whether the SQLite file is flagged as possibly damaged. An unreadable `-checked` file counts as such a flag.
+    /// Whether the SQLite file is flagged as possibly damaged. An unreadable `-checked` file counts
+    /// as such a flag.
     pub(super) fn is_revoked(store: &Path) -> bool {
         match File::open(next_to(store, MARKER_SUFFIX)).and_then(|marker| read(&marker)) {
             Ok(text) => text == DOUBTED_TEXT,
@@ -104,8 +112,8 @@ impl Trust {
         Ok(Self { store: store.to_owned(), marker })
     }
 
-    /// Records a clean stop in the `-checked` file. Fails if another process still has the SQLite file open. That
-    /// process records the stop when it ends.
+    /// Records a clean stop in the `-checked` file. Fails if another process still has the SQLite
+    /// file open. That process records the stop when it ends.
     fn record_clean_stop(&self) -> io::Result<()> {
         flock(&self.marker, FlockOperation::NonBlockingLockExclusive)?;
         if read(&self.marker)? == open_text(&self.store)? {
@@ -120,8 +128,8 @@ impl Drop for Trust {
         if let Err(error) = self.record_clean_stop() {
             tracing::debug!(%error, "this process notes no clean stop of the SQLite file");
         }
-        // Unlock explicitly: a child process that is just starting has a copy of the descriptor, and
-        // would keep the lock.
+        // Unlock explicitly: a child process that is just starting has a copy of the descriptor,
+        // and would keep the lock.
         let _unlocked = flock(&self.marker, FlockOperation::Unlock);
     }
 }
@@ -146,8 +154,9 @@ fn open_text(store: &Path) -> io::Result<String> {
     Ok(format!("open: inode {}\n", metadata(store)?.ino()))
 }
 
-/// The text that identifies a cleanly closed SQLite file. Leaves out the device's number and the inode's change time. A
-/// reboot can change the first, and Kubernetes changes the second whenever it sets a volume's owner.
+/// The text that identifies a cleanly closed SQLite file. Leaves out the device's number and the
+/// inode's change time. A reboot can change the first, and Kubernetes changes the second whenever
+/// it sets a volume's owner.
 fn closed_text(store: &Path) -> io::Result<String> {
     if metadata(next_to(store, "-wal")).is_ok_and(|log| log.len() > 0) {
         return Err(io::Error::other("the file still has a log"));
@@ -161,7 +170,8 @@ fn closed_text(store: &Path) -> io::Result<String> {
     Ok(format!("closed: inode {inode}, {bytes} bytes, modified {seconds}.{nanos:09}\n"))
 }
 
-/// The SQLite file's path with `suffix` appended. Follows symbolic links, as SQLite does for its write-ahead log.
+/// The SQLite file's path with `suffix` appended. Follows symbolic links, as SQLite does for its
+/// write-ahead log.
 fn next_to(store: &Path, suffix: &str) -> PathBuf {
     let mut name = store.canonicalize().unwrap_or_else(|_| store.to_owned()).into_os_string();
     name.push(suffix);

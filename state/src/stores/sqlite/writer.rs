@@ -20,8 +20,8 @@ use crate::{Addition, Answers, Change, Collection, Entry, StoreError, SwapResult
 /// The capacity of the job queue. A full queue applies backpressure to senders.
 const QUEUE_JOBS_MAX: usize = 1024;
 
-/// The most jobs in one transaction: enough for all that queue up during one fsync, and few enough to keep the WAL
-/// small.
+/// The most jobs in one transaction: enough for all that queue up during one fsync, and few enough
+/// to keep the WAL small.
 const TRANSACTION_JOBS_MAX: usize = 128;
 
 /// How long a reader may block the WAL checkpoint before the server warns.
@@ -47,7 +47,8 @@ pub(super) enum Job {
     },
 }
 
-/// The result of a job of the SQLite writer thread. It is valid only once the transaction is committed.
+/// The result of a job of the SQLite writer thread. It is valid only once the transaction is
+/// committed.
 enum JobResult {
     Swap { swapped: Vec<Swapped>, added: Vec<bool> },
     DropExpired(usize),
@@ -176,7 +177,8 @@ impl WriterThread {
 
     /// Runs `jobs` in one transaction, and commits it.
     fn commit(&mut self, jobs: &mut [Job]) -> rusqlite::Result<Vec<JobResult>> {
-        // Take the write lock up front, so that no other server can write between our reads and our writes.
+        // Take the write lock up front, so that no other server can write between our reads and our
+        // writes.
         let transaction =
             self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
         let now = wall_time();

@@ -4,7 +4,8 @@ use super::Field;
 use crate::config::{ClientName, ClientRule, Source, raw};
 use crate::http::part::is_credential_header;
 
-/// The default metadata key of a verified JWT's payload. Most examples for Envoy's `jwt_authn` use this name.
+/// The default metadata key of a verified JWT's payload. Most examples for Envoy's `jwt_authn` use
+/// this name.
 const JWT_PAYLOAD: &str = "jwt_payload";
 
 /// The error message if a rule does not identify its client in exactly one way.
@@ -15,7 +16,8 @@ pub(super) fn client(
     raw: Option<raw::Client>,
     source: Option<Source>,
 ) -> ClientRule {
-    // Only a webhook `source` gives a default client: a wrong guess would let clients get each other's responses.
+    // Only a webhook `source` gives a default client: a wrong guess would let clients get each
+    // other's responses.
     if raw.is_none() && source.is_none() {
         field.error(format!(
             "is missing. Say who the client is, such as {{ \"jwt_claim\": \"sub\" }}, and \

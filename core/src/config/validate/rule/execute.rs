@@ -17,7 +17,8 @@ fn detached(field: &Field<'_>, raw: raw::Execute) -> Execute {
     let timeout_ms = raw.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
     field.at("timeout_ms").range(timeout_ms, 1, EXECUTE_TIMEOUT_MAX_MS);
 
-    // The function `rule` sets the default of `listen_ms` later, because it depends on the rule's other fields.
+    // The function `rule` sets the default of `listen_ms` later, because it depends on the rule's
+    // other fields.
     let listen_ms = raw.listen_ms.unwrap_or_default();
     field.at("listen_ms").range(listen_ms, 0, LISTEN_MAX_MS);
 
@@ -53,8 +54,9 @@ fn attached(field: &Field<'_>, raw: &raw::Execute) -> Execute {
     Execute::Attached
 }
 
-/// How long a timed-out upstream call stays open by default. It is 0 under `reexecute`, where a service may rely on the
-/// hang-up to roll back. Webhook rules keep the call open anyway, or a slow handler would run for each redelivery.
+/// How long a timed-out upstream call stays open by default. It is 0 under `reexecute`, where a
+/// service may rely on the hang-up to roll back. Webhook rules keep the call open anyway, or a slow
+/// handler would run for each redelivery.
 pub(super) fn default_listen_ms(rule: &Rule) -> u32 {
     if rule.terms.on_ambiguous.holds() || rule.is_for_events() { LISTEN_DEFAULT_MS } else { 0 }
 }

@@ -43,7 +43,8 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
         Some(_) | None => None,
     };
 
-    // Key headers often have names such as `client-token`, so only unambiguous credential names count here.
+    // Key headers often have names such as `client-token`, so only unambiguous credential names
+    // count here.
     let is_credential = headers.iter().chain(&raw.body).any(|name| is_credential_name(name))
         || forms.iter().filter_map(|form| form.last()).any(Part::is_credential);
 
@@ -68,7 +69,8 @@ pub(super) fn label(field: &Field<'_>, text: &str) -> Vec<Part> {
         field.error("is a secret, and all operators see labels. Use an order number");
     }
 
-    // Only these prefixes select a request part. Other text with a colon names a body field, such as `dc:identifier`.
+    // Only these prefixes select a request part. Other text with a colon names a body field, such
+    // as `dc:identifier`.
     if let Some(("header" | "cookie" | "query" | "path" | "body", _)) = text.split_once(':') {
         return vec![part(field, text)];
     }

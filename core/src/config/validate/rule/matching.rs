@@ -54,7 +54,8 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
     Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case, when }
 }
 
-/// Checks that each of the rule's paths captures every path parameter (`path:NAME`) that the rule reads.
+/// Checks that each of the rule's paths captures every path parameter (`path:NAME`) that the rule
+/// reads.
 pub(super) fn check_path_parts(field: &Field<'_>, rule: &Rule) {
     let key_setting = if rule.key.is_session { "one_at_a_time" } else { "key.parts" };
     let has_fallback = rule.key.forms.len() > 1;
@@ -119,8 +120,8 @@ fn check_methods(field: &Field<'_>, methods: &[String]) {
         if method.is_empty() || !method.bytes().all(is_upper) {
             field.error("write methods in capitals, as in [\"POST\"]");
         }
-        // A CONNECT tunnel has no end, and OPTIONS and TRACE change nothing. Browsers send OPTIONS automatically,
-        // without a key (Fetch, CORS preflight).
+        // A CONNECT tunnel has no end, and OPTIONS and TRACE change nothing. Browsers send OPTIONS
+        // automatically, without a key (Fetch, CORS preflight).
         if matches!(method.as_str(), "CONNECT" | "OPTIONS" | "TRACE") {
             field.error(format!("{method} cannot be guarded"));
         }
@@ -155,7 +156,8 @@ fn check_path(field: &Field<'_>, written: &str) {
     }
 }
 
-/// Rejects patterns in `paths`. As a prefix, `/orders/*/pay` would match no request, and each retry would pay again.
+/// Rejects patterns in `paths`. As a prefix, `/orders/*/pay` would match no request, and each retry
+/// would pay again.
 fn check_plain_prefix(field: &Field<'_>, prefix: &str) {
     let is_pattern = prefix.contains(['*', '<', '[', '\\', '|'])
         || prefix.contains("/:")

@@ -85,16 +85,16 @@ pub(in crate::config::validate) fn check_other_settings(field: &Field<'_>, rule:
         );
     }
 
-    // Allow only half as many earlier settings in `previous`, because each takes two lookups of an order: with and
-    // without the name of the rule's set of orders (`orders`).
+    // Allow only half as many earlier settings in `previous`, because each takes two lookups of an
+    // order: with and without the name of the rule's set of orders (`orders`).
     if once_per.orders.is_some() {
         field.at("previous").at_most(rule.previous.len(), PREVIOUS_MAX / 2);
     }
 }
 
-/// If several rules have `once_per`, each must name its set of orders in `orders`. No default is safe: in a
-/// shared set, a payment would block its refund. With separate sets, a card rule and a wallet rule could both
-/// pay one order.
+/// If several rules have `once_per`, each must name its set of orders in `orders`. No default is
+/// safe: in a shared set, a payment would block its refund. With separate sets, a card rule and a
+/// wallet rule could both pay one order.
 pub(in crate::config::validate) fn check_sharing(list: &Field<'_>, rules: &[Rule]) {
     if rules.iter().filter(|rule| rule.once_per.is_some()).count() < 2 {
         return;

@@ -39,7 +39,8 @@ fn limits(field: &Field<'_>, raw: &raw::RetryBudget) -> Limits {
     field.at("window_s").range(window_s, 1, WINDOW_MAX_S);
 
     let permille = (ratio * 1000.0).round();
-    // The tolerance is small enough to detect a fourth decimal, and larger than a floating-point rounding error.
+    // The tolerance is small enough to detect a fourth decimal, and larger than a floating-point
+    // rounding error.
     if (ratio * 1000.0 - permille).abs() > 1e-6 {
         field.at("ratio").error(format!("{ratio} has more than three decimals"));
     } else if permille == 0.0 && min_per_s == 0 {

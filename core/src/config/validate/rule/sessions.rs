@@ -1,5 +1,5 @@
-//! Validates `one_at_a_time`, which runs a customer session's requests one after another, and rejects each
-//! setting that does not apply to it.
+//! Validates `one_at_a_time`, which runs a customer session's requests one after another, and
+//! rejects each setting that does not apply to it.
 
 use super::Field;
 use crate::bounds::COOLDOWN_MAX_S;
@@ -9,7 +9,8 @@ use crate::http::problem::ErrorFormat;
 use crate::record::OnAmbiguous;
 use crate::record::session::KEPT_US;
 
-/// Validates `one_at_a_time`, and returns the request part, such as a cookie, that identifies a customer's session.
+/// Validates `one_at_a_time`, and returns the request part, such as a cookie, that identifies a
+/// customer's session.
 pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
     if let Some(cooldown_s) = raw.cooldown_s {
         rule.at("cooldown_s").range(cooldown_s, 0, COOLDOWN_MAX_S);
@@ -31,8 +32,8 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
         ("held_ttl_s", raw.held_ttl_s != raw::Rule::held_ttl_s()),
         ("on_ambiguous", raw.on_ambiguous != OnAmbiguous::Hold),
         ("responses.errors", raw.responses.errors == ErrorFormat::Events),
-        // `at_once` responds before storing the response. The customer's next purchase could arrive in
-        // between, be treated as a duplicate, and get the previous purchase's response.
+        // `at_once` responds before storing the response. The customer's next purchase could arrive
+        // in between, be treated as a duplicate, and get the previous purchase's response.
         ("store.answer", raw.store.answer == AnswerWhen::AtOnce),
     ];
     for (name, is_set) in incompatible {
@@ -55,7 +56,8 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
     Some(part)
 }
 
-/// Uses the customer's session id as the rule's key. The client's own `Idempotency-Key` passes unchanged.
+/// Uses the customer's session id as the rule's key. The client's own `Idempotency-Key` passes
+/// unchanged.
 pub(super) fn apply(rule: &mut Rule, part: Part) {
     rule.key = KeyRule {
         headers: Vec::new(),

@@ -29,7 +29,8 @@ pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
         on_ambiguous: raw.on_ambiguous,
         attempts_max: raw.retry.attempts_max,
         lease_us,
-        // The lease may have been raised to its minimum, and the key must not expire before the lease.
+        // The lease may have been raised to its minimum, and the key must not expire before the
+        // lease.
         ttl_us: lease_us.max(ttl_s.saturating_mul(1_000_000)),
         held_ttl_us: lease_us.max(held_ttl_s.saturating_mul(1_000_000)),
         strangers: None,
@@ -40,8 +41,8 @@ pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
     }
 }
 
-/// Checks that `held_ttl_s` outlasts the time in which the server asks the service about an unknown outcome. Clients
-/// keep retrying meanwhile. If the key expired, their next retry would run again.
+/// Checks that `held_ttl_s` outlasts the time in which the server asks the service about an unknown
+/// outcome. Clients keep retrying meanwhile. If the key expired, their next retry would run again.
 pub(super) fn check_time_to_ask(field: &Field<'_>, rule: &Rule) {
     if rule.terms.on_ambiguous != OnAmbiguous::Ask {
         return;
@@ -52,8 +53,8 @@ pub(super) fn check_time_to_ask(field: &Field<'_>, rule: &Rule) {
         Execute::Attached => 0,
     };
 
-    // Keep the key while the server asks the upstream about its unknown outcome, and as long again to tell
-    // clients to stop retrying.
+    // Keep the key while the server asks the upstream about its unknown outcome, and as long again
+    // to tell clients to stop retrying.
     let needed_s = (listen_us + 2 * PATIENCE_US).div_ceil(1_000_000);
     let held_ttl_s = rule.terms.held_ttl_us / 1_000_000;
     if held_ttl_s < needed_s {

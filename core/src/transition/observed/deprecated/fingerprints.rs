@@ -6,8 +6,8 @@ use crate::record::{CompletedBy, Record, State};
 
 pub(super) const UNKNOWN_VERSION: u32 = 0;
 
-/// If `record` has only the digest of its fingerprint, fills in the rest from `claim`, so that requests can be
-/// compared with the record and an operator can resolve it.
+/// If `record` has only the digest of its fingerprint, fills in the rest from `claim`, so that
+/// requests can be compared with the record and an operator can resolve it.
 pub(crate) fn complete_record(record: &mut Record, claim: &Claim) {
     let stored = &record.candidate.fingerprint;
     let is_resolved = matches!(record.state, State::Completed { by: CompletedBy::Operator, .. });
@@ -37,7 +37,8 @@ pub(crate) fn complete_record(record: &mut Record, claim: &Claim) {
     record.terms.second_person |= claim.terms.second_person;
 }
 
-/// If an older filter sent only the fingerprint's digest, copies the rest from `record`, so that both can be compared.
+/// If an older filter sent only the fingerprint's digest, copies the rest from `record`, so that
+/// both can be compared.
 pub(crate) fn complete_fingerprint(run: &mut ObservedRun, record: Option<&Record>) {
     if let Some(record) = record
         && let [own] = run.claim.candidates.as_mut_slice()

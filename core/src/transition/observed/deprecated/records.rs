@@ -15,7 +15,8 @@ use crate::transition::Env;
 use crate::transition::observed::attempt;
 
 impl ObservedRun {
-    /// An observe-mode request of which only the fingerprint's `digest` and the final `status` are known.
+    /// An observe-mode request of which only the fingerprint's `digest` and the final `status` are
+    /// known.
     pub(crate) fn of_digest(
         subject: Subject,
         digest: [u8; 32],
@@ -75,7 +76,8 @@ impl ObservedRun {
 }
 
 impl Placeholder {
-    /// Converts an older version's placeholder for an observe-mode request into a record with the same expiry.
+    /// Converts an older version's placeholder for an observe-mode request into a record with the
+    /// same expiry.
     #[must_use]
     pub fn record(&self, subject: Subject, now: StoreTime) -> Option<Record> {
         let PlaceholderKind::Observed { fingerprint, status, .. } = &self.kind else { return None };
@@ -83,8 +85,8 @@ impl Placeholder {
             return None;
         }
 
-        // An older version's placeholder has no timestamp. Backdate the new record by the minimum age for deletion
-        // (`REST_US`), so that an operator can delete it at once.
+        // An older version's placeholder has no timestamp. Backdate the new record by the minimum
+        // age for deletion (`REST_US`), so that an operator can delete it at once.
         let at = StoreTime(now.0.saturating_sub(REST_US));
         let digest = fingerprint.as_slice().try_into().unwrap_or_default();
         let run = ObservedRun::of_digest(subject, digest, *status, self.until.since(at), at);
@@ -94,14 +96,16 @@ impl Placeholder {
         Some(record)
     }
 
-    /// Converts this placeholder for an observe-mode request into a record. The `claim` that found the placeholder
-    /// supplies the settings, and identifying details such as the client and the rule.
+    /// Converts this placeholder for an observe-mode request into a record. The `claim` that found
+    /// the placeholder supplies the settings, and identifying details such as the client and the
+    /// rule.
     #[must_use]
     pub fn record_for(&self, claim: &Claim, now: StoreTime) -> Option<Record> {
         let mut subject = Subject { request_id: String::new(), ..claim.subject.clone() };
         if subject.order.is_some() {
-            // Do not copy the claim's key and path: another key, path or rule may have paid the order. Even a refund's
-            // rule can find this record, under one of its previous names in the store.
+            // Do not copy the claim's key and path: another key, path or rule may have paid the
+            // order. Even a refund's rule can find this record, under one of its previous names in
+            // the store.
             subject.key = String::new();
             subject.request = String::new();
             if !claim.previous.is_empty() {
