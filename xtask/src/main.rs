@@ -43,12 +43,13 @@ Latchkey's commands
         --lints    everything but the tests
         --scripts  only ruff, mypy, shellcheck and actionlint
 
-  cargo xtask test [--all|--rest|--full-size] [--tier TIER] [--lane LANE] [--no-run]
+  cargo xtask test [--all|--skip-everyday|--full-size] [--tier TIER] [--lane LANE] [--no-run]
         The test for every day: unit tests, the driver, the admin API, the command line, some seeds of
         the simulation, and payments through real Envoy. Downloads only Envoy, and closes with the sums.
         A test that this machine cannot run counts as skipped, and as failed if CI is set.
         --all        the tiers gate and rest, with Redis, Postgres, Chromium and more versions of Envoy
-        --rest       as --all, without the tests for every day
+        --skip-everyday
+                     as --all, without the tests for every day
         --full-size  for a release: all three tiers, with larger sizes and every execution mode
         --tier       only this tier of xtask/tiers.txt: gate, rest or release
         --lane       only this lane: everyday, stores, gateway, chaos or manual

@@ -168,6 +168,15 @@ impl StoreStamp {
         if self.knows(&loss) { None } else { Some(loss) }
     }
 
+    /// Whether this is the stamp of a backup, or of a copy that lacks a write that servers have
+    /// `seen`. Such a store may lack the latest keys, so it must not move back.
+    #[must_use]
+    pub fn is_old_copy<'a>(&self, seen: impl IntoIterator<Item = &'a SeenStamp>) -> bool {
+        // A backup distrusts all tokens up to its last write. A server's next write is later.
+        let is_backup = self.doubts_tokens_before_us >= self.written_at_us();
+        is_backup || seen.into_iter().any(|seen| self.unrecorded_loss(seen, None).is_some())
+    }
+
     /// Whether the data loss `found` is a part of the loss that is already recorded.
     #[must_use]
     pub fn knows(&self, found: &Loss) -> bool {

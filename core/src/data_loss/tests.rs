@@ -103,3 +103,15 @@ fn only_a_new_eviction_is_a_data_loss_also_across_a_servers_restart() {
         assert_eq!(stamp.open_loss().is_some(), is_loss, "{last:?} {count}");
     }
 }
+
+#[test]
+fn a_backup_and_a_copy_without_the_last_write_are_old() {
+    let copy = served(StoreStamp::new(1, second(10)), 11..21);
+    let live = served(copy.clone(), 21..60);
+    let backup = StoreStamp { doubts_tokens_before_us: live.written_at_us(), ..live.clone() };
+
+    assert!(!live.is_old_copy([&copy.as_seen(), &live.as_seen()]));
+    assert!(copy.is_old_copy([&copy.as_seen(), &live.as_seen()]));
+    assert!(backup.is_old_copy([]));
+    assert!(!served(backup, 60..61).is_old_copy([]), "a server has used the backup since");
+}

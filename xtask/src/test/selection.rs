@@ -38,7 +38,8 @@ impl<'a> Selection<'a> {
             names_a_part |= ["--tier", "--lane"].contains(&word);
             match word {
                 "--all" | "--no-run" => {}
-                "--rest" => suite.lanes.retain(|lane| *lane != EVERYDAY),
+                // `--rest` is the old name.
+                "--skip-everyday" | "--rest" => suite.lanes.retain(|lane| *lane != EVERYDAY),
                 "--tier" => suite.tiers = vec![one_of(&TIERS, word, words.next())?],
                 "--lane" => suite.lanes = vec![one_of(&LANES, word, words.next())?],
                 _ => names_tests = true,
@@ -55,7 +56,7 @@ impl<'a> Selection<'a> {
 
     fn chosen(arguments: &[&'a str]) -> Self {
         let mut for_cargo = arguments.to_vec();
-        for_cargo.retain(|word| !["--all", "--rest"].contains(word));
+        for_cargo.retain(|word| !["--all", "--skip-everyday", "--rest"].contains(word));
         if let Some(at) =
             for_cargo.iter().position(|word| ["--tests", "--all-targets"].contains(word))
         {
@@ -133,7 +134,8 @@ mod tests {
         let scheduled =
             rows().unwrap().into_iter().filter(|row| row.schedule != Schedule::OnDemand);
         let all: Vec<_> = scheduled.map(|row| row.line).collect();
-        assert_eq!(lines_run_by(&["", "--rest --tier gate", "--tier rest", "--tier=release"]), all);
+        let tiers = ["", "--skip-everyday --tier gate", "--tier rest", "--tier=release"];
+        assert_eq!(lines_run_by(&tiers), all);
         assert_eq!(lines_run_by(&["--full-size"]), all);
         assert_eq!(lines_run_by(&LANES.map(|lane| format!("--full-size --lane {lane}"))), all);
     }
@@ -144,6 +146,7 @@ mod tests {
         assert_eq!(lines_run_by(&LANES.map(|lane| format!("--lane {lane}"))), both);
         assert_eq!(lines_run_by(&["--all --no-run"]), both);
         assert_eq!(lines_run_by(&["--no-run", "--rest"]), both);
+        assert_eq!(lines_run_by(&["--no-run", "--skip-everyday"]), both);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Finds a request's key: in a header, in its query, in a field of its body, or in several parts.
 
+mod deprecated;
 mod label;
 mod order;
 mod session;

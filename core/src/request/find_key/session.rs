@@ -133,13 +133,6 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         names.dedup();
         names
     }
-
-    /// The name of [`Self::identifying_headers`] up to 0.7.0.
-    #[deprecated = "use `identifying_headers`"]
-    #[must_use]
-    pub fn headers_of_caller(&self, part: &Part, _: &crate::record::Subject) -> Vec<&str> {
-        self.identifying_headers(part)
-    }
 }
 
 /// `Bearer null` and PHP's `deleted` say that there is no session.

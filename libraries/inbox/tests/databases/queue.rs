@@ -33,16 +33,12 @@ async fn all_events_are_applied_once_except_one_that_always_fails_and_is_reporte
     }
     tx.commit().await.unwrap();
 
-    let mut state = SEED;
-    let mut random = |end: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (state >> 33) as usize % end
-    };
+    let mut random = fastrand::Rng::with_seed(SEED);
     let mut delayed = Vec::new();
     let mut left = EVENTS;
     for _ in 0..1000 {
         let send = async |event: Event| {
-            match random(10) {
+            match random.usize(..10) {
                 // The sender times out, although the event is on its way.
                 0 => {
                     delayed.push(event);
@@ -52,7 +48,7 @@ async fn all_events_are_applied_once_except_one_that_always_fails_and_is_reporte
                 _ => {}
             }
             if delayed.len() > 50 {
-                let _ = consume(&inbox, &delayed.swap_remove(random(delayed.len()))).await;
+                let _ = consume(&inbox, &delayed.swap_remove(random.usize(..delayed.len()))).await;
             }
             Ok(consume(&inbox, &event).await?)
         };

@@ -28,14 +28,7 @@ fn name(key: usize) -> String {
 fn shuffled() -> Vec<usize> {
     let mut order: Vec<usize> =
         (0..key_count() * COPIES).map(|number| number % key_count()).collect();
-    let mut state: u64 = 1;
-    for end in (1..order.len()).rev() {
-        // Knuth's MMIX generator; its high bits are the random ones.
-        state =
-            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let chosen = usize::try_from(state >> 33).unwrap() % (end + 1);
-        order.swap(end, chosen);
-    }
+    fastrand::Rng::with_seed(1).shuffle(&mut order);
     order
 }
 

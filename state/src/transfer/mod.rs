@@ -1,5 +1,9 @@
 //! Moves everything from one store into another: for copies, backups and restores.
 
+mod deprecated;
+
+pub use deprecated::*;
+
 use std::time::Duration;
 
 use latchkey_core::data_loss::{Found, INTERVAL_US, Loss, StoreStamp};
@@ -255,21 +259,6 @@ pub async fn find(store: &dyn Store) -> Result<Found, StoreError> {
     let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
     let has_data = !listed.is_empty() || lists_any(store, &served).await?;
     Ok(Found { stamp: first, has_data })
-}
-
-/// If `store` has moved: its new place, and the stamp that it had before.
-///
-/// # Errors
-/// If the store cannot be read.
-#[deprecated = "use `find`"]
-pub async fn moved(store: &dyn Store) -> Result<Option<(String, StoreStamp)>, StoreError> {
-    for mut stamp in stamps_of(store).await? {
-        if let Some(address) = stamp.moved_to.take() {
-            stamp.incomplete = false;
-            return Ok(Some((address, stamp)));
-        }
-    }
-    Ok(None)
 }
 
 /// Like [`has_any`], but only for listed entries. A server may lack the right to scan.
