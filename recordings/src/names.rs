@@ -18,8 +18,9 @@ const PAYMENTS_MAX: usize = 5;
 const STEPS_MAX: usize = 6;
 const SHOWN_NAMES_MAX: usize = 4;
 /// Last words in the names of parts whose values a programmer chooses.
-const SELECTORS: &str = "action soapaction act do op operation operationname method methodname paymentmethod \
-    function cmd command task event eventtarget route controller dispatch handler ajax page view step override";
+const SELECTORS: &str = "action soapaction act do op operation operationname method methodname \
+    paymentmethod function cmd command task event eventtarget route controller dispatch handler \
+    ajax page view step override";
 
 #[derive(Clone, Default)]
 pub(crate) struct Name {
@@ -70,23 +71,32 @@ impl Names {
                 request.parts.clear();
                 request.operation += " (too many to tell apart)";
             }
-            names.failed.extend(request.has_failed.then_some(request.entry));
+
+            if request.has_failed {
+                names.failed.insert(request.entry);
+            }
             names.typed.add(&call.request);
             by_path.entry((exchange.host, exchange.method, call.path)).or_default().push(request);
         })?;
+
         for ((_, method, path), requests) in &by_path {
-            let addresses = requests.iter().map(|own| own.address(method, path, &names.typed));
+            let addresses =
+                requests.iter().map(|request| request.address(method, path, &names.typed));
             for (text, group) in grouped(addresses.zip(requests)) {
-                names.split(&Name { action: format!("{path} {text}"), text }, &group, &COMPARISONS);
+                let name = Name { action: format!("{path} {text}"), text };
+                names.split(&name, &group, &COMPARISONS);
             }
         }
         Ok(names)
     }
 
+    /// Names the requests of `group`. Each comparison can divide it, and adds its label to `name`.
     fn split(&mut self, name: &Name, group: &[&Request], comparisons: &[Comparison]) {
         let [compare, later @ ..] = comparisons else {
-            return self.by_entry.extend(group.iter().map(|request| (request.entry, name.clone())));
+            self.by_entry.extend(group.iter().map(|request| (request.entry, name.clone())));
+            return;
         };
+
         let labels = compare(group);
         let may_be_cards = group.len() < PAYMENTS_MAX && labels.concat().contains('#');
         let are_steps = alternate(&labels) && !may_be_cards;
@@ -110,6 +120,7 @@ impl Request {
             if is_credential(part) || is_standard_header(part) || call.secrets.are_in(part) {
                 continue;
             }
+
             let is_secret = is_secret_part(part) || call.secrets.are_in(value);
             let value = printable(if is_secret { "" } else { value });
             let is_nested = part.starts_with("body:") && part.contains('.');
@@ -119,6 +130,7 @@ impl Request {
         }
         // A script can make up a parameter to get past a cache.
         parts.retain(|part, _| part.strip_prefix("query:").is_none_or(reads_like_words));
+
         let operation = call.graphql().map(|text| format!(" ({text})")).unwrap_or_default();
         let response = ResponseKind::of(exchange, call, &Typed::default());
         let has_failed = response.reads_like_failure || exchange.status >= Some(400);
@@ -134,21 +146,25 @@ impl Request {
         }
         query.sort_by_key(|parameter| !parameter.contains('='));
         query.truncate(SHOWN_NAMES_MAX);
+
         let path = if method == "GET" { &without_typed(path, typed) } else { path };
         let address = format!("{path}?{}", query.join("&"));
         printable(&format!("{method} {}{}", address.trim_end_matches('?'), self.operation))
     }
 }
 
-/// The names of each request's parts at `place` that not all requests have.
-fn own_parts(group: &[&Request], place: &str) -> Vec<String> {
+/// The names of each request's parts that begin with `prefix`, and that not all requests have.
+fn own_parts(group: &[&Request], prefix: &str) -> Vec<String> {
     let values = grouped(group.iter().flat_map(|request| &request.parts));
-    let is_own = |part: &&String| part.starts_with(place) && values[*part].len() < group.len();
-    let label = |request: &&Request| {
+    let is_own = |part: &&String| part.starts_with(prefix) && values[*part].len() < group.len();
+
+    let mut labels = Vec::new();
+    for request in group {
         let own = request.parts.keys().filter(is_own).filter(|part| !is_argument(part));
-        Vec::from_iter(own.take(SHOWN_NAMES_MAX).map(String::as_str)).join(", ")
-    };
-    group.iter().map(label).collect()
+        let names: Vec<_> = own.take(SHOWN_NAMES_MAX).map(String::as_str).collect();
+        labels.push(names.join(", "));
+    }
+    labels
 }
 
 /// Most of what lies deep in a body is data.
@@ -173,6 +189,7 @@ fn spelled_out(part: &str, value: &str) -> Option<String> {
 /// they count less in a group without a decline.
 fn own_values(group: &[&Request], is_first: bool) -> Vec<String> {
     let has_failure = group.iter().any(|request| request.has_failed);
+
     let mut candidates = Vec::new();
     for (part, values) in grouped(group.iter().flat_map(|request| &request.parts)) {
         let distinct = Vec::from_iter(BTreeSet::from_iter(values.iter().copied()));
@@ -180,26 +197,51 @@ fn own_values(group: &[&Request], is_first: bool) -> Vec<String> {
         let is_id = part.starts_with("path:");
         let are_words = words > 1 && 2 * words > distinct.len() && !is_id;
         let are_steps =
-            alternate(&values) && (distinct.len() <= STEPS_MAX || has_failure && !is_id);
+            alternate(&values) && (distinct.len() <= STEPS_MAX || (has_failure && !is_id));
         let selects = is_selector(part) && (2..values.len()).contains(&distinct.len());
         let may_be_argument = (is_first || has_failure) && 2 * values.len() > group.len();
+
         if (are_words || are_steps || selects) && (may_be_argument || !is_argument(part)) {
-            let identifiers = values.iter().filter(|value| is_identifier(value)).count();
-            let rank = (!is_argument(part), is_selector(part), identifiers, values.len());
-            candidates.push((rank, Reverse(part), distinct));
+            candidates.push(Candidate {
+                is_no_argument: !is_argument(part),
+                is_selector: is_selector(part),
+                identifiers: values.iter().filter(|value| is_identifier(value)).count(),
+                requests: values.len(),
+                part: Reverse(part),
+                distinct,
+            });
         }
     }
-    let best = candidates.into_iter().max();
-    let label = |request: &Request| {
-        let (_, Reverse(part), distinct) = best.as_ref()?;
-        let value = request.parts.get(*part)?;
-        let number = distinct.binary_search(&value).ok()? + 1;
+
+    let Some(best) = candidates.into_iter().max() else { return vec![String::new(); group.len()] };
+    group.iter().map(|request| best.label(request).unwrap_or_default()).collect()
+}
+
+/// A part that may choose the action. The greatest is the likeliest, so the fields' order matters.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate<'a> {
+    is_no_argument: bool,
+    is_selector: bool,
+    /// In how many requests its value is an identifier.
+    identifiers: usize,
+    /// How many requests have the part.
+    requests: usize,
+    part: Reverse<&'a String>,
+    /// Its values, sorted.
+    distinct: Vec<&'a String>,
+}
+
+impl Candidate<'_> {
+    /// Such as `body:action=pay` or `body:name=#2`. `None` if the request lacks the part.
+    fn label(&self, request: &Request) -> Option<String> {
+        let Reverse(part) = self.part;
+        let value = request.parts.get(part)?;
+        let number = self.distinct.binary_search(&value).ok()? + 1;
         Some(match value.as_bytes() {
             [] | [b'0'..=b'9'] => format!("{part}={value}"),
             _ => spelled_out(part, value).unwrap_or_else(|| format!("{part}=#{number}")),
         })
-    };
-    group.iter().map(|request| label(request).unwrap_or_default()).collect()
+    }
 }
 
 /// The steps of a checkout come again with the second purchase: A, B, A, B. Cards and orders go A, B, B or A, A, B.
@@ -210,6 +252,8 @@ fn alternate(values: &[impl Ord]) -> bool {
 
 pub(crate) fn grouped<K: Ord, V>(pairs: impl Iterator<Item = (K, V)>) -> BTreeMap<K, Vec<V>> {
     let mut groups = BTreeMap::<K, Vec<V>>::new();
-    pairs.for_each(|(key, value)| groups.entry(key).or_default().push(value));
+    for (key, value) in pairs {
+        groups.entry(key).or_default().push(value);
+    }
     groups
 }

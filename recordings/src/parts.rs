@@ -17,8 +17,9 @@ const NAME_BYTES_MAX: usize = 128;
 pub(crate) const COMPARED_PARTS_MAX: usize = 200_000;
 
 /// Beginnings of the headers that describe a browser, a connection or a cache, and no purchase.
-const STANDARD_HEADERS: &str = "accept access-control- cache- cf- content- dnt etag expires if- last-modified \
-    origin pragma priority proxy- referer sec- trace upgrade- user-agent vary x-cache x-request-id x-requested-";
+const STANDARD_HEADERS: &str = "accept access-control- cache- cf- content- dnt etag expires if- \
+    last-modified origin pragma priority proxy- referer sec- trace upgrade- user-agent vary \
+    x-cache x-request-id x-requested-";
 
 /// How many items of a JSON array are listed.
 const ITEMS_MAX: usize = 5;
@@ -68,21 +69,27 @@ impl Parts {
                 _ => self.add(format!("header:{name}"), value),
             }
         }
-        let (content_type, body) = (message.content_type(), message.bytes());
+
+        let content_type = message.content_type();
+        let body = message.bytes();
         if let Some(json) = json_in(body) {
             self.add_json("", &json);
         } else if content_type.starts_with("application/x-www-form-urlencoded") {
-            form_urlencoded::parse(body)
-                .take(PARTS_MAX)
-                .for_each(|(name, value)| self.add_field(&name, &value));
+            for (name, value) in form_urlencoded::parse(body).take(PARTS_MAX) {
+                self.add_field(&name, &value);
+            }
         } else if content_type.starts_with("multipart/") {
-            for part in String::from_utf8_lossy(body).split("\r\n--").take(PARTS_MAX) {
-                if let Some((head, value)) = part.split_once("\r\n\r\n")
-                    && let Some(name) =
-                        head.split('"').nth(1).filter(|_| !head.contains("filename"))
-                {
-                    self.add_field(name, value);
-                }
+            self.add_multipart(&String::from_utf8_lossy(body));
+        }
+    }
+
+    fn add_multipart(&mut self, body: &str) {
+        for part in body.split("\r\n--").take(PARTS_MAX) {
+            if let Some((head, value)) = part.split_once("\r\n\r\n")
+                && !head.contains("filename")
+                && let Some(name) = head.split('"').nth(1)
+            {
+                self.add_field(name, value);
             }
         }
     }
@@ -121,12 +128,17 @@ impl Parts {
     }
 
     fn add_json(&mut self, path: &str, json: &Value) {
+        if path.len() > NAME_BYTES_MAX {
+            return;
+        }
+
         let below =
             |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
         match json {
-            _ if path.len() > NAME_BYTES_MAX => {}
             Value::Object(members) => {
-                members.iter().for_each(|(name, member)| self.add_json(&below(name), member))
+                for (name, member) in members {
+                    self.add_json(&below(name), member);
+                }
             }
             Value::Array(items) => {
                 for (index, item) in items.iter().take(ITEMS_MAX).enumerate() {
@@ -144,8 +156,10 @@ impl Parts {
 
 fn json_in(bytes: &[u8]) -> Option<Value> {
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii_start();
-    (bytes.len() <= JSON_BYTES_MAX && matches!(bytes, [b'{' | b'[', ..]))
-        .then(|| serde_json::from_slice(bytes).ok())?
+    if bytes.len() > JSON_BYTES_MAX || !matches!(bytes, [b'{' | b'[', ..]) {
+        return None;
+    }
+    serde_json::from_slice(bytes).ok()
 }
 
 pub(crate) fn is_standard_header(part: &str) -> bool {

@@ -33,14 +33,12 @@ impl ResponseKind {
         // From the end, so that the status and the headers come before a large body.
         for (part, value) in call.response.0.iter().rev() {
             let Some(feature) = feature(part, value, call, typed) else { continue };
-            let is_set =
-                !["", "0", "false", "none", "ok", "no error"].contains(&&*value.to_lowercase());
-            let is_error = part.split([':', '.']).any(|name| matches!(name, "error" | "errors"));
-            kind.reads_like_failure |= is_set && (is_error || has_any(&feature, FAILURE_WORDS));
+            kind.reads_like_failure |= reports_failure(part, value, &feature);
             if kind.features.len() < FEATURES_MAX && !call.secrets.are_in(part) {
                 kind.features.insert(part.clone(), feature);
             }
         }
+
         if !call.response.0.keys().any(|part| part.starts_with("body:")) {
             let page = String::from_utf8_lossy(exchange.response.bytes());
             let words = FAILURE_WORDS.split(' ').filter(|word| has_any(&page, word));
@@ -53,7 +51,7 @@ impl ResponseKind {
     pub(crate) fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a str> {
         let names: BTreeSet<_> =
             self.features.keys().chain(other.features.keys()).map(String::as_str).collect();
-        let is_known = |name: &&str| self.has_body && other.has_body || !name.starts_with("body");
+        let is_known = |name: &&str| (self.has_body && other.has_body) || !name.starts_with("body");
         names
             .into_iter()
             .rev()
@@ -61,6 +59,13 @@ impl ResponseKind {
             .filter(|name| self.features.get(*name) != other.features.get(*name))
             .collect()
     }
+}
+
+/// Whether a part is an error that is set, or has a word such as `declined` in its `feature`.
+fn reports_failure(part: &str, value: &str, feature: &str) -> bool {
+    let is_set = !["", "0", "false", "none", "ok", "no error"].contains(&&*value.to_lowercase());
+    let is_error = part.split([':', '.']).any(|name| matches!(name, "error" | "errors"));
+    is_set && (is_error || has_any(feature, FAILURE_WORDS))
 }
 
 /// What is compared of a part: its value, only its presence (an empty text), or nothing.
@@ -81,11 +86,17 @@ fn feature(part: &str, value: &str, call: &Call, typed: &Typed) -> Option<String
 
 /// Whether a field says that it is a result, such as `"state": "Declined"` or `"response_code": 20051`.
 pub(crate) fn is_result(part: &str, value: &str) -> bool {
+    if is_secret_part(part) || has_any(part, "addr billing shipping") {
+        return false;
+    }
+
     let name = last_name(part);
     let is_named = name == "ok" || has_any(name, RESULT_NAMES);
+    if reads_like_words(value) {
+        return is_named || has_any(value, FAILURE_WORDS);
+    }
+
     match value.len() {
-        _ if is_secret_part(part) || has_any(part, "addr billing shipping") => false,
-        _ if reads_like_words(value) => is_named || has_any(value, FAILURE_WORDS),
         // Digits in a plain `result`, or many digits in a plain `code`, can be an order's number.
         1..=3 => has_any(name, "code status error success"),
         4..=24 => is_named && has_any(name, "code"),
@@ -96,7 +107,7 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
 /// An address without what differs between two orders. In capitals alone, a word can be an order's code.
 fn page_of(address: &str, call: &Call) -> String {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
-    let template = template(path, &call.secrets).0;
+    let template = template(path, &call.secrets).path;
     let pieces = template.split('/').chain(query.split(['&', '=']).take(32));
     let words = pieces.filter(|piece| reads_like_words(piece));
     words.filter(|word| *word != word.to_uppercase() || has_any(word, FAILURE_WORDS)).collect()

@@ -27,12 +27,13 @@ impl Secrets {
         for (name, value) in messages.into_iter().flat_map(|parts| &parts.0) {
             // A test card called `declined` must not hide the result `declined`.
             let is_word = value.len() <= 12 && value.bytes().all(|byte| byte.is_ascii_lowercase());
-            if is_credential(name) || is_secret_part(name) && !is_word {
+            if is_credential(name) || (is_secret_part(name) && !is_word) {
                 let without_scheme = value.rsplit(' ').next().unwrap_or(value).trim_matches('"');
                 values.push(without_scheme.to_owned());
                 values.push(decoded(without_scheme));
             }
         }
+
         values.retain(|value| value.len() >= SECRET_BYTES_MIN);
         Self(values)
     }

@@ -8,15 +8,13 @@ use latchkey_core::request::misses::Reason;
 use latchkey_plugin::filter::host::{Buffer, Host, Map, MetricType};
 use latchkey_plugin::responses::{HttpResponse, REPLAYED};
 
+use super::results::{ClientResult, ResponseMeaning};
+
 /// The name of a client that only Envoy's authentication would know.
 pub(super) const STAND_IN: &str = "recorded-customer";
 
 /// This header has a request's stream, so that the call to the service finds its recorded response.
 pub(super) const STREAM_HEADER: &str = "x-recorded-stream";
-
-/// A request has waited, and got the first one's failure. That is not stored, so on another of Envoy's workers the
-/// request gets what a retry gets.
-pub(crate) const SHARED_FAILURE: &str = "shared-failure";
 
 pub(super) const ROOT: u32 = 0;
 
@@ -36,10 +34,9 @@ pub(crate) struct Handling {
     /// The digest under which its key, order or session is stored.
     pub(crate) identity: Option<String>,
     pub(crate) misses: Vec<(Option<usize>, Reason)>,
-    /// What its client has got, as statistics name it. Empty if no rule has counted the request.
-    pub(crate) result: &'static str,
+    pub(crate) result: ClientResult,
     /// What the service's response means, if the request has run.
-    pub(crate) headline: &'static str,
+    pub(crate) meaning: Option<ResponseMeaning>,
     /// The details of the gateway's error.
     pub(crate) detail: Option<String>,
 }
@@ -107,7 +104,8 @@ impl Host for MemoryHost {
 
     fn note_result(&self, result: &'static str, headline: &'static str) {
         self.stream(|stream| {
-            (stream.handling.result, stream.handling.headline) = (result, headline)
+            stream.handling.result = ClientResult::from_name(result);
+            stream.handling.meaning = headline.parse().ok();
         });
     }
 
@@ -118,8 +116,8 @@ impl Host for MemoryHost {
     fn answer(&self, answer: &HttpResponse) -> bool {
         self.stream(|StreamData { handling, .. }| {
             handling.detail = answer.problem.as_ref().map(|problem| problem.detail.clone());
-            if handling.result == REPLAYED && answer.outcome != REPLAYED {
-                handling.result = SHARED_FAILURE;
+            if handling.result == ClientResult::Replayed && answer.outcome != REPLAYED {
+                handling.result = ClientResult::SharedFailure;
             }
         });
         true
@@ -182,16 +180,16 @@ impl Host for MemoryHost {
     }
 
     fn resume_request(&self) {
-        self.outgoing
-            .borrow_mut()
-            .push(Outgoing::ToService { token: None, stream: self.context.get() });
+        let request = Outgoing::ToService { token: None, stream: self.context.get() };
+        self.outgoing.borrow_mut().push(request);
     }
 
     fn call(&self, _: &str, headers: Vec<(&str, &[u8])>, body: &[u8], _: u32) -> Option<u32> {
         let header =
             |wanted| std::str::from_utf8(headers.iter().find(|(name, _)| *name == wanted)?.1).ok();
         let token = self.new_id();
-        self.outgoing.borrow_mut().push(match header(STREAM_HEADER) {
+
+        let call = match header(STREAM_HEADER) {
             Some(stream) => {
                 Outgoing::ToService { token: Some(token), stream: stream.parse().ok()? }
             }
@@ -200,7 +198,8 @@ impl Host for MemoryHost {
                 is_batch: header(":path")? == latchkey_core::wire::BATCH_PATH,
                 body: body.to_vec(),
             },
-        });
+        };
+        self.outgoing.borrow_mut().push(call);
         Some(token)
     }
 

@@ -2,6 +2,7 @@
 //! recorded requests. The clock follows the recording, and a fake service repeats the recorded responses.
 
 mod host;
+mod results;
 mod rules;
 mod server;
 
@@ -12,8 +13,9 @@ use latchkey_core::time::SECOND_US;
 use latchkey_plugin::filter::host::Turn;
 use latchkey_plugin::filter::{Root, Stream};
 
-pub(crate) use self::host::{Handling, SHARED_FAILURE};
+pub(crate) use self::host::Handling;
 use self::host::{MemoryHost, Outgoing, ROOT, StreamData, WireMessage};
+pub(crate) use self::results::{ClientResult, ResponseMeaning};
 pub(crate) use self::rules::needs_stand_in;
 pub use self::rules::{Route, Rules};
 pub use self::server::{MemoryServer, at_once};
@@ -37,13 +39,27 @@ pub(crate) struct Gateway<'a> {
     root: Root,
     server: MemoryServer,
     open: BTreeMap<u32, Stream>,
-    /// For each stream that may reach the service: its response, and how long that takes.
-    responses: BTreeMap<u32, (WireMessage, u64)>,
-    /// By the time of the response and by stream: the call that waits for it, if there is one.
-    running: BTreeMap<(u64, u32), (Option<u32>, WireMessage)>,
+    /// For each stream that may reach the service.
+    responses: BTreeMap<u32, RecordedResponse>,
+    /// By the time of the response and by stream.
+    running: BTreeMap<(u64, u32), RunningRequest>,
     ended: BTreeMap<u32, Handling>,
     began_us: u64,
     last_busy_us: u64,
+}
+
+/// What the service returns for a request, and how long that takes.
+#[derive(Default)]
+struct RecordedResponse {
+    message: WireMessage,
+    duration_us: u64,
+}
+
+/// A request on which the service is working.
+struct RunningRequest {
+    /// The filter's call that waits for the response. `None` if Envoy's router sent the request.
+    token: Option<u32>,
+    response: WireMessage,
 }
 
 impl<'a> Gateway<'a> {
@@ -55,18 +71,30 @@ impl<'a> Gateway<'a> {
         });
         let mut root = Root::new(ROOT, Rc::clone(&host) as Rc<_>);
         root.on_configure();
-        let (open, responses, running, ended, last_busy_us) = Default::default();
-        let server = MemoryServer::new(began_us);
-        Self { rules, host, root, server, open, responses, running, ended, began_us, last_busy_us }
+
+        Self {
+            rules,
+            host,
+            root,
+            server: MemoryServer::new(began_us),
+            open: BTreeMap::new(),
+            responses: BTreeMap::new(),
+            running: BTreeMap::new(),
+            ended: BTreeMap::new(),
+            began_us,
+            last_busy_us: 0,
+        }
     }
 
     /// Hands a request to the filter, and returns its stream.
     pub(crate) fn send(&mut self, exchange: &Exchange) -> u32 {
         let id = self.host.new_id();
         let request = self.rules.request(exchange, id);
-        let (size, route_rule) = (request.body.len(), self.rules.route(exchange).rule);
+        let size = request.body.len();
+        let route_rule = self.rules.route(exchange).rule;
         let data = StreamData { request, route_rule, ..StreamData::default() };
         self.host.streams.borrow_mut().insert(id, data);
+
         self.host.context.set(id);
         let mut stream = self.root.create_http_context(id);
         let mut turn = stream.on_http_request_headers(size == 0);
@@ -74,11 +102,15 @@ impl<'a> Gateway<'a> {
             turn = stream.on_http_request_body(size, true);
         }
         self.open.insert(id, stream);
+
         if turn == Turn::Continue {
             self.end(id);
         } else {
-            let response = rules::response(exchange.status.unwrap_or(502), &exchange.response);
-            self.responses.insert(id, (response, exchange.duration_us.clamp(1, BUSY_US_MAX)));
+            let response = RecordedResponse {
+                message: rules::response(exchange.status.unwrap_or(502), &exchange.response),
+                duration_us: exchange.duration_us.clamp(1, BUSY_US_MAX),
+            };
+            self.responses.insert(id, response);
             self.carry_messages();
         }
         id
@@ -98,7 +130,7 @@ impl<'a> Gateway<'a> {
         open.or_else(|| self.ended.get(&stream).cloned()).unwrap_or_default()
     }
 
-    /// Lets time pass until each client has its answer.
+    /// Lets time pass until each client has its response.
     pub(crate) fn finish(&mut self) {
         let deadline_us = self.host.now_us.get() + 2 * BUSY_US_MAX;
         while !self.open.is_empty() && self.host.now_us.get() < deadline_us {
@@ -133,12 +165,20 @@ impl<'a> Gateway<'a> {
         if self.root.executions_in_flight() > 0 {
             self.last_busy_us = now_us;
         }
-        while let Some(due) = self.running.first_entry().filter(|first| first.key().0 <= now_us) {
-            match due.remove_entry() {
-                (_, (Some(token), response)) => self.end_call(token, response),
-                ((_, stream), (None, response)) => self.respond(stream, response),
+
+        while let Some(next) = self.running.first_entry() {
+            let (due_us, stream) = *next.key();
+            if due_us > now_us {
+                break;
+            }
+
+            let RunningRequest { token, response } = next.remove();
+            match token {
+                Some(token) => self.end_call(token, response),
+                None => self.respond(stream, response),
             }
         }
+
         self.host.context.set(ROOT);
         self.root.on_tick();
         self.carry_messages();
@@ -149,32 +189,39 @@ impl<'a> Gateway<'a> {
             self.host.context.set(ROOT);
             self.root.on_queue_ready(0);
             for outgoing in self.host.outgoing.take() {
-                match outgoing {
-                    Outgoing::ToServer { token, is_batch, body } => {
-                        let body =
-                            if is_batch { self.server.apply(&body) } else { Some(Vec::new()) };
-                        let status = if body.is_some() { 200 } else { 400 };
-                        let reply = Message { body, ..Message::default() };
-                        self.end_call(token, rules::response(status, &reply));
-                    }
-                    Outgoing::ToService { token, stream } => {
-                        let (response, duration_us) =
-                            self.responses.remove(&stream).unwrap_or_default();
-                        let due_us = self.host.now_us.get() + duration_us;
-                        self.running.insert((due_us, stream), (token, response));
-                    }
-                }
+                self.deliver(outgoing);
             }
         }
+
         for stream in Vec::from_iter(self.open.keys().copied()) {
-            if !self.host.streams.borrow()[&stream].handling.result.is_empty() {
+            let result = self.host.streams.borrow()[&stream].handling.result;
+            if result != ClientResult::Uncounted {
                 self.end(stream);
             }
         }
     }
 
+    /// The server replies at once. The service takes as long as it did in the recording.
+    fn deliver(&mut self, outgoing: Outgoing) {
+        match outgoing {
+            Outgoing::ToServer { token, is_batch, body } => {
+                let body = if is_batch { self.server.apply(&body) } else { Some(Vec::new()) };
+                let status = if body.is_some() { 200 } else { 400 };
+                let reply = Message { body, ..Message::default() };
+                self.end_call(token, rules::response(status, &reply));
+            }
+            Outgoing::ToService { token, stream } => {
+                let recorded = self.responses.remove(&stream).unwrap_or_default();
+                let due_us = self.host.now_us.get() + recorded.duration_us;
+                let request = RunningRequest { token, response: recorded.message };
+                self.running.insert((due_us, stream), request);
+            }
+        }
+    }
+
     fn end_call(&mut self, token: u32, response: WireMessage) {
-        let (headers, size) = (response.headers.len(), response.body.len());
+        let headers = response.headers.len();
+        let size = response.body.len();
         self.host.call_response.replace(response);
         self.host.context.set(ROOT);
         self.root.on_http_call_response(token, headers, size);
@@ -182,7 +229,9 @@ impl<'a> Gateway<'a> {
 
     /// Under an attached rule, the response comes on the client's own stream.
     fn respond(&mut self, id: u32, response: WireMessage) {
-        let (Some(stream), size) = (self.open.get_mut(&id), response.body.len()) else { return };
+        let Some(stream) = self.open.get_mut(&id) else { return };
+        let size = response.body.len();
+
         self.host.context.set(id);
         self.host.stream(|data| (data.response, data.code_details) = (response, "via_upstream"));
         stream.on_http_response_headers(size == 0);
@@ -196,7 +245,8 @@ impl<'a> Gateway<'a> {
         self.host.context.set(id);
         stream.on_log();
         self.responses.remove(&id);
-        self.ended
-            .extend(self.host.streams.borrow_mut().remove(&id).map(|data| (id, data.handling)));
+        if let Some(data) = self.host.streams.borrow_mut().remove(&id) {
+            self.ended.insert(id, data.handling);
+        }
     }
 }

@@ -31,6 +31,7 @@ impl<'a> Rules<'a> {
     /// If the filter would not accept `written`.
     pub fn new(written: &Value, router: Router<'a>) -> Result<Self, ConfigErrors> {
         let config = Config::from_json(written.to_string().as_bytes())?;
+
         let mut played = written.clone();
         played["mode"] = json!("enforce");
         for rule in played.get_mut("rules").and_then(Value::as_array_mut).into_iter().flatten() {
@@ -38,6 +39,7 @@ impl<'a> Rules<'a> {
         }
         let json = played.to_string().into_bytes();
         Config::from_json(&json)?;
+
         Ok(Self { config, json, router })
     }
 
@@ -51,13 +53,16 @@ impl<'a> Rules<'a> {
 
     pub(super) fn request(&self, exchange: &Exchange, stream: u32) -> WireMessage {
         let Exchange { method, scheme, host, target, .. } = exchange;
-        let (mut request, stream) = (exchange.request.clone(), stream.to_string());
+        let stream = stream.to_string();
+
+        let mut request = exchange.request.clone();
         for rule in self.config.rules.iter().filter(|rule| needs_stand_in(rule, exchange)) {
             if let ClientName::Header(name) = &rule.client.name {
                 request.add_missing(name, STAND_IN.to_owned());
             }
         }
         request.add_missing("x-forwarded-proto", scheme.clone());
+
         let head = [
             (":method", method),
             (":scheme", scheme),

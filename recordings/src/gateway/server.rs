@@ -40,13 +40,16 @@ impl MemoryServer {
 
     /// The reply to a batch. `None` if a server would refuse it.
     pub fn apply(&self, batch: &[u8]) -> Option<Vec<u8>> {
-        let operations =
-            BatchRequest::decode(batch).ok()?.operations.into_iter().map(decode_operation);
-        let applied = at_once(self.budgets.apply(operations.collect::<Result<_, _>>().ok()?))?;
+        let request = BatchRequest::decode(batch).ok()?;
+        let decoded = request.operations.into_iter().map(decode_operation);
+        let operations = decoded.collect::<Result<_, _>>().ok()?;
+        let applied = at_once(self.budgets.apply(operations))?;
+
         let mut results = Vec::new();
         for (reply, standing) in applied.results.into_iter().zip(applied.standings) {
             results.push(with_key_standing(encode_reply(reply.ok()?), standing));
         }
+
         let now_us = applied.now.0;
         let reply = BatchReply { now_us, results, sighting: None, asks_for_deliveries: true };
         Some(reply.encode_to_vec())

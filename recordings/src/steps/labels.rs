@@ -30,24 +30,28 @@ impl Numbering {
         headers.extend(request.headers.iter().map(|(name, value)| (&**name, &**value)));
         let request = Request { headers: &headers, body: request.bytes(), matches: &rule.matches };
         let key = request.key(&rule.key).ok().flatten().map(|found| found.key.as_str().to_owned());
+
         if let Some(part) = rule.one_at_a_time() {
             let session = key.map(|session| self.number(&format!("{part} {host}"), &session));
             return Labels { session, ..Labels::default() };
         }
-        let mut show = |kind, value: String, is_secret| {
-            let is_secret = is_secret || call.secrets.are_in(&value);
-            if is_secret { self.number(kind, &value) } else { printable(&value) }
-        };
-        let has_secret =
-            |parts: &[Part]| parts.iter().any(|part| is_secret_part(&part.to_string()));
-        let order = rule.once_per.as_ref().map(|once_per| {
+
+        let mut labels = Labels::default();
+        if let Some(once_per) = &rule.once_per {
             let whole = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
             let values = once_per.parts.chunks(1).map(|part| request.label_as(part, whole));
-            show("order", Vec::from_iter(values).join(" "), has_secret(&once_per.parts))
-        });
-        let is_key_secret =
-            rule.key.is_credential || rule.key.forms.iter().any(|form| has_secret(form));
-        Labels { key: key.map(|key| show("key", key, is_key_secret)), order, session: None }
+            let order = Vec::from_iter(values).join(" ");
+            let is_secret = has_secret(&once_per.parts) || call.secrets.are_in(&order);
+            labels.order =
+                Some(if is_secret { self.number("order", &order) } else { printable(&order) });
+        }
+        if let Some(key) = key {
+            let is_secret = rule.key.is_credential
+                || rule.key.forms.iter().any(|form| has_secret(form))
+                || call.secrets.are_in(&key);
+            labels.key = Some(if is_secret { self.number("key", &key) } else { printable(&key) });
+        }
+        labels
     }
 
     fn number(&mut self, kind: &str, value: &str) -> String {
@@ -56,4 +60,8 @@ impl Numbering {
         let next = numbers.len() + 1;
         format!("#{}", numbers.entry(hash).or_insert(next))
     }
+}
+
+fn has_secret(parts: &[Part]) -> bool {
+    parts.iter().any(|part| is_secret_part(&part.to_string()))
 }

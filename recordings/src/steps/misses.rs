@@ -38,8 +38,8 @@ pub(super) fn describe(
 ) -> Vec<Miss> {
     let mut misses = Vec::new();
     for &(index, reason) in &handling.misses {
-        let (rule, (why, remedy)) =
-            (index.and_then(|index| rules.config.rules.get(index)), reason.explained());
+        let rule = index.and_then(|index| rules.config.rules.get(index));
+        let (why, remedy) = reason.explained();
         let mut miss = Miss {
             rule: rule.map(|rule| rule.name.clone()),
             reason: reason.name(),
@@ -49,18 +49,11 @@ pub(super) fn describe(
             is_candidate: false,
             is_excluded: reason == Reason::Condition,
         };
+
         match (rule, reason) {
             (None, _) => {}
             (Some(rule), Reason::Method | Reason::Host | Reason::Path) => {
-                // The filter has not read the body, so a condition on it may exclude the request.
-                let when = rule.matches.when.as_ref();
-                miss.is_excluded = when.is_some_and(|when| when.fields().next().is_some());
-                miss.is_candidate = exchange.is_action() || (when.is_some() && !miss.is_excluded);
-                if reason == Reason::Method {
-                    let method = printable(&exchange.method);
-                    miss.remedy =
-                        format!("If this request pays, add {method:?} to `match.methods`.");
-                }
+                add_other_target(&mut miss, rule, reason, exchange);
             }
             (Some(rule), Reason::Condition) => add_unsent_part(&mut miss, rule, call),
             (Some(rule), Reason::NoSession) => add_session(&mut miss, rule, exchange, call),
@@ -69,6 +62,7 @@ pub(super) fn describe(
                 miss.is_payment = true
             }
         }
+
         if reason == Reason::Path && rules.route(exchange).rule.as_deref() == Some(NO_RULE) {
             miss.why = "its route in Envoy turns Latchkey off".to_owned();
             miss.remedy =
@@ -78,6 +72,19 @@ pub(super) fn describe(
         misses.push(miss);
     }
     misses
+}
+
+/// The request has another method, host or path than the rule.
+fn add_other_target(miss: &mut Miss, rule: &Rule, reason: Reason, exchange: &Exchange) {
+    // The filter has not read the body, so a condition on it may exclude the request.
+    let when = rule.matches.when.as_ref();
+    miss.is_excluded = when.is_some_and(|when| when.fields().next().is_some());
+    miss.is_candidate = exchange.is_action() || (when.is_some() && !miss.is_excluded);
+
+    if reason == Reason::Method {
+        let method = printable(&exchange.method);
+        miss.remedy = format!("If this request pays, add {method:?} to `match.methods`.");
+    }
 }
 
 /// Many GraphQL clients name their operation only in `query`.
@@ -90,13 +97,15 @@ fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
     });
     let Some((part, choices)) = unsent else { return };
     miss.why = format!("{}, because the request has no `{part}`", miss.why);
+
     if let Some(operation) = call.graphql().filter(|text| text.starts_with("mutation ")) {
         let field = operation.rsplit(' ').next().unwrap_or_default();
         let query = call.request.get("body:query").unwrap_or_default().to_lowercase();
         let mut names = choices.iter().filter_map(Choice::text);
         miss.is_candidate = names.any(|name| query.contains(&name.to_lowercase()));
         miss.remedy = format!(
-            "If this mutation pays, let `match.when` be {{\"body:query\": {{\"contains\": \"{field}\"}}}}."
+            "If this mutation pays, let `match.when` be {{\"body:query\": {{\"contains\": \
+             \"{field}\"}}}}."
         );
     }
 }
@@ -104,6 +113,7 @@ fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
 fn add_session(miss: &mut Miss, rule: &Rule, exchange: &Exchange, call: &Call) {
     let part = rule.one_at_a_time().map(ToString::to_string).unwrap_or_default();
     miss.why = format!("{}, because the request has no `{part}`", miss.why);
+
     // The request that begins a session cannot have it yet.
     miss.is_payment = exchange.is_action() && call.response.get(&part).is_none();
     miss.is_candidate = true;

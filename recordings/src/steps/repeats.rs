@@ -10,27 +10,37 @@ use crate::har::Exchange;
 /// How long a customer takes to notice a lost response, and to try again.
 const RETRY_AFTER_US: u64 = 3 * SECOND_US;
 
-/// The response gets lost on its way from the gateway, with its cookies. Returns the request and its retry.
-pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> [Handling; 2] {
+/// A request whose response got lost, and its retry.
+pub(super) struct LostResponse {
+    pub(super) first: Handling,
+    pub(super) retry: Handling,
+}
+
+/// The response gets lost on its way from the gateway, with its cookies.
+pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> LostResponse {
     let mut gateway = Gateway::new(rules, exchange.began_us);
     let first = gateway.send(exchange);
     gateway.finish();
+
     gateway.wait(RETRY_AFTER_US);
     let retry = gateway.send(exchange);
     gateway.finish();
-    [gateway.handling(first), gateway.handling(retry)]
+
+    LostResponse { first: gateway.handling(first), retry: gateway.handling(retry) }
 }
 
 /// The second click comes while the service works. If the click submits a form, the browser cancels the first request.
 pub(super) fn double_click(rules: &Rules<'_>, exchange: &Exchange) -> Handling {
     let exchange =
         &Exchange { duration_us: exchange.duration_us.max(SECOND_US / 5), ..exchange.clone() };
+
     let mut gateway = Gateway::new(rules, exchange.began_us);
     let first = gateway.send(exchange);
     gateway.wait(SECOND_US / 10);
     if is_navigation(|name| exchange.request.header(name).map(str::as_bytes)) {
         gateway.hang_up(first);
     }
+
     let second = gateway.send(exchange);
     gateway.finish();
     gateway.handling(second)

@@ -20,28 +20,44 @@ pub(super) fn on(
     secrets: &Secrets,
     typed: &Typed,
 ) -> Option<Value> {
+    if matches!(value, "true" | "false") {
+        return Some(json!(value == "true"));
+    }
+    if part == "header:location" {
+        return address(on_own_host(value, &exchange.host), secrets, typed);
+    }
+    if is_secret_part(part) {
+        return None;
+    }
+    if value.starts_with('/') || value.contains("://") {
+        return address(value, secrets, typed);
+    }
+    if secrets.are_in(value) || printable(value) != value {
+        return None;
+    }
+
+    // Of a sentence that may name the buyer, show only a word such as `declined`.
     let is_result = is_result(part, value);
-    // A GET can read the buyer's profile, and a receipt has it in nested fields.
-    let is_word = is_public(part, value) || !part.contains('.') && reads_like_words(value);
     let may_have_name = value.contains(',') || value.chars().skip(1).any(char::is_uppercase);
-    let is_shown = match value {
-        "true" | "false" => return Some(json!(value == "true")),
-        _ if part == "header:location" => {
-            return address(on_own_host(value, &exchange.host), secrets, typed);
-        }
-        _ if is_secret_part(part) => false,
-        _ if value.starts_with('/') || value.contains("://") => {
-            return address(value, secrets, typed);
-        }
-        _ if secrets.are_in(value) || printable(value) != value => false,
-        _ if value.contains(' ') && (!is_result || may_have_name || typed.is_in(value)) => {
-            let mut words = value.split(|character: char| !character.is_alphabetic());
-            return Some(json!({"contains": words.find(|word| has_any(word, FAILURE_WORDS))?}));
-        }
-        "" | "0" | "00" => true,
-        _ => is_result || exchange.method != "GET" && is_word && !typed.is_in(value),
-    };
-    is_shown.then(|| serde_json::from_str::<i16>(value).map_or_else(|_| json!(value), Value::from))
+    if value.contains(' ') && (!is_result || may_have_name || typed.is_in(value)) {
+        let mut words = value.split(|character: char| !character.is_alphabetic());
+        let failure_word = words.find(|word| has_any(word, FAILURE_WORDS))?;
+        return Some(json!({"contains": failure_word}));
+    }
+
+    // A GET can read the buyer's profile, and a receipt has it in nested fields.
+    let is_word = is_public(part, value) || (!part.contains('.') && reads_like_words(value));
+    let is_shown = matches!(value, "" | "0" | "00")
+        || is_result
+        || (exchange.method != "GET" && is_word && !typed.is_in(value));
+    if !is_shown {
+        return None;
+    }
+
+    match serde_json::from_str::<i16>(value) {
+        Ok(number) => Some(Value::from(number)),
+        Err(_) => Some(json!(value)),
+    }
 }
 
 /// The text of a part that the conditions of other responses are tried on.
@@ -59,21 +75,32 @@ fn on_own_host<'a>(address: &'a str, host: &str) -> &'a str {
 /// The address up to its first id.
 fn address(address: &str, secrets: &Secrets, typed: &Typed) -> Option<Value> {
     let (page, query) = address.split_once('?').unwrap_or((address, ""));
-    let origin_end = page.match_indices('/').nth(2).filter(|_| page.starts_with("http"));
-    let (origin, path) = page.split_at(origin_end.map_or(0, |(at, _)| at));
-    let template = without_typed(&template(path, secrets).0, typed);
-    let mut shown = format!("{origin}{}", template.split('{').next()?);
-    let is_plain = |pair: &&str| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, pair));
-        let is_choice = is_public(name, value) && !value.contains('+') && !typed.is_in(value);
-        is_identifier(name) && !is_secret_part(name) && (is_choice || is_result(name, value))
+    let origin_end = match page.match_indices('/').nth(2) {
+        Some((index, _)) if page.starts_with("http") => index,
+        _ => 0,
     };
+    let (origin, path) = page.split_at(origin_end);
+
+    let template = without_typed(&template(path, secrets).path, typed);
+    let mut shown = format!("{origin}{}", template.split('{').next()?);
     if shown == page {
-        for (index, pair) in query.split('&').take_while(is_plain).enumerate() {
+        let pairs = query.split('&').take_while(|pair| is_plain_parameter(pair, typed));
+        for (index, pair) in pairs.enumerate() {
             shown.extend([if index == 0 { "?" } else { "&" }, pair]);
         }
     }
+
     let is_safe =
         !shown.is_empty() && !origin.contains(['@', '#']) && secrets.shown(&shown) == shown;
-    is_safe.then(|| if shown == address { json!(shown) } else { json!({"prefix": shown}) })
+    if !is_safe {
+        return None;
+    }
+    Some(if shown == address { json!(shown) } else { json!({"prefix": shown}) })
+}
+
+/// Whether a query's `name=value` is a programmer's choice or a result, and so is safe to show.
+fn is_plain_parameter(pair: &str, typed: &Typed) -> bool {
+    let (name, value) = pair.split_once('=').unwrap_or((pair, pair));
+    let is_choice = is_public(name, value) && !value.contains('+') && !typed.is_in(value);
+    is_identifier(name) && !is_secret_part(name) && (is_choice || is_result(name, value))
 }

@@ -24,47 +24,73 @@ Then try your rule: latchkey check rules.json --requests FILE. See docs/recordin
 
 impl fmt::Display for Survey {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = self.text(false);
-        to.write_str(&if text.lines().count() > LINES_MAX { self.text(true) } else { text })
+        let mut text = self.text(Layout::LinePerCall);
+        if text.lines().count() > LINES_MAX {
+            text = self.text(Layout::SharedLines);
+        }
+        to.write_str(&text)
     }
 }
 
+/// How the calls without a comparison are listed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Layout {
+    LinePerCall,
+    SharedLines,
+}
+
 impl Survey {
-    fn text(&self, shares_lines: bool) -> String {
-        // The guide's buyer gets a decline and two receipts, late in each purchase.
-        let mut compared = Vec::from_iter(self.calls.iter().rev());
-        compared.retain(|call| !call.same_parts.is_empty() || !call.responses.is_empty());
-        compared.sort_by_key(|call| {
-            let requests = call.entries.len().max(call.responses.len());
-            let fits = matches!(&call.responses[..], [_, first, second] if first.condition == second.condition);
-            (!fits, call.responses.is_empty(), call.request.starts_with("GET"), requests.abs_diff(3))
-        });
-        compared.truncate(COMPARED_CALLS_MAX);
+    fn text(&self, layout: Layout) -> String {
+        let compared = self.likeliest_payments();
+
         let mut text = String::new();
         for (host, calls) in grouped(self.calls.iter().map(|call| (&call.host, call))) {
             text += &format!("Calls to {host}:");
             let mut shared_path = None;
             for call in calls {
                 let is_compared = compared.iter().any(|other| other.entries == call.entries);
-                let (path, rest) =
-                    call.request.split_at(call.request.find(['?', '(']).unwrap_or(0));
-                text += &match shared_path.replace(path) {
-                    _ if is_compared || !shares_lines => {
-                        format!("\n{}: entry {}", call.request, list(&call.entries, 24))
+                let path_end = call.request.find(['?', '(']).unwrap_or(0);
+                let (path, rest) = call.request.split_at(path_end);
+
+                text += &if is_compared || layout == Layout::LinePerCall {
+                    format!("\n{}: entry {}", call.request, list(&call.entries, 24))
+                } else {
+                    match shared_path {
+                        Some(before) if before == path => format!("; {rest}"),
+                        Some(_) => format!("; {}", call.request),
+                        None => format!("\n{}", call.request),
                     }
-                    Some(before) if before == path => format!("; {rest}"),
-                    Some(_) => format!("; {}", call.request),
-                    None => format!("\n{}", call.request),
                 };
+
                 if is_compared {
                     text += &call.comparison();
                     shared_path = None;
+                } else {
+                    shared_path = Some(path);
                 }
             }
             text += "\n";
         }
+
         text.extend(self.notes.iter().map(|note| format!("\n{note}")));
         format!("{text}\n{NEXT_STEPS}").lines().map(wrapped).collect()
+    }
+
+    /// The guide's buyer gets a decline and two receipts, late in each purchase.
+    fn likeliest_payments(&self) -> Vec<&SurveyedCall> {
+        let mut calls = Vec::from_iter(self.calls.iter().rev());
+        calls.retain(|call| !call.same_parts.is_empty() || !call.responses.is_empty());
+        calls.sort_by_key(|call| {
+            let requests = call.entries.len().max(call.responses.len());
+            let has_two_receipts = match &call.responses[..] {
+                [_, first, second] => first.condition == second.condition,
+                _ => false,
+            };
+            let is_get = call.request.starts_with("GET");
+            (!has_two_receipts, call.responses.is_empty(), is_get, requests.abs_diff(3))
+        });
+        calls.truncate(COMPARED_CALLS_MAX);
+        calls
     }
 }
 
@@ -78,6 +104,7 @@ impl SurveyedCall {
             let width = cookies.map(|name| name.len() + 2).sum::<usize>() + WIDTH / 2;
             text += &format!("\n  the same in {}: {}", which.join(", and in "), list(parts, width));
         }
+
         let entries = self.responses.iter().map(|response| response.entry);
         let kinds = marks::offers(&self.responses).into_iter().zip(entries);
         let mut kinds = Vec::from_iter(grouped(kinds));

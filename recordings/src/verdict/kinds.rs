@@ -37,63 +37,90 @@ impl FindingKind {
         match self {
             Self::NothingGuarded => (
                 "No rule guards any request of the recording.",
-                "Compare your rule with the calls that `latchkey check --requests FILE` lists without rules. If routes name the rule, add --envoy.",
+                "Compare your rule with the calls that `latchkey check --requests FILE` lists \
+                 without rules. If routes name the rule, add --envoy.",
             ),
             Self::PaymentUnguarded => (
                 "A request looks like a rule's payment, but passes unguarded.",
-                "Correct the rule. If the request pays nothing, narrow the rule's `paths` or `match.when`.",
+                "Correct the rule. If the request pays nothing, narrow the rule's `paths` or \
+                 `match.when`.",
             ),
             Self::ConditionsDisagree => (
-                "A response fits conditions in two lists of `outcomes`, so its meaning is unknown. It can block its order until a person decides.",
-                "Narrow the wider condition, so that it fits only its own responses. If no part allows that, replace it with its bare status, such as `[302]`: the other condition then wins. Under `declined` or `not_done`, that is safe only if no other response with this status can follow a charge.",
+                "A response fits conditions in two lists of `outcomes`, so its meaning is unknown. \
+                 It can block its order until a person decides.",
+                "Narrow the wider condition, so that it fits only its own responses. If no part \
+                 allows that, replace it with its bare status, such as `[302]`: the other \
+                 condition then wins. Under `declined` or `not_done`, that is safe only if no \
+                 other response with this status can follow a charge.",
             ),
             Self::StepStopped => (
                 "A request that reached your shop in the recording would be refused or replayed.",
-                "Let the rule guard only the call that pays. If you repeated a request on purpose, record the purchase again without that repeat.",
+                "Let the rule guard only the call that pays. If you repeated a request on purpose, \
+                 record the purchase again without that repeat.",
             ),
             Self::SessionChanges => (
-                "The session's cookie keeps changing during one purchase, so two tabs would not wait for each other.",
-                "Choose a part that stays the same. `latchkey check --requests FILE` lists such parts without rules.",
+                "The session's cookie keeps changing during one purchase, so two tabs would not \
+                 wait for each other.",
+                "Choose a part that stays the same. `latchkey check --requests FILE` lists such \
+                 parts without rules.",
             ),
             Self::CredentialsMissing => (
-                "The recording has no cookie and no `Authorization`. Chromium leaves them out unless you ask for them.",
+                "The recording has no cookie and no `Authorization`. Chromium leaves them out \
+                 unless you ask for them.",
                 crate::har::SAVE_WITH_COOKIES,
             ),
             Self::RecordingIncomplete => (
-                "The recording lacks a decline, a second purchase, a response, or a body that the rule may need. A body of over 16 MiB counts as missing.",
-                "Record a declined card, a good card, and the same purchase again. Use Chrome with \"Keep log\", or mitmproxy.",
+                "The recording lacks a decline, a second purchase, a response, or a body that the \
+                 rule may need. A body of over 16 MiB counts as missing.",
+                "Record a declined card, a good card, and the same purchase again. Use Chrome with \
+                 \"Keep log\", or mitmproxy.",
             ),
             Self::MeaningUnknown => (
-                "The rule does not say whether a response has paid. Such a response can block its order until a person decides.",
+                "The rule does not say whether a response has paid. Such a response can block its \
+                 order until a person decides.",
                 "If you know what the response means, add it to the rule's `outcomes`.",
             ),
             Self::NothingPaid => (
-                "No guarded response counts as paid, so the recording does not show that a payment is protected.",
-                "Record a purchase with a good card. If you did, the rule guards another step, or its `outcomes` take the payment for a decline.",
+                "No guarded response counts as paid, so the recording does not show that a payment \
+                 is protected.",
+                "Record a purchase with a good card. If you did, the rule guards another step, or \
+                 its `outcomes` take the payment for a decline.",
             ),
             Self::DeclineCountsAsPaid => (
-                "A response reads like a decline, but counts as paid. It would block a customer who tries the next card at once.",
-                "Add the decline to `outcomes.declined`. `latchkey check --requests FILE` shows its parts without rules.",
+                "A response reads like a decline, but counts as paid. It would block a customer \
+                 who tries the next card at once.",
+                "Add the decline to `outcomes.declined`. `latchkey check --requests FILE` shows \
+                 its parts without rules.",
             ),
             Self::NextCardIsUnrelated => (
-                "The card after a decline has another order or session. If that part changes with each try, a second tab pays again.",
-                "Name a part that stays the same during one purchase. `latchkey check --requests FILE` lists such parts without rules.",
+                "The card after a decline has another order or session. If that part changes with \
+                 each try, a second tab pays again.",
+                "Name a part that stays the same during one purchase. \
+                 `latchkey check --requests FILE` lists such parts without rules.",
             ),
             Self::SuccessesDiffer => (
-                "Two responses of different kinds both count as paid. If one is a decline, it can block the next card.",
-                "Add the decline to `outcomes.declined`. `latchkey check --requests FILE` shows its parts without rules.",
+                "Two responses of different kinds both count as paid. If one is a decline, it can \
+                 block the next card.",
+                "Add the decline to `outcomes.declined`. `latchkey check --requests FILE` shows \
+                 its parts without rules.",
             ),
             Self::RepeatRuns => (
-                "A repeat of a payment reaches your shop, and charges again unless the shop refuses it.",
-                "Unless you have seen your shop refuse a repeat before its receipt page, use `once_per`, or add `\"cooldown_s\": 60` to `one_at_a_time`.",
+                "A repeat of a payment reaches your shop, and charges again unless the shop \
+                 refuses it.",
+                "Unless you have seen your shop refuse a repeat before its receipt page, use \
+                 `once_per`, or add `\"cooldown_s\": 60` to `one_at_a_time`.",
             ),
             Self::CooldownDelaysPurchase => (
-                "A later purchase falls into the cooldown of the one before, so its customer must try again.",
-                "Shorten `cooldown_s` if your customers buy again that fast. If the earlier response was a decline, add it to `outcomes.declined`.",
+                "A later purchase falls into the cooldown of the one before, so its customer must \
+                 try again.",
+                "Shorten `cooldown_s` if your customers buy again that fast. If the earlier \
+                 response was a decline, add it to `outcomes.declined`.",
             ),
             Self::RouteUncertain => (
-                "Envoy has no route for a request, or chooses its route by more than the host, the method and the path.",
-                "Record the purchase at a host of this Envoy, and observe the rule before you enforce it.",
+                "Envoy has no route for a request, or chooses its route by more than the host, the \
+                 method and the path.",
+                "Record the purchase at a host of this Envoy, and observe the rule before you \
+                 enforce it.",
             ),
         }
     }

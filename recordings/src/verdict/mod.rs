@@ -1,7 +1,9 @@
 //! The result of `latchkey check --requests`: whether a user's rules protect a purchase that a browser has recorded.
 
+mod findings;
 mod judge;
 mod kinds;
+mod stopped;
 mod text;
 
 use latchkey_core::config::RuleMode;
@@ -13,8 +15,10 @@ use crate::har::{HarError, Recording};
 use crate::steps::{self, Step};
 
 const LIMITS: [&str; 2] = [
-    "A recording proves only what you did in it. Buy the same thing twice, and change the payment method once.",
-    "It cannot show which call moves the money. So repeat a payment through the gateway, and count the orders.",
+    "A recording proves only what you did in it. Buy the same thing twice, and change the payment \
+     method once.",
+    "It cannot show which call moves the money. So repeat a payment through the gateway, and count \
+     the orders.",
 ];
 
 /// What the rules do to each request of a recording, and what is wrong with that.
@@ -54,6 +58,7 @@ impl Verdict {
         let findings = judge::findings(rules, recording, &requests);
         let guarded = requests.iter().filter(|step| step.is_guarded()).count();
         let notes = notes(rules, &requests);
+
         let mut verdict = Self { guarded, notes, requests, findings, ..Self::default() };
         verdict.count();
         Ok(verdict)
@@ -82,6 +87,7 @@ fn notes(rules: &Rules<'_>, steps: &[Step]) -> Vec<String> {
             note("guards no request here, so the recording proves nothing about it.");
             continue;
         }
+
         if rule.mode == RuleMode::Observe {
             note("only observes. It was played as if it enforced.");
         }
@@ -95,6 +101,7 @@ fn notes(rules: &Rules<'_>, steps: &[Step]) -> Vec<String> {
             note("got the same key in each repeat. A new key for each click needs `once_per`.");
         }
     }
+
     notes.extend(LIMITS.map(str::to_owned));
     notes
 }

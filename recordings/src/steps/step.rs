@@ -1,0 +1,93 @@
+//! What the filter has done with one recorded request, and the facts that the verdict reads.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::{Labels, Miss};
+use crate::gateway::{ClientResult, ResponseMeaning};
+use crate::response_kind::ResponseKind;
+
+/// A request that is no asset, or that a rule takes.
+#[derive(Default, Serialize)]
+pub(crate) struct Step {
+    /// Its position in the file, from 1.
+    pub(crate) entry: usize,
+    pub(crate) host: String,
+    pub(crate) request: String,
+    pub(crate) status: Option<u16>,
+    pub(crate) rule: Option<String>,
+    pub(crate) missed: Vec<Miss>,
+    #[serde(flatten)]
+    pub(crate) labels: Labels,
+    /// What its recorded response means.
+    pub(crate) meaning: Option<ResponseMeaning>,
+    pub(crate) result: ClientResult,
+    /// What a second click would get while the request runs.
+    pub(crate) double_click: Option<ClientResult>,
+    /// What a retry would get if the response were lost.
+    pub(crate) lost_response: Option<ClientResult>,
+    /// Whether it goes to another site than the guarded requests, such as to a provider or a tracker.
+    pub(crate) is_other_site: bool,
+    #[serde(skip)]
+    pub(crate) facts: Facts,
+}
+
+/// What only the verdict reads.
+#[derive(Default)]
+pub(crate) struct Facts {
+    pub(super) stream: Option<u32>,
+    pub(crate) identity: Option<String>,
+    /// Why the gateway refuses the request before any claim.
+    pub(crate) refusal: Option<String>,
+    pub(crate) response: ResponseKind,
+    pub(crate) action: String,
+    /// By rule. Pages carry a session too, so they show whether it stays the same.
+    pub(crate) sessions: BTreeMap<String, SentSession>,
+    pub(crate) is_page: bool,
+    pub(crate) is_action: bool,
+    pub(crate) lacks_request_body: bool,
+    /// Whether the rule would read the response's body, which the recording lacks.
+    pub(crate) lacks_response_body: bool,
+    /// The lists of `outcomes` whose conditions fit the response, if there are several.
+    pub(crate) disagreeing_lists: Vec<&'static str>,
+    pub(crate) has_stand_in: bool,
+    pub(crate) is_status_assumed: bool,
+    pub(crate) is_route_uncertain: bool,
+}
+
+pub(crate) struct SentSession {
+    pub(crate) label: String,
+    /// Whether the response replaces the session.
+    pub(crate) is_renewed: bool,
+}
+
+impl Step {
+    /// Whether the filter has claimed a key, an order or a session for it.
+    pub(crate) const fn is_guarded(&self) -> bool {
+        self.facts.identity.is_some()
+    }
+
+    /// Whether a rule has taken the request, or has almost matched it.
+    pub(crate) fn is_near(&self) -> bool {
+        self.rule.is_some() || self.missed.iter().any(|miss| miss.rule.is_some())
+    }
+
+    /// Many shops answer a payment with a redirect, and the gateway stops a repeat of it as it would after a success.
+    pub(crate) fn counts_as_paid(&self) -> bool {
+        matches!(
+            self.meaning,
+            Some(
+                ResponseMeaning::Succeeded | ResponseMeaning::Pending | ResponseMeaning::Redirected
+            )
+        )
+    }
+
+    pub(crate) fn is_meaning_unknown(&self) -> bool {
+        matches!(self.meaning, Some(ResponseMeaning::Unknown | ResponseMeaning::Redirected))
+    }
+
+    pub(crate) fn may_have_paid(&self) -> bool {
+        self.counts_as_paid() || self.is_meaning_unknown()
+    }
+}

@@ -1,0 +1,124 @@
+//! Explains the requests that reached the shop, but that the gateway would refuse or replay.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_core::config::{Part, Rule};
+use latchkey_core::http::problem::Kind;
+
+use super::FindingKind::{CooldownDelaysPurchase, StepStopped};
+use super::findings::Findings;
+use crate::gateway::{ClientResult, Rules};
+use crate::har::SAVE_WITH_BODIES;
+use crate::steps::Step;
+use crate::survey::list;
+
+impl Findings {
+    pub(super) fn stopped_steps(&mut self, rules: &Rules<'_>, steps: &[Step]) {
+        // For each key, order and session: the request that ran last.
+        let mut last_runs = BTreeMap::<&str, &Step>::new();
+        // The entries that follow an unpaid request, and do not read like a failure themselves.
+        let mut good_cards = BTreeSet::new();
+        let last_guarded = steps.iter().rfind(|step| step.is_guarded()).map(|step| step.entry);
+
+        for step in steps.iter().filter(|step| step.result != ClientResult::Unguarded) {
+            let identity = step.facts.identity.as_deref();
+            let earlier = identity.and_then(|identity| last_runs.get(identity).copied());
+            if earlier.is_some_and(|earlier| !earlier.may_have_paid())
+                && !step.facts.response.reads_like_failure
+            {
+                good_cards.insert(step.entry);
+            }
+
+            if step.result == ClientResult::Executed {
+                if let Some(identity) = identity
+                    && step.status.is_some()
+                {
+                    last_runs.insert(identity, step);
+                }
+            } else if let Some(earlier) = earlier
+                && let Some(rule) = rules.named(step.rule.as_deref())
+            {
+                // The last purchase can have another payment method, and thus another address.
+                let may_pay =
+                    earlier.facts.action == step.facts.action || last_guarded == Some(step.entry);
+                let buys_again = may_pay && good_cards.contains(&earlier.entry);
+                self.stopped_after(rule, earlier, step, buys_again);
+            } else {
+                self.stopped_alone(step);
+            }
+        }
+    }
+
+    /// No earlier request explains why `step` is stopped.
+    fn stopped_alone(&mut self, step: &Step) {
+        let refusal = step.facts.refusal.as_deref();
+        let instead = if step.result == ClientResult::Error(Kind::KeyMissing) {
+            Some(
+                "This client sends no key. Name its order with `once_per` and \
+                 `\"key\": {\"required\": false}`, or its session with `one_at_a_time`.",
+            )
+        } else if step.result == ClientResult::Error(Kind::OutcomeUnknown) && refusal.is_none() {
+            Some("The response took too long. Raise the rule's `execute.timeout_ms`.")
+        } else {
+            refusal
+        };
+        self.add(StepStopped, step, &format!("would get {}", step.result), instead);
+    }
+
+    /// A cooldown refuses both the next card and the next purchase. The responses tell them apart: two purchases get
+    /// the same kind of response, and a decline and a good card do not. But the good card after a known decline is
+    /// no decline, even if the next purchase has another payment method and thus another response.
+    fn stopped_after(&mut self, rule: &Rule, earlier: &Step, step: &Step, buys_again: bool) {
+        let differences = earlier.facts.response.differences(&step.facts.response);
+        let is_same_call = earlier.facts.action == step.facts.action;
+        let follows_decline = is_same_call
+            && !buys_again
+            && !differences.is_empty()
+            && earlier.may_have_paid()
+            && step.may_have_paid();
+
+        let mut what = if step.result == ClientResult::Replayed {
+            format!("would not run, and get a replay of entry {}", earlier.entry)
+        } else {
+            format!("would get {} because of entry {}", step.result, earlier.entry)
+        };
+
+        let is_in_cooldown =
+            rule.cooldown_s > 0 && step.result == ClientResult::Error(Kind::MayHavePaid);
+        if is_in_cooldown && (is_same_call || buys_again) && !follows_decline {
+            let doubt = "If both calls belong to one purchase, guard only the call that pays.";
+            let instead = if is_same_call { None } else { Some(doubt) };
+            self.add(CooldownDelaysPurchase, step, &what, instead);
+            return;
+        }
+
+        let is_session =
+            rule.once_per.iter().flat_map(|once_per| &once_per.parts).any(Part::is_credential);
+        let instead = if earlier.facts.lacks_response_body && !is_session {
+            what += ", whose response lacks its body";
+            SAVE_WITH_BODIES
+        } else if !earlier.facts.disagreeing_lists.is_empty() {
+            "Mend the conditions that disagree about the earlier response."
+        } else if follows_decline {
+            let meaning = earlier.meaning.map(|meaning| meaning.to_string()).unwrap_or_default();
+            what += &format!(", which counts as {meaning}. ");
+            what += &format!("Their responses differ in {}", list(&differences, 50));
+            "If the earlier response is a decline, add it to `outcomes.declined`. If its request \
+             pays nothing, exclude it with `match.when`."
+        } else if !is_same_call {
+            StepStopped.explained().1
+        } else if !earlier.may_have_paid() {
+            "The next card needs a new key. If your client sends the same request for each card, \
+             list the decline under `outcomes.not_done`."
+        } else if is_session {
+            "A session in `once_per` lets each customer buy only once. Put the session into \
+             `one_at_a_time`."
+        } else if rule.once_per.is_some() {
+            "If these are two purchases, let `once_per` name a part that differs between them. If \
+             you clicked twice, record the purchase again."
+        } else {
+            StepStopped.explained().1
+        };
+        self.add(StepStopped, step, &what, Some(instead));
+    }
+}
