@@ -44,6 +44,7 @@ pub(crate) fn wait_before_retry(
             retry_after
         }
     };
+
     // The sum, because clients that got the same `Retry-After` must not return together.
     let wait = retry_after.unwrap_or_default().saturating_add(backoff);
     (wait < left).then_some(wait)

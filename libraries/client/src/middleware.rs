@@ -21,6 +21,13 @@ struct Problem {
     retryable: Option<bool>,
 }
 
+/// The response to one attempt.
+struct Received {
+    response: Response,
+    /// What the body says, if it was read and is a problem document.
+    retryable: Option<bool>,
+}
+
 #[async_trait]
 impl Middleware for Retries {
     async fn handle(
@@ -34,8 +41,8 @@ impl Middleware for Retries {
         let attempts = run(operation, self.reads_whole_responses, request, extensions, next);
         tokio::time::timeout(self.deadline, attempts).await.unwrap_or_else(|_| {
             Err(Error::Middleware(anyhow!(
-                "no response within {:?}. The request may have been processed. Check that, or retry \
-                 with the same Idempotency-Key",
+                "no response within {:?}. The request may have been processed. Check that, or \
+                 retry with the same Idempotency-Key",
                 self.deadline
             )))
         })
@@ -51,28 +58,32 @@ async fn run(
 ) -> Result<Response> {
     loop {
         // A body that is a stream can be sent once.
-        let again = request.try_clone();
+        let next_request = request.try_clone();
         let result = match next.clone().run(request, extensions).await {
             Ok(response) if reads_whole_responses || may_be_problem(response.headers()) => {
                 read(response).await
             }
-            result => result.map(|response| (response, None)),
+            result => result.map(|response| Received { response, retryable: None }),
         };
+
         let outcome = match &result {
-            Ok((response, retryable)) => Outcome::Response {
+            Ok(Received { response, retryable }) => Outcome::Response {
                 status: response.status(),
                 headers: response.headers(),
                 retryable: *retryable,
             },
             Err(error) if is_lost(error) => Outcome::Lost,
-            Err(_) => return result.map(|(response, _)| response),
+            Err(_) => return result.map(|received| received.response),
         };
-        let wait = again.as_ref().and_then(|_| operation.wait_before_retry(outcome));
-        let (Some(wait), Some(next_request)) = (wait, again) else {
-            return result.map(|(response, _)| response);
-        };
-        tokio::time::sleep(wait).await;
-        request = next_request;
+
+        if let Some(next_request) = next_request
+            && let Some(wait) = operation.wait_before_retry(outcome)
+        {
+            tokio::time::sleep(wait).await;
+            request = next_request;
+        } else {
+            return result.map(|received| received.response);
+        }
     }
 }
 
@@ -90,8 +101,9 @@ fn may_be_problem(headers: &HeaderMap) -> bool {
 }
 
 /// The same response with its body in memory, and its `retryable` if it is a problem document.
-async fn read(mut response: Response) -> Result<(Response, Option<bool>)> {
+async fn read(mut response: Response) -> Result<Received> {
     let is_problem = may_be_problem(response.headers());
+
     let mut copy = http::Response::builder().status(response.status()).version(response.version());
     if let Some(headers) = copy.headers_mut() {
         headers.clone_from(response.headers());
@@ -100,8 +112,9 @@ async fn read(mut response: Response) -> Result<(Response, Option<bool>)> {
         *extensions = std::mem::take(response.extensions_mut());
     }
     let copy = copy.url(response.url().clone());
+
     let body = response.bytes().await?;
     let problem = is_problem.then(|| serde_json::from_slice::<Problem>(&body).unwrap_or_default());
     let copy = copy.body(body).map_err(Error::middleware)?;
-    Ok((copy.into(), problem.and_then(|it| it.retryable)))
+    Ok(Received { response: copy.into(), retryable: problem.and_then(|problem| problem.retryable) })
 }

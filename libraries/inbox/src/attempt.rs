@@ -53,30 +53,31 @@ pub(crate) fn step_mark(key: &str) -> String {
 #[cfg(feature = "axum")]
 mod extract {
     use axum::extract::FromRequestParts;
-    use axum::http::StatusCode;
     use axum::http::request::Parts;
+    use axum::http::{HeaderMap, StatusCode};
 
     use super::Attempt;
 
-    const MISSING: &str = "Idempotency-Key, Idempotency-Attempt or Idempotency-Fence is missing or invalid. Send \
-                           the request through the gateway.";
+    const MISSING: &str = "Idempotency-Key, Idempotency-Attempt or Idempotency-Fence is missing or \
+        invalid. Send the request through the gateway.";
 
     impl<S: Sync> FromRequestParts<S> for Attempt {
         type Rejection = (StatusCode, &'static str);
 
         async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
-            let header = |name| parts.headers.get(name)?.to_str().ok();
-            // Two clients can choose the same key. This one is unique even if the rule passes their keys on.
-            let key = header("idempotency-operation").or_else(|| header("idempotency-key"));
-            let attempt = || {
-                Some(Self {
-                    key: key.filter(|key| !key.is_empty())?.to_owned(),
-                    number: header("idempotency-attempt")?.parse().ok()?,
-                    fence: header("idempotency-fence")?.parse().ok()?,
-                })
-            };
-            attempt().ok_or((StatusCode::BAD_REQUEST, MISSING))
+            from_headers(&parts.headers).ok_or((StatusCode::BAD_REQUEST, MISSING))
         }
+    }
+
+    fn from_headers(headers: &HeaderMap) -> Option<Attempt> {
+        let header = |name| headers.get(name)?.to_str().ok();
+        // Two clients can choose the same key. This one is unique even if the rule passes their keys on.
+        let key = header("idempotency-operation").or_else(|| header("idempotency-key"));
+        Some(Attempt {
+            key: key.filter(|key| !key.is_empty())?.to_owned(),
+            number: header("idempotency-attempt")?.parse().ok()?,
+            fence: header("idempotency-fence")?.parse().ok()?,
+        })
     }
 }
 

@@ -47,6 +47,14 @@ enum Purpose {
     Look,
 }
 
+/// The row of a key that a transaction holds.
+struct HeldKey {
+    /// The highest fence that the key has seen.
+    fence: i64,
+    /// The stored result, as JSON.
+    result: Option<String>,
+}
+
 /// Runs operations once. Its tables are [`POSTGRES_TABLES`] or [`SQLITE_TABLES`], and then [`MIGRATION`].
 #[derive(Debug)]
 pub struct Inbox<DB: Database> {
@@ -100,6 +108,7 @@ where
             }
             return read(&stored);
         }
+
         let cause = match run(&mut tx, attempt, effect).await {
             Ok(result) => match tx.commit().await {
                 Ok(()) => return Ok(result),
@@ -111,7 +120,8 @@ where
                 error
             }
         };
-        // The commit may have succeeded although its answer was lost. This waits for its end.
+
+        // The commit may have succeeded although its response was lost. This waits for its end.
         match self.look(attempt).await {
             Ok(Some(stored)) => read(&stored),
             Ok(None) => Err(Error::RolledBack(cause)),
@@ -141,6 +151,7 @@ where
         if let Some(stored) = self.begin_step(attempt, &step).await? {
             return read(&stored);
         }
+
         let result = work(&step.key).await.map_err(Error::Unknown)?;
         self.without_digest().once(&step, async |_| Ok(result)).await
     }
@@ -163,6 +174,7 @@ where
         };
         let row: Option<(i64, Option<String>)> =
             self.explain(retry_conflicts(adopt).await).await.map_err(Error::RolledBack)?;
+
         // Older versions only know the key without a name, so one consumer has to keep using it.
         let is_adopted = row.is_some_and(|(_, owner)| owner.is_none_or(|owner| owner == consumer));
         Ok(if is_adopted { Attempt::event(id) } else { named })
@@ -183,6 +195,7 @@ where
         let fence_at = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
         let recent_from = fence_at(now.saturating_sub(age));
         let recent_until = fence_at(now + FENCE_AHEAD_MAX);
+
         loop {
             let delete = sqlx::query_as(DB::DELETE).bind(seconds);
             let deleted: Vec<(String,)> =
@@ -226,19 +239,8 @@ where
                     Err(error) => return Err(Error::RolledBack(error.into())),
                 }
             }
-            let refusal = async {
-                let (fence, result) = Self::hold(&mut tx, &attempt.key, attempt.fence).await?;
-                // Unlike `claim`, this also stops a closed attempt after a newer one has stored a result.
-                if fence > attempt.fence {
-                    return Ok(Some(Error::Superseded));
-                }
-                if self.has_other_digest(&mut tx, attempt, result.is_none()).await? {
-                    return Ok(Some(Error::key_reused()));
-                }
-                Self::hold(&mut tx, &attempt::step_mark(&attempt.key), attempt.fence).await?;
-                sqlx::Result::Ok(None)
-            };
-            let committed = match refusal.await {
+
+            let committed = match self.mark_step(&mut tx, attempt).await {
                 Ok(None) => tx.commit().await,
                 Ok(Some(refusal)) => return Err(refusal),
                 Err(error) => Err(error),
@@ -251,13 +253,33 @@ where
         }
     }
 
-    /// Runs [`CLAIM`], and returns the key's highest fence and its stored result.
-    async fn hold(
+    /// Holds the operation's key, and adds the mark that a step has begun. If the attempt must not
+    /// begin a step, this returns the error for it instead.
+    async fn mark_step(
+        &self,
         tx: &mut DB::Connection,
-        key: &str,
-        fence: i64,
-    ) -> sqlx::Result<(i64, Option<String>)> {
-        sqlx::query_as(CLAIM).bind(key.to_owned()).bind(fence).fetch_one(tx).await
+        attempt: &Attempt,
+    ) -> sqlx::Result<Option<Error>> {
+        let held = Self::hold(tx, &attempt.key, attempt.fence).await?;
+        // Unlike `claim`, this also stops a closed attempt after a newer one has stored a result.
+        if held.fence > attempt.fence {
+            return Ok(Some(Error::Superseded));
+        }
+
+        let is_starting = held.result.is_none();
+        if self.has_other_digest(tx, attempt, is_starting).await? {
+            return Ok(Some(Error::key_reused()));
+        }
+
+        Self::hold(tx, &attempt::step_mark(&attempt.key), attempt.fence).await?;
+        Ok(None)
+    }
+
+    /// Runs [`CLAIM`].
+    async fn hold(tx: &mut DB::Connection, key: &str, fence: i64) -> sqlx::Result<HeldKey> {
+        let claim = sqlx::query_as(CLAIM).bind(key.to_owned()).bind(fence);
+        let (fence, result): (i64, Option<String>) = claim.fetch_one(tx).await?;
+        Ok(HeldKey { fence, result })
     }
 
     /// Returns the stored result. From now on, attempts with a lower fence do nothing.
@@ -276,20 +298,27 @@ where
         loop {
             let begun = self.pool.begin_with(DB::BEGIN).await;
             let mut tx = begun.map_err(|error| Error::RolledBack(error.into()))?;
-            let held = async {
-                let (fence, stored) = Self::hold(&mut tx, &attempt.key, attempt.fence).await?;
-                let is_starting = purpose == Purpose::Run && stored.is_none();
+
+            let queries = async {
+                let held = Self::hold(&mut tx, &attempt.key, attempt.fence).await?;
+                let is_starting = purpose == Purpose::Run && held.result.is_none();
                 let is_reused = self.has_other_digest(&mut tx, attempt, is_starting).await?;
-                sqlx::Result::Ok((fence, stored, is_reused))
+                sqlx::Result::Ok((held, is_reused))
             };
-            match held.await {
-                Ok((fence, None, _)) if fence > attempt.fence => return Err(Error::Superseded),
-                Ok((_, _, true)) => return Err(Error::key_reused()),
-                Ok((_, stored, false)) => return Ok((tx, stored)),
+            let (held, is_reused) = match queries.await {
+                Ok(found) => found,
                 // Above `read committed`, Postgres does not show what the other attempt has just committed.
-                Err(error) if is_conflict(&error) => {}
+                Err(error) if is_conflict(&error) => continue,
                 Err(error) => return Err(Error::RolledBack(error.into())),
+            };
+
+            if held.result.is_none() && held.fence > attempt.fence {
+                return Err(Error::Superseded);
             }
+            if is_reused {
+                return Err(Error::key_reused());
+            }
+            return Ok((tx, held.result));
         }
     }
 }

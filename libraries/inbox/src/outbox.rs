@@ -103,24 +103,30 @@ where
         mut send: impl AsyncFnMut(Event) -> Result<(), BoxError>,
     ) -> Result<usize, BoxError> {
         let is_migrated = self.is_migrated().await?;
-        let (mut sent, mut failures, mut first_error) = (0, 0, None);
+        let mut sent = 0;
+        let mut failures_in_a_row = 0;
+        let mut first_error = None;
+
         for (id, topic, payload) in self.batch(is_migrated).await? {
             let attempts = if is_migrated { self.lease(&id).await? } else { Some(0) };
             let Some(attempts) = attempts else { continue };
+
             if let Err(error) = send(Event { id: id.clone(), topic, payload }).await {
                 if is_migrated {
                     self.postpone(&id, attempts, &error).await?;
                 }
                 first_error.get_or_insert(error);
-                failures += 1;
-                if failures == FAILURES_MAX {
+                failures_in_a_row += 1;
+                if failures_in_a_row == FAILURES_MAX {
                     break;
                 }
             } else {
                 self.remove(&id).await?;
-                (sent, failures) = (sent + 1, 0);
+                sent += 1;
+                failures_in_a_row = 0;
             }
         }
+
         first_error.map_or(Ok(sent), Err)
     }
 
@@ -147,6 +153,7 @@ where
             let oldest = "SELECT id, topic, payload FROM outbox ORDER BY id LIMIT 100";
             return sqlx::query_as(oldest).fetch_all(&self.pool).await;
         }
+
         let mut events = retry_conflicts(|| sqlx::query_as(NEW).fetch_all(&self.pool)).await?;
         let due = retry_conflicts(|| sqlx::query_as(DUE).bind(now()).fetch_all(&self.pool)).await?;
         events.truncate(BATCH - due.len().min(RETRIES_MIN));

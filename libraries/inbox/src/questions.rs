@@ -94,6 +94,7 @@ where
             Ok(question) => question,
             Err(rejection) => return rejection.into_http(),
         };
+
         let answer = match self.decide(settings, &question).await {
             Decision::Done(result) => Answer::done(&respond(result, &question)),
             Decision::NotDone => Answer::NotDone,
@@ -133,10 +134,11 @@ where
         if let Some(limit) = DB::LIMIT_LOCK_WAIT {
             sqlx::query(limit).execute(&mut *tx).await?;
         }
+
         // This waits for an open transaction. All versions of the inbox run an attempt only if its fence is at
         // least the stored one. So 8 stops the attempts up to fence 7, and lets the next one run.
-        let (_, stored) = Self::hold(&mut tx, &question.key, question.fence + 1).await?;
-        if let Some(stored) = stored {
+        let held = Self::hold(&mut tx, &question.key, question.fence + 1).await?;
+        if let Some(stored) = held.result {
             let digest_fence = Self::fence_of_digest(&mut tx, &question.key).await?;
             if digest_fence.is_some_and(|fence| is_from_earlier_use(fence, question)) {
                 return Ok(Decision::StillWorking(EARLIER_USE.to_owned()));
@@ -155,9 +157,11 @@ where
                 return Ok(Decision::StillWorking(STEP_BEGAN.to_owned()));
             }
         }
+
         if !settings.retains(question) {
             return Ok(Decision::StillWorking(TOO_OLD.to_owned()));
         }
+
         tx.commit().await?;
         Ok(Decision::NotDone)
     }

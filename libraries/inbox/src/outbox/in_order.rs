@@ -54,10 +54,13 @@ where
         if self.oldest().await?.is_none() {
             return Ok(0);
         }
+
         let owner = Uuid::now_v7().to_string();
         let sent = self.send_under_lease(&owner, send).await;
+
         let end = || sqlx::query(END_LEASE).bind(LEASE_KEY.to_owned()).bind(owner.clone());
         let ended = retry_conflicts(|| end().execute(&self.pool)).await;
+
         let sent = sent?;
         ended?;
         Ok(sent)
@@ -81,6 +84,7 @@ where
                 }
                 return Err(error);
             }
+
             self.remove(&id).await?;
             sent += 1;
         }

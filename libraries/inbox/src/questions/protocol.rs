@@ -82,6 +82,7 @@ impl Question {
         if !secret.has_signed(headers, body, SystemTime::now()) {
             return Err(Rejection::Signature);
         }
+
         let Call::Question(question) =
             serde_json::from_slice(body).map_err(|_| Rejection::NoQuestion)?;
         // To close an attempt, the inbox stores the next fence.
@@ -119,11 +120,13 @@ impl Answer {
             let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
             headers.entry(name.to_string()).or_default().push(value);
         }
+
         let bytes = response.body().as_ref();
         let body = match str::from_utf8(bytes) {
             Ok(text) => Body::Text(text.to_owned()),
             Err(_) => Body::Base64(BASE64.encode(bytes)),
         };
+
         let status = response.status().as_u16();
         Self::Done { response: ResponseForRetries { status, headers, body } }
     }
@@ -136,6 +139,7 @@ impl Answer {
             #[serde(flatten)]
             answer: Answer,
         }
+
         let reply = Reply { key: &question.key, fence: question.fence, answer: self };
         json_response(StatusCode::OK, &json!(reply))
     }

@@ -39,6 +39,7 @@ where
                 Ok(question) => question,
                 Err(rejection) => return rejection.into_http(),
             };
+
             let answer = match inbox.decide(&settings, &question).await {
                 Decision::Done(result) => {
                     let response = respond(result, &question).into_response();

@@ -35,10 +35,12 @@ impl WebhookSecret {
         else {
             return false;
         };
+
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         if !timestamp.parse().is_ok_and(|sent| now.abs_diff(sent) <= TOLERANCE.as_secs()) {
             return false;
         }
+
         let signatures: Vec<Vec<u8>> = signatures
             .split(' ')
             .filter_map(|signature| BASE64.decode(signature.strip_prefix("v1,")?.as_bytes()).ok())
