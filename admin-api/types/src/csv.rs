@@ -25,8 +25,8 @@ pub fn csv_line(cells: &[&str], separator: char) -> String {
 }
 
 fn is_formula(text: &str) -> bool {
-    let is_number = text.bytes().skip(1).all(|it| it.is_ascii_digit() || b".,".contains(&it));
-    text.starts_with(['=', '@']) || text.starts_with(FORMULA_STARTS) && !is_number
+    let is_number = text.bytes().skip(1).all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
+    text.starts_with(['=', '@']) || (text.starts_with(FORMULA_STARTS) && !is_number)
 }
 
 /// A spreadsheet that splits at another separator than ours does not see our quotes. `x;=1+1` would then have a
@@ -37,9 +37,10 @@ fn without_inner_formulas(text: &str, separator: char) -> String {
     while let Some(char) = rest.chars().next() {
         rest = rest.strip_prefix(char).unwrap_or_default();
         let begins_cell =
-            char == '\n' || char == '\r' || char != separator && SEPARATORS.contains(&char);
+            char == '\n' || char == '\r' || (char != separator && SEPARATORS.contains(&char));
+
         // Where such a cell ends depends on the spreadsheet, so even `-5` can be the start of `-5+A1`.
-        let is_skipped = |it: char| it == '"' || (it.is_whitespace() && it != char);
+        let is_skipped = |next: char| next == '"' || (next.is_whitespace() && next != char);
         if begins_cell && rest.trim_start_matches(is_skipped).starts_with(FORMULA_STARTS) {
             let _infallible = write!(safe, "{}", char.escape_unicode());
         } else {

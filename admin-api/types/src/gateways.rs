@@ -78,7 +78,10 @@ pub fn fleet(list: &GatewayList) -> Fleet {
         workers: live().count(),
         silent: list.workers.len() - live().count(),
         executions: live().map(|worker| u64::from(worker.executions_in_flight)).sum(),
-        configurations: live().map(|it| &it.configuration_hash).collect::<BTreeSet<_>>().len(),
+        configurations: live()
+            .map(|worker| &worker.configuration_hash)
+            .collect::<BTreeSet<_>>()
+            .len(),
         versions: live().map(|worker| &worker.filter_version).collect::<BTreeSet<_>>().len(),
         rules: list.rules.clone(),
     }

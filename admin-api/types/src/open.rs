@@ -90,10 +90,12 @@ fn intern(text: String) -> &'static str {
     if let Some(known) = texts.iter().find(|known| **known == text) {
         return known;
     }
+
     let is_word = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte));
     if !is_word || text.len() > TEXT_BYTES_MAX || texts.len() == TEXTS_MAX {
         return UNREADABLE;
     }
+
     let text = &*text.leak();
     texts.push(text);
     text

@@ -76,7 +76,9 @@ impl Outage {
     /// What was down and when. `clock` writes a time, which is in s since the Unix epoch.
     #[must_use]
     pub fn title(&self, clock: impl Fn(u64) -> String) -> String {
-        let (rule, from, to) = (&self.rule, clock(self.from_s), clock(self.to_s));
+        let rule = &self.rule;
+        let from = clock(self.from_s);
+        let to = clock(self.to_s);
         match (rule.is_empty(), self.ongoing) {
             (true, _) => format!("Latchkey was unavailable until {to}"),
             (false, true) => format!("{rule} has been down since {from}"),

@@ -54,6 +54,7 @@ impl AskedKeys {
         if self.asked > 0 {
             sentences.push(format!("Asking the service about {} now.", many(self.asked, "key")));
         }
+
         let mut reasons: Vec<&str> = Vec::new();
         for key in &self.not_asked {
             if !reasons.contains(&key.why.as_str()) {

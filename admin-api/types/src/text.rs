@@ -4,7 +4,10 @@
 #[must_use]
 pub fn span(us: u64) -> String {
     let seconds = us / 1_000_000;
-    let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
+    let minutes = seconds / 60;
+    let hours = seconds / 3_600;
+    let days = seconds / 86_400;
+
     let two = |large: u64, unit: &str, small: u64, smaller: &str| match small {
         0 => format!("{large} {unit}"),
         small => format!("{large} {unit} {small} {smaller}"),

@@ -29,24 +29,25 @@ pub enum Effect {
     Impossible(&'static str),
 }
 
-const RETRY_RUNS: &str = "The client's next retry is sent to the service. First make sure that the service has not \
-     processed the request. If it has, record the result instead.";
+const RETRY_RUNS: &str = "The client's next retry is sent to the service. First make sure that the \
+    service has not processed the request. If it has, record the result instead.";
 
 /// The warning before a decision about a key whose late answer may still come.
-pub const STILL_LISTENING: &str = "The service may still be working, even if its records show nothing yet. The gateway listens for \
-     its late answer, which decides the key without you. If you decide now, the operation may run \
-     twice, or get the wrong result.";
+pub const STILL_LISTENING: &str = "The service may still be working, even if its records show \
+    nothing yet. The gateway listens for its late answer, which decides the key without you. If \
+    you decide now, the operation may run twice, or get the wrong result.";
 
 const RELEASES_ORDER: &str =
     "A release frees the whole order: the next request runs, also with another key.";
 
-const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such as 402, frees it: a request with \
-    another key then runs.";
+const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such as 402, frees it: \
+    a request with another key then runs.";
 
-const DELETES_ORDER: &str = "This deletes the whole order with all its tries. The next request for it runs, with any key. If a \
-    payment has failed after its answer, reopen the order instead.";
+const DELETES_ORDER: &str = "This deletes the whole order with all its tries. The next request for \
+    it runs, with any key. If a payment has failed after its answer, reopen the order instead.";
 
-const NO_RETRY_RUNS: &str = "No retry is sent to the service. A retry hears how the request ended, and gets a replay only if you enter a response.";
+const NO_RETRY_RUNS: &str = "No retry is sent to the service. A retry hears how the request ended, \
+    and gets a replay only if you enter a response.";
 
 impl KeyAction {
     /// All of them.
@@ -96,8 +97,8 @@ impl KeyAction {
                 Effect::Impossible("This key has its final result.")
             }
             (Self::Delete, KeyState::Completed) => Effect::Does(
-                "Deletes the stored response. The next request with this key runs again, even if it \
-                 is a late retry.",
+                "Deletes the stored response. The next request with this key runs again, even if \
+                 it is a late retry.",
             ),
             (Self::Delete, KeyState::Retryable | KeyState::Exhausted) => {
                 Effect::Does("Deletes the key. The next request with it counts as new.")

@@ -13,7 +13,8 @@ use crate::questions::KeyQuestions;
 use crate::text::many;
 
 /// Introduces [`KeyDetail::missing_condition`].
-pub const MISSING_CONDITION: &str = "The response leads to another host, so it fits no condition. If that host is your own, add this to the rule's outcomes:";
+pub const MISSING_CONDITION: &str = "The response leads to another host, so it fits no condition. \
+    If that host is your own, add this to the rule's outcomes:";
 
 /// A key with its history and its stored response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,12 +139,14 @@ impl KeyDetail {
     #[must_use]
     pub fn stopped_requests(&self) -> Option<String> {
         let stopped = self.rejected_retries + self.mismatches;
-        (self.summary.is_order && stopped > 0).then(|| {
-            format!(
-                "Latchkey stopped {} for this order, such as a retry or one from a second tab.",
-                many(stopped, "other request")
-            )
-        })
+        if !self.summary.is_order || stopped == 0 {
+            return None;
+        }
+
+        Some(format!(
+            "Latchkey stopped {} for this order, such as a retry or one from a second tab.",
+            many(stopped, "other request")
+        ))
     }
 }
 

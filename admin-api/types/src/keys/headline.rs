@@ -51,8 +51,8 @@ impl Headline {
                 "The request may have gone through by now, and your provider knows."
             }
             (Self::Pending, true) => {
-                "This order may be paid by now, and your provider knows. No further request for it runs \
-                 unless it is reopened."
+                "This order may be paid by now, and your provider knows. No further request for it \
+                 runs unless it is reopened."
             }
             (Self::Declined, false) => "The request did not go through, and will not run again.",
             (Self::NotDone, false) => "The request has not gone through.",

@@ -312,8 +312,9 @@ impl Proposal {
     /// What it does to the key, unless it reopens an order.
     #[must_use]
     pub fn key_action(&self) -> KeyAction {
-        let is_it = |it: &KeyAction| it.name() == <&str>::from(self.action);
-        KeyAction::ALL.into_iter().find(is_it).unwrap_or(KeyAction::Release)
+        let name = <&str>::from(self.action);
+        let action = KeyAction::ALL.into_iter().find(|action| action.name() == name);
+        action.unwrap_or(KeyAction::Release)
     }
 
     /// What it is about, in a sentence.
@@ -321,10 +322,12 @@ impl Proposal {
     pub fn sentence(&self) -> String {
         if let Some(upstream_key) = &self.upstream_key {
             return format!(
-                "{} wants to reopen the order, because its try {upstream_key} has failed. Reason: {}",
+                "{} wants to reopen the order, because its try {upstream_key} has failed. Reason: \
+                 {}",
                 self.actor, self.reason
             );
         }
+
         let what = match (self.key_action(), self.status) {
             (_, Some(status)) => format!("record the status {status}"),
             (KeyAction::Delete, None) => "delete the key".to_owned(),
@@ -339,7 +342,7 @@ impl Proposal {
     pub fn response_text(&self) -> Option<String> {
         let SuppliedResponse { headers, body } = self.response.as_ref()?;
         let lines: String =
-            headers.iter().map(|it| format!("{}: {}\n", it.name, it.value)).collect();
+            headers.iter().map(|header| format!("{}: {}\n", header.name, header.value)).collect();
         Some(format!("{lines}\n{body}"))
     }
 }

@@ -82,7 +82,11 @@ impl OrderTry {
     /// The call by which an operator says that none of its attempts has paid the order with this `identity`.
     #[must_use]
     pub fn reopening(&self, identity: &str, reason: String) -> Reopen {
-        let (upstream_key, identity) = (self.upstream_key.clone(), Some(identity.to_owned()));
-        Reopen { upstream_key, fence: Some(self.fence), reason, identity }
+        Reopen {
+            upstream_key: self.upstream_key.clone(),
+            fence: Some(self.fence),
+            reason,
+            identity: Some(identity.to_owned()),
+        }
     }
 }

@@ -74,6 +74,7 @@ impl KeySummary {
         if !self.stuck || self.expires_at_us == 0 {
             return None;
         }
+
         let left_us = self.expires_at_us.saturating_sub(now_us);
         if left_us > EXPIRY_WARNING_US {
             return None;

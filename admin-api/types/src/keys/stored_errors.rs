@@ -14,9 +14,9 @@ pub const RERUN_MAX: usize = 1_000;
 pub const LOCATION_BYTES_MAX: usize = 2_048;
 
 /// What an operator must know before the change.
-pub const WARNING: &str = "Latchkey deletes these keys, so the next retry of each runs once, as a new request. \
-    Fix the cause first, and make sure that your service did nothing before it sent this status. \
-    Only a label shows that two keys pay the same order.";
+pub const WARNING: &str = "Latchkey deletes these keys, so the next retry of each runs once, as a \
+    new request. Fix the cause first, and make sure that your service did nothing before it sent \
+    this status. Only a label shows that two keys pay the same order.";
 
 /// The replays of one stored status under one rule. The numbers are approximate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -188,16 +188,18 @@ impl RerunPreview {
     /// What would happen. `time` writes a time for people.
     #[must_use]
     pub fn sentences(&self, time: fn(u64) -> String) -> Vec<String> {
-        let mut sentences = vec![match self.first_at_us.zip(self.last_at_us) {
-            Some((first_at_us, last_at_us)) => format!(
+        let summary = match (self.first_at_us, self.last_at_us) {
+            (Some(first_at_us), Some(last_at_us)) => format!(
                 "{} can run again, stored from {} to {}.",
                 many(self.keys.len() as u64, "key"),
                 time(first_at_us),
                 time(last_at_us)
             ),
-            None if self.next.is_some() => "No key in this part can run again.".to_owned(),
-            None => "No key can run again.".to_owned(),
-        }];
+            _ if self.next.is_some() => "No key in this part can run again.".to_owned(),
+            _ => "No key can run again.".to_owned(),
+        };
+
+        let mut sentences = vec![summary];
         if !self.labels.is_empty() {
             sentences.push(format!("For example: {}.", self.labels.join(", ")));
         }

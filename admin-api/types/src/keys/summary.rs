@@ -49,8 +49,9 @@ pub const ASKING_LABEL: &str = "Asking the service";
 pub const APPROVAL_LABEL: &str = "Needs approval";
 
 /// What a release of a key without a label says.
-const NO_LABEL_NOTE: &str = "Latchkey cannot check whether the client has already paid with another key, \
-    because the key has no label. For future keys, set `once_per` or `label` in the rule.";
+const NO_LABEL_NOTE: &str = "Latchkey cannot check whether the client has already paid with \
+    another key, because the key has no label. For future keys, set `once_per` or `label` in the \
+    rule.";
 
 /// A key in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,7 +224,8 @@ impl KeySummary {
     #[must_use]
     pub fn name(&self) -> &str {
         let start = self.identity.get(..12).unwrap_or(&self.identity);
-        [&self.label, &self.key].into_iter().find(|it| !it.is_empty()).map_or(start, String::as_str)
+        let name = [&self.label, &self.key].into_iter().find(|name| !name.is_empty());
+        name.map_or(start, String::as_str)
     }
 
     /// The name of its headline that people see. Empty if an older server has sent none.
@@ -269,11 +271,13 @@ impl KeySummary {
         if self.closed {
             return Some("The service confirmed that the request did not run.".to_owned());
         }
+
         let status = self.last_status.map_or_else(String::new, |status| format!(" {status}"));
         let cause = match self.cause? {
             Open::Known(cause) => cause,
             Open::Unknown(text) => return Some(format!("The cause is {text}.")),
         };
+
         Some(match cause {
             Cause::GatewayLost if self.gateway.is_empty() => {
                 "The gateway stopped while the request was running.".to_owned()
@@ -282,8 +286,8 @@ impl KeySummary {
                 format!("The gateway {} stopped while the request was running.", self.gateway)
             }
             Cause::NoResponse | Cause::ErrorStatus if self.observed => {
-                "The request ran in observe mode, so your service got the client's own key. It got no clear answer, \
-                 or the rule's `outcomes` have changed since."
+                "The request ran in observe mode, so your service got the client's own key. It got \
+                 no clear answer, or the rule's `outcomes` have changed since."
                     .to_owned()
             }
             Cause::NoResponse if self.listening_until_us.is_some() => {

@@ -120,7 +120,10 @@ impl Finding {
     /// Its text, with each time as `local_clock` writes it.
     #[must_use]
     pub fn text_with(&self, local_clock: fn(u64) -> String) -> String {
-        let replace = |text: String, at_s: &u64| text.replace(&clock(*at_s), &local_clock(*at_s));
-        self.times_s.iter().fold(self.text.clone(), replace)
+        let mut text = self.text.clone();
+        for &at_s in &self.times_s {
+            text = text.replace(&clock(at_s), &local_clock(at_s));
+        }
+        text
     }
 }

@@ -168,9 +168,12 @@ impl Savings {
     /// The last hour and the trend, in a sentence each. `None` if there were none.
     #[must_use]
     pub fn sentences(&self) -> Option<(String, String)> {
-        let (day, [.., before, last]) = (self.hours.iter().sum(), &self.hours[..]) else {
+        let [.., before, last] = &self.hours[..] else { return None };
+        let day: u64 = self.hours.iter().sum();
+        if day == 0 {
             return None;
-        };
+        }
+
         let saved = match last {
             0 => "No retry in the last hour needed its first response.".to_owned(),
             1 => "1 retry in the last hour got its first response instead of running again."
@@ -181,7 +184,7 @@ impl Savings {
             ),
         };
         let trend = format!("{} in the hour before, {} in 24 hours.", count(*before), count(day));
-        (day > 0).then_some((saved, trend))
+        Some((saved, trend))
     }
 }
 
@@ -266,20 +269,24 @@ impl Statistics {
     /// What to tell people about [`Sums::differing_events`]. `None` if there are none.
     #[must_use]
     pub fn differing_events(&self) -> Option<String> {
-        let (mut all, mut rules) = (0, Vec::new());
-        for whole in self.wholes.iter().filter(|it| it.sums.differing_events > 0) {
+        let mut all = 0;
+        let mut rules = Vec::new();
+        for whole in self.wholes.iter().filter(|whole| whole.sums.differing_events > 0) {
             all += whole.sums.differing_events;
             if !whole.rule.is_empty() && !rules.contains(&whole.rule.as_str()) {
                 rules.push(&whole.rule);
             }
         }
+        if all == 0 {
+            return None;
+        }
+
         let of = if rules.is_empty() { String::new() } else { format!(" ({})", rules.join(", ")) };
-        (all > 0).then(|| {
-            format!(
-                "Replays to events with another body: {}{of}. That is fine if a sender only counts its \
-                 deliveries. If different events share an id, they are lost, and the rule's key needs more parts.",
-                count(all)
-            )
-        })
+        Some(format!(
+            "Replays to events with another body: {}{of}. That is fine if a sender only counts its \
+             deliveries. If different events share an id, they are lost, and the rule's key needs \
+             more parts.",
+            count(all)
+        ))
     }
 }

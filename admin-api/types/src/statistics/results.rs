@@ -27,8 +27,12 @@ pub fn error_rows(wholes: &[Whole]) -> Vec<ErrorRow> {
     for Whole { rule, client, sums, .. } in wholes {
         for (code, &count) in &sums.results {
             if count > 0 && RequestResult::named(code).is_error() {
-                let (rule, client, code) = (rule.clone(), client.clone(), code.clone());
-                rows.push(ErrorRow { rule, client, code, count });
+                rows.push(ErrorRow {
+                    rule: rule.clone(),
+                    client: client.clone(),
+                    code: code.clone(),
+                    count,
+                });
             }
         }
     }
@@ -83,41 +87,51 @@ pub fn remedy(code: &str) -> &'static str {
         }
         KeyMissing => "The client sends no key. Ask it to send one.",
         KeyInvalid => {
-            "The key is malformed, or a placeholder such as `undefined`. Send the client its report."
+            "The key is malformed, or a placeholder such as `undefined`. Send the client its \
+             report."
         }
         KeyReused => {
-            "The client uses one key for several operations, or builds each retry again. Send it its report."
+            "The client uses one key for several operations, or builds each retry again. Send it \
+             its report."
         }
         RequestInProgress => {
-            "A duplicate came while its request ran. If clients time out early, let duplicates wait."
+            "A duplicate came while its request ran. If clients time out early, let duplicates \
+             wait."
         }
         OutcomeUnknown => {
             "The service's response was lost. Repair the service, and decide the stuck keys."
         }
         ReplayUnavailable => {
-            "The request ran, but its response was not stored. Check the rule's limit for stored responses."
+            "The request ran, but its response was not stored. Check the rule's limit for stored \
+             responses."
         }
         OrderMissing => {
             "The request lacks the part that `once_per` names. Correct the client or the rule."
         }
         OrderCompleted => {
-            "A second payment of an order was stopped. If these are different orders, correct `once_per`."
+            "A second payment of an order was stopped. If these are different orders, correct \
+             `once_per`."
         }
         MayHavePaid => {
-            "A session's second payment was stopped. If these are honest requests, check the rule's `cooldown_s` and `declined`."
+            "A session's second payment was stopped. If these are honest requests, check the \
+             rule's `cooldown_s` and `declined`."
         }
         ClientUnknown => {
-            "Authentication has not named the client. Check the rule's `client` with `latchkey check`."
+            "Authentication has not named the client. Check the rule's `client` with \
+             `latchkey check`."
         }
         RetryLater => {
-            "Clients retry before the time in `Retry-After`. Repair the service, or send them their reports."
+            "Clients retry before the time in `Retry-After`. Repair the service, or send them \
+             their reports."
         }
         AttemptsExhausted => "Too many attempts had an unknown outcome. Decide the stuck keys.",
         OverBudget => {
-            "A retry budget is spent. If the service can take more retries, raise the budget for a while."
+            "A retry budget is spent. If the service can take more retries, raise the budget for a \
+             while."
         }
         StateUnavailable => {
-            "The gateway cannot use a server or its store. Envoy's log and the server's log say why."
+            "The gateway cannot use a server or its store. Envoy's log and the server's log say \
+             why."
         }
         UpstreamUnavailable => {
             "Envoy cannot reach the service. Repair the service, or its cluster in Envoy."
@@ -127,20 +141,24 @@ pub fn remedy(code: &str) -> &'static str {
         }
         TooManyHeld => "The rule keeps no more held events. Decide the stuck keys.",
         PayloadTooLarge => {
-            "The body is over the rule's limit. If such requests are valid, raise `request_body_max_bytes`."
+            "The body is over the rule's limit. If such requests are valid, raise \
+             `request_body_max_bytes`."
         }
         HeaderInvalid => "The method, host or path is not UTF-8. Send the client its report.",
         NotGuardable => {
-            "The request is gRPC, an upgrade, a batch or invalid JSON. Correct the client, or exempt the route."
+            "The request is gRPC, an upgrade, a batch or invalid JSON. Correct the client, or \
+             exempt the route."
         }
         RuleUnknown => {
-            "A route names a rule that the filter lacks. Correct `latchkey.rule` in the route's metadata."
+            "A route names a rule that the filter lacks. Correct `latchkey.rule` in the route's \
+             metadata."
         }
         RuleMissing => {
             "No rule matches, and `on_unmatched` is `reject`. Add a rule for these requests."
         }
         RuleChanged => {
-            "The key was stored with another secret or fingerprint. Restore the secret, or finish the rotation."
+            "The key was stored with another secret or fingerprint. Restore the secret, or finish \
+             the rotation."
         }
         BodyUnavailable => {
             "Envoy hands no bodies to the filter. Set `allow_on_headers_stop_iteration: true`."
