@@ -20,22 +20,25 @@ impl<'a> Case<'a> {
         let mut routes = self.gateway.routes(self.guard.manager, Traffic::before(rule));
         // Other routes do without the filter on purpose.
         let ours = self.guard.filter();
-        routes.retain(|it| !ours.needs_route() || it.runs(ours));
+        routes.retain(|route| !ours.needs_route() || route.runs(ours));
         routes
     }
 
     /// The filters between Latchkey and the router that run for some of the rule's requests.
     pub(crate) fn after(&self, rule: &Rule) -> impl Iterator<Item = &'a Filter<'a>> {
         let routes = self.routes(rule);
-        let runs = move |it: &Filter<'_>| match routes.as_slice() {
-            [] => !it.needs_route(),
-            routes => routes.iter().any(|route| route.runs(it)),
+        let runs = move |filter: &Filter<'_>| match routes.as_slice() {
+            [] => !filter.needs_route(),
+            routes => routes.iter().any(|route| route.runs(filter)),
         };
-        let is_grpc =
-            self.guard.after().iter().any(Filter::is_grpc_bridge) && self.is_for_grpc(rule);
-        let acts = move |it: &Filter<'_>| !it.is_for_grpc() || (is_grpc && it.is_grpc_bridge());
-        let between = move |it: &&Filter<'_>| !it.is_router() && !it.is_carrier() && acts(it);
-        self.guard.after().iter().filter(between).filter(move |it| runs(it))
+
+        let after = self.guard.after();
+        let is_grpc = after.iter().any(Filter::is_grpc_bridge) && self.is_for_grpc(rule);
+        after
+            .iter()
+            .filter(|filter| !filter.is_router() && !filter.is_carrier())
+            .filter(move |filter| !filter.is_for_grpc() || (is_grpc && filter.is_grpc_bridge()))
+            .filter(move |filter| runs(filter))
     }
 
     /// Whether the rule seems to guard calls of gRPC methods: by its paths, by those of its routes, or
@@ -49,7 +52,11 @@ impl<'a> Case<'a> {
             let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];
             fields.iter().filter_map(|field| route.node.text(field)).any(names_grpc_service)
         };
-        let is_grpc_regex = |path: &PathMatch| matches!(path, PathMatch::Regex(it) if names_grpc_service(&it.pattern().replace('\\', "")));
+        let is_grpc_regex = |path: &PathMatch| match path {
+            PathMatch::Regex(regex) => names_grpc_service(&regex.pattern().replace('\\', "")),
+            PathMatch::Prefix(_) | PathMatch::Exact(_) => false,
+        };
+
         paths.clone().any(names_grpc_service)
             || rule.matches.paths.iter().any(is_grpc_regex)
             || self.routes(rule).iter().any(is_grpc_route)
@@ -60,7 +67,7 @@ impl<'a> Case<'a> {
     pub(crate) fn leads_to_http2(&self, rule: &Rule) -> bool {
         let routes = self.routes(rule);
         let mut clusters =
-            routes.iter().flat_map(Route::clusters).filter_map(|it| self.gateway.cluster(it));
+            routes.iter().flat_map(Route::clusters).filter_map(|name| self.gateway.cluster(name));
         clusters.any(|cluster| protocol(cluster, 2).is_some())
     }
 
@@ -68,22 +75,25 @@ impl<'a> Case<'a> {
     pub(crate) fn may_lead_to_grpc(&self, rule: &Rule) -> bool {
         let routes = self.routes(rule);
         let mut clusters =
-            routes.iter().flat_map(Route::clusters).map(|it| self.gateway.cluster(it));
+            routes.iter().flat_map(Route::clusters).map(|name| self.gateway.cluster(name));
         self.leads_to_http2(rule)
             || self.gateway.route_config(self.guard.manager).is_none()
-            || clusters.any(|it| it.is_none_or(negotiates_protocol))
+            || clusters.any(|cluster| cluster.is_none_or(negotiates_protocol))
     }
 
     /// A manager's routes for the rule's executions.
     pub(crate) fn routes_in(&self, manager: &Manager<'a>, rule: &Rule) -> Vec<Route<'a>> {
         // With the same routes, an execution takes the route of its request.
-        let shared = |it: &Manager<'a>| it.node.text("rds.route_config_name");
         let own = self.guard.manager;
-        if std::ptr::eq(manager, own) || shared(own).is_some_and(|it| shared(manager) == Some(it)) {
+        let rds_name = |manager: &Manager<'a>| manager.node.text("rds.route_config_name");
+        let has_same_routes = std::ptr::eq(manager, own)
+            || rds_name(own).is_some_and(|name| rds_name(manager) == Some(name));
+        if has_same_routes {
             return self.routes(rule);
         }
-        let names = |it: &Route<'_>| it.node.text(RULE) == Some(rule.name.as_str());
-        let by_name = self.routes(rule).iter().any(names);
+
+        let by_name =
+            self.routes(rule).iter().any(|route| route.node.text(RULE) == Some(rule.name.as_str()));
         self.gateway.routes(manager, Traffic::beyond(rule, by_name))
     }
 
@@ -101,15 +111,18 @@ impl<'a> Case<'a> {
 /// Whether a path ends like `/package.v1.Service/Method`, or starts like `/package.Service`.
 /// `/v1.0/payments` and `/index.php` do not.
 fn names_grpc_service(path: &str) -> bool {
-    const FILES: [&str; 7] = ["php", "asp", "aspx", "jsp", "cgi", "json", "html"];
-    let is_name = |it: &str| it.starts_with(|it: char| it.is_ascii_alphabetic());
-    let is_service = |segment: &str| {
-        segment.rsplit_once('.').is_some_and(|(package, service)| {
-            is_name(package) && is_name(service) && !FILES.contains(&service)
-        })
-    };
     // A gateway can serve gRPC below a prefix. Only a version tells that from `/shops/acme.example/pay`.
     let has_version = |segment: &&str| segment.matches('.').count() > 1 && segment.contains(".v");
     let first = path.split('/').nth(1);
-    first.into_iter().chain(path.rsplit('/').nth(1).filter(has_version)).any(is_service)
+    let before_method = path.rsplit('/').nth(1).filter(has_version);
+    first.is_some_and(is_service_name) || before_method.is_some_and(is_service_name)
+}
+
+/// Whether a path segment looks like `package.Service`.
+fn is_service_name(segment: &str) -> bool {
+    const FILE_EXTENSIONS: [&str; 7] = ["php", "asp", "aspx", "jsp", "cgi", "json", "html"];
+
+    let Some((package, service)) = segment.rsplit_once('.') else { return false };
+    let is_name = |name: &str| name.starts_with(|first: char| first.is_ascii_alphabetic());
+    is_name(package) && is_name(service) && !FILE_EXTENSIONS.contains(&service)
 }

@@ -55,12 +55,13 @@ impl Input {
         if matcher.get("safe_regex").is_some() {
             return Changes::Maybe;
         }
+
         let text = |field: &str| matcher.text(field).map(str::to_ascii_lowercase);
         Changes::from(
-            text("exact").is_some_and(|it| *name == it)
-                || text("prefix").is_some_and(|it| name.starts_with(&it))
-                || text("suffix").is_some_and(|it| name.ends_with(&it))
-                || text("contains").is_some_and(|it| name.contains(&it)),
+            text("exact").is_some_and(|exact| *name == exact)
+                || text("prefix").is_some_and(|prefix| name.starts_with(&prefix))
+                || text("suffix").is_some_and(|suffix| name.ends_with(&suffix))
+                || text("contains").is_some_and(|infix| name.contains(&infix)),
         )
     }
 }
@@ -72,7 +73,7 @@ impl From<bool> for Changes {
 }
 
 impl<'a> Route<'a> {
-    /// What it is chosen by, apart from its path, each with the field that says so.
+    /// The inputs that select this route, apart from its path, each with its field.
     pub(crate) fn inputs(&self) -> Vec<(Input, Node<'a>)> {
         let header = |name: &str| Input::Header(name.to_ascii_lowercase());
         let mut inputs = Vec::new();
@@ -81,11 +82,13 @@ impl<'a> Route<'a> {
                 inputs.push((input(condition.text(field).unwrap_or_default()), condition));
             }
         };
+
         add("match.headers", "name", &header);
         add("match.cookies", "name", &|_| header("cookie"));
         add("match.query_parameters", "name", &|name| Input::Parameter(name.to_owned()));
         add("match.dynamic_metadata", "filter", &|name| Input::Metadata(name.to_owned()));
         add("match.filter_state", "key", &|name| Input::State(name.to_owned()));
+
         for field in ["route.cluster_header", "route.weighted_clusters.header_name"] {
             if let (Some(name), Some(node)) = (self.node.text(field), self.node.at(field)) {
                 inputs.push((header(name), node));
@@ -99,8 +102,8 @@ impl<'a> Filter<'a> {
     /// Its configuration, and those that these routes have for it.
     pub(crate) fn configs_on(&self, routes: &[Route<'a>]) -> Vec<Node<'a>> {
         let mut configs: Vec<Node<'a>> = self.config().into_iter().collect();
-        let parents = routes.first().into_iter().flat_map(|it| [&it.host, &it.config]);
-        for level in routes.iter().map(|it| &it.node).chain(parents) {
+        let parents = routes.first().into_iter().flat_map(|route| [&route.host, &route.config]);
+        for level in routes.iter().map(|route| &route.node).chain(parents) {
             for (name, config) in level.entries("typed_per_filter_config") {
                 if name == self.name() {
                     configs.push(config.get("config").unwrap_or(config));
@@ -115,19 +118,20 @@ impl<'a> Filter<'a> {
         let Some(config) = self.config() else { return false };
         config.is_true(CLEARS)
             || config.text("route_cache_action") == Some("CLEAR")
-            || config.entries("providers").iter().any(|(_, it)| it.is_true(CLEARS))
+            || config.entries("providers").iter().any(|(_, provider)| provider.is_true(CLEARS))
     }
 
     /// Whether it changes `input` with this `config`, and leaves the request on its old route.
     pub(crate) fn changes_silently(&self, config: &Node<'_>, input: &Input) -> Changes {
         if self.kind == "JwtAuthentication" {
             let providers = config.entries("providers");
-            let mut silent = providers.iter().filter(|(_, it)| !it.is_true(CLEARS));
-            return silent.any(|(_, it)| by_jwt_provider(it, input)).into();
+            let mut silent = providers.iter().filter(|(_, provider)| !provider.is_true(CLEARS));
+            return silent.any(|(_, provider)| by_jwt_provider(provider, input)).into();
         }
         if self.clears_route() {
             return Changes::No;
         }
+
         match self.kind {
             "HeaderMutation" => by_mutations(config, input),
             "ExtAuthz" => by_authorization_service(config, input),
@@ -136,7 +140,7 @@ impl<'a> Filter<'a> {
             "BasicAuth" => input.is_header(config.text("forward_username_header")).into(),
             "Lua" => {
                 let own = self.config();
-                let is_quiet = own.is_some_and(|it| it.get(CLEARS).is_some());
+                let is_quiet = own.is_some_and(|own| own.get(CLEARS).is_some());
                 by_script(config, is_quiet, input).into()
             }
             _ => by_metadata_filter(config, input).into(),
@@ -150,22 +154,25 @@ fn by_jwt_provider(provider: &Node<'_>, input: &Input) -> bool {
         || provider
             .items("claim_to_headers")
             .iter()
-            .any(|it| input.is_header(it.text("header_name")))
+            .any(|claim| input.is_header(claim.text("header_name")))
         || (input.is_metadata(Some("envoy.filters.http.jwt_authn"))
-            && in_metadata.iter().any(|it| provider.get(it).is_some()));
+            && in_metadata.iter().any(|field| provider.get(field).is_some()));
+
     writes || removes_token(provider, input)
 }
 
 /// Whether a provider of `jwt_authn` takes its token from `input`, and removes it from the request.
 pub(crate) fn removes_token(provider: &Node<'_>, input: &Input) -> bool {
-    let (headers, parameters) = (provider.items("from_headers"), provider.texts("from_params"));
-    let has_default_places =
+    let headers = provider.items("from_headers");
+    let parameters = provider.texts("from_params");
+    let has_default_sources =
         headers.is_empty() && parameters.is_empty() && provider.items("from_cookies").is_empty();
-    let has_token = if has_default_places {
+
+    let has_token = if has_default_sources {
         input.is_header(Some("authorization")) || input.is_parameter(Some("access_token"))
     } else {
-        headers.iter().any(|it| input.is_header(it.text("name")))
-            || parameters.iter().any(|it| input.is_parameter(Some(it)))
+        headers.iter().any(|header| input.is_header(header.text("name")))
+            || parameters.iter().any(|name| input.is_parameter(Some(name)))
     };
     has_token && !provider.is_true("forward")
 }
@@ -179,6 +186,7 @@ fn by_mutations(config: &Node<'_>, input: &Input) -> Changes {
             changes = changes.max(input.is_selected(&matcher));
         }
     }
+
     for mutation in config.items("mutations.query_parameter_mutations") {
         let name = mutation.text("remove").or(mutation.text("append.record.key"));
         changes = changes.max(input.is_parameter(name).into());
@@ -193,11 +201,12 @@ fn by_authorization_service(config: &Node<'_>, input: &Input) -> Changes {
     if config.get("grpc_service").is_some() {
         return by_service(input);
     }
+
     let lists = ["allowed_upstream_headers", "allowed_upstream_headers_to_append"];
-    let patterns = lists
-        .iter()
-        .flat_map(|it| config.items(&format!("http_service.authorization_response.{it}.patterns")));
-    patterns.map(|it| input.is_selected(&it)).max().unwrap_or(Changes::No)
+    let patterns = lists.iter().flat_map(|list| {
+        config.items(&format!("http_service.authorization_response.{list}.patterns"))
+    });
+    patterns.map(|pattern| input.is_selected(&pattern)).max().unwrap_or(Changes::No)
 }
 
 /// A gRPC service can change any header. We trust it to leave the method, the host and the path alone.
@@ -223,13 +232,14 @@ fn by_api_key(config: &Node<'_>, input: &Input) -> bool {
 
 /// Lua makes Envoy choose again when a script changes a header, unless the filter `is_quiet`.
 fn by_script(config: &Node<'_>, is_quiet: bool, input: &Input) -> bool {
-    let is_noise = |it: char| it.is_whitespace() || "\\\"'".contains(it);
+    let is_noise = |character: char| character.is_whitespace() || "\\\"'".contains(character);
     let code = config.value().to_string().replace(is_noise, "").to_ascii_lowercase();
     let calls = |start: &str| code.contains(&start.to_ascii_lowercase());
     let changes_headers = [":add(", ":replace(", ":remove("].into_iter().any(calls);
     if !calls("envoy_on_request") || calls("clearRouteCache") || (changes_headers && !is_quiet) {
         return false;
     }
+
     match input {
         Input::Header(name) => {
             calls(&format!(":add({name},"))
@@ -243,17 +253,20 @@ fn by_script(config: &Node<'_>, is_quiet: bool, input: &Input) -> bool {
 
 /// `header_to_metadata`, `set_metadata` and `set_filter_state`, whose types are all called `Config`.
 fn by_metadata_filter(config: &Node<'_>, input: &Input) -> bool {
-    let writes = |it: &Node<'_>| input.is_metadata(it.text("metadata_namespace"));
+    let writes = |settings: &Node<'_>| input.is_metadata(settings.text("metadata_namespace"));
     let by_rule = |rule: &Node<'_>| {
         let actions = ["on_header_present", "on_header_missing", "on_present", "on_missing"];
         (rule.is_true("remove") && input.is_header(rule.text("header")))
-            || actions.iter().filter_map(|it| rule.get(it)).any(|action| {
+            || actions.iter().filter_map(|field| rule.get(field)).any(|action| {
                 let namespace = action.text("metadata_namespace");
                 input.is_metadata(namespace.or(Some("envoy.filters.http.header_to_metadata")))
             })
     };
-    let sets_state =
-        |it: &Node<'_>| matches!(input, Input::State(key) if it.text("object_key") == Some(key));
+    let sets_state = |setting: &Node<'_>| {
+        let Input::State(key) = input else { return false };
+        setting.text("object_key") == Some(key)
+    };
+
     writes(config)
         || config.items("metadata").iter().any(writes)
         || config.items("request_rules").iter().any(by_rule)

@@ -20,16 +20,18 @@ impl<'a> Gateway<'a> {
         if self.node_metadata("ISTIO_VERSION").is_some() {
             return Some(ControlPlane::Istio);
         }
-        let mut hosts = self.route_configs.iter().flat_map(|it| it.items("virtual_hosts"));
-        hosts.any(|it| it.at(SOURCES).is_some()).then_some(ControlPlane::EnvoyGateway)
+        let mut hosts = self.route_configs.iter().flat_map(|config| config.items("virtual_hosts"));
+        hosts.any(|host| host.at(SOURCES).is_some()).then_some(ControlPlane::EnvoyGateway)
     }
 
     /// The managers for clients that get their routes from the control plane. The others are the platform's
     /// own, for probes and statistics, or our internal listener.
     pub(crate) fn managers_of_control_plane(&'a self) -> Vec<&'a Manager<'a>> {
-        let outer =
-            self.managers.iter().filter(|it| it.listener.get("internal_listener").is_none());
-        outer.filter(|it| it.node.get("rds").is_some()).collect()
+        let outer = self
+            .managers
+            .iter()
+            .filter(|manager| manager.listener.get("internal_listener").is_none());
+        outer.filter(|manager| manager.node.get("rds").is_some()).collect()
     }
 
     /// Istio's agent puts the pod's labels here, and each variable that begins with `ISTIO_META_`.
@@ -45,10 +47,13 @@ impl<'a> Route<'a> {
     }
 
     /// Its resource as `namespace/name`, if Envoy Gateway has rejected one of its policies or backends. Such a
-    /// route answers 500 to every request.
+    /// route returns 500 to every request.
     pub(crate) fn rejected_resource(&self) -> Option<String> {
-        let source =
-            self.source().filter(|_| self.node.number("direct_response.status") == Some(500))?;
+        let source = self.source()?;
+        if self.node.number("direct_response.status") != Some(500) {
+            return None;
+        }
+
         Some(format!("{}/{}", source.text("namespace")?, source.text("name")?))
     }
 }

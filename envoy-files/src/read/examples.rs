@@ -45,14 +45,20 @@ pub(super) fn can_match(
     is_prefix: bool,
     ignores_case: bool,
 ) -> Option<bool> {
-    let syntax = syntax::Config::new().unicode(false).utf8(false).case_insensitive(ignores_case);
     // Without Unicode, `.` takes one byte, and Envoy's takes one character.
-    let dfa = DFA::builder().syntax(syntax).build(pattern).ok().filter(|_| text.is_ascii())?;
+    if !text.is_ascii() {
+        return None;
+    }
+
+    let syntax = syntax::Config::new().unicode(false).utf8(false).case_insensitive(ignores_case);
+    let dfa = DFA::builder().syntax(syntax).build(pattern).ok()?;
+
     let cache = &mut dfa.create_cache();
     let mut state = dfa.start_state(cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
     for byte in text.bytes() {
         state = dfa.next_state(cache, state, byte).ok()?;
     }
+
     Some(if is_prefix {
         !state.is_dead()
     } else {
@@ -63,7 +69,7 @@ pub(super) fn can_match(
 /// The examples, short ones first. `None` if the patterns are too complex.
 pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     let patterns = patterns.iter().map(String::as_str).chain([PLAIN]);
-    let patterns: Vec<_> = patterns.map(|it| format!("(?:{it})$")).collect();
+    let patterns: Vec<_> = patterns.map(|pattern| format!("(?:{pattern})$")).collect();
     let config = DFA::config().match_kind(MatchKind::All).cache_capacity(CACHE_BYTES);
     let dfa = DFA::builder()
         // Clearing the cache would invalidate the states in the queue.
@@ -71,21 +77,26 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
         .syntax(syntax::Config::new().unicode(false).utf8(false))
         .build_many(&patterns)
         .ok()?;
+
     let cache = &mut dfa.create_cache();
     let start = dfa.start_state(cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
     let root = dfa.next_state(cache, start, b'/').ok()?;
     // All bytes of a class lead to the same state, so the most readable byte stands for its class.
-    let (mut bytes, mut classes) = (path_bytes(), HashSet::new());
+    let mut bytes = path_bytes();
+    let mut classes = HashSet::new();
     bytes.retain(|byte| classes.insert(dfa.byte_classes().get(*byte)));
 
     let mut queue = VecDeque::from([(root, "/".to_owned())]);
-    let (mut seen, mut kinds, mut examples) = (HashSet::new(), HashSet::new(), Vec::new());
+    let mut seen = HashSet::new();
+    let mut kinds = HashSet::new();
+    let mut examples = Vec::new();
     while let Some((state, path)) = queue.pop_front() {
         // Rules also match a path without its final slash.
         let slash = dfa.next_state(cache, state, b'/').ok()?;
         if kinds.insert([matching(&dfa, cache, state)?, matching(&dfa, cache, slash)?]) {
             examples.extend([path.clone(), format!("{path}/")]);
         }
+
         for &byte in &bytes {
             let next = dfa.next_state(cache, state, byte).ok()?;
             if seen.insert(next) {
@@ -96,7 +107,8 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
             return None;
         }
     }
-    examples.sort_by_key(|it| it.contains(';') || it.contains("//") || it.contains("/."));
+
+    examples.sort_by_key(|path| path.contains(';') || path.contains("//") || path.contains("/."));
     Some(examples)
 }
 
@@ -110,19 +122,24 @@ pub(crate) fn matched_by(pattern: &str) -> Option<Vec<String>> {
         .ok()?;
     let cache = &mut dfa.create_cache();
     let start = dfa.start_state(cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
+
     let bytes = path_bytes();
     let mut queue = VecDeque::from([(start, String::new())]);
-    let (mut visits, mut texts) = (HashMap::new(), Vec::new());
+    let mut visits = HashMap::new();
+    let mut texts = Vec::new();
     for _ in 0..STEPS_MAX {
-        let Some((state, text)) = queue.pop_front().filter(|_| texts.len() < TEXTS_MAX) else {
+        if texts.len() >= TEXTS_MAX {
             break;
-        };
+        }
+        let Some((state, text)) = queue.pop_front() else { break };
+
         let is_match = dfa.next_eoi_state(cache, state).ok()?.is_match();
         // After a match, only another segment can make a difference.
         let fits = |byte: &&u8| match **byte {
             b'/' => !text.ends_with('/'),
             _ => !is_match,
         };
+
         for &byte in bytes.iter().filter(fits) {
             let next = dfa.next_state(cache, state, byte).ok()?;
             let count = visits.entry(next).or_insert(0);
@@ -131,15 +148,19 @@ pub(crate) fn matched_by(pattern: &str) -> Option<Vec<String>> {
                 queue.push_back((next, format!("{text}{}", char::from(byte))));
             }
         }
-        texts.extend(is_match.then_some(text));
+
+        if is_match {
+            texts.push(text);
+        }
     }
+
     Some(texts)
 }
 
 /// The bytes that a path can have, the most readable first.
 fn path_bytes() -> Vec<u8> {
-    let mut bytes: Vec<_> = (b'!'..=b'~').filter(|it| !b"?#".contains(it)).collect();
-    bytes.sort_by_key(|it| (!it.is_ascii_lowercase(), !it.is_ascii_alphanumeric()));
+    let mut bytes: Vec<_> = (b'!'..=b'~').filter(|byte| !b"?#".contains(byte)).collect();
+    bytes.sort_by_key(|byte| (!byte.is_ascii_lowercase(), !byte.is_ascii_alphanumeric()));
     bytes
 }
 
@@ -147,5 +168,5 @@ fn path_bytes() -> Vec<u8> {
 fn matching(dfa: &DFA, cache: &mut Cache, state: LazyStateID) -> Option<BTreeSet<usize>> {
     let end = dfa.next_eoi_state(cache, state).ok()?;
     let count = if end.is_match() { dfa.match_len(cache, end) } else { 0 };
-    Some((0..count).map(|at| dfa.match_pattern(cache, end, at).as_usize()).collect())
+    Some((0..count).map(|index| dfa.match_pattern(cache, end, index).as_usize()).collect())
 }

@@ -44,10 +44,14 @@ pub(crate) struct Filter<'a> {
 impl<'a> Filter<'a> {
     /// `extensions` are filters that listeners only name.
     pub(super) fn new(node: Node<'a>, extensions: &[Node<'a>]) -> Self {
-        let name = node.text("name").filter(|_| node.get("config_discovery").is_some());
-        let elsewhere = extensions.iter().find(|it| name.is_some() && it.text("name") == name);
-        let extension = elsewhere.unwrap_or(&node).clone();
-        let kind = extension.get("typed_config").and_then(|it| it.kind()).unwrap_or_default();
+        let name = node.text("name");
+        let is_discovered = name.is_some() && node.get("config_discovery").is_some();
+        let discovered =
+            extensions.iter().find(|extension| is_discovered && extension.text("name") == name);
+
+        let extension = discovered.unwrap_or(&node).clone();
+        let kind =
+            extension.get("typed_config").and_then(|config| config.kind()).unwrap_or_default();
         Self { node, extension, kind }
     }
 
@@ -62,7 +66,7 @@ impl<'a> Filter<'a> {
 
     /// Whether it does nothing on routes without a configuration for it.
     pub(crate) fn needs_route(&self) -> bool {
-        let enforces = |it: Node<'_>| it.get("rules").or(it.get("matcher")).is_some();
+        let enforces = |config: Node<'_>| config.get("rules").or(config.get("matcher")).is_some();
         self.node.is_true("disabled")
             || (self.kind == "RBAC" && !self.config().is_some_and(enforces))
     }
@@ -78,7 +82,7 @@ impl<'a> Filter<'a> {
         let kind = self.extension.text("typed_config.@type").unwrap_or_default();
         self.kind == "GrpcWeb"
             || kind.contains(".connect_grpc_bridge.")
-            || self.config().is_some_and(|it| it.is_true("upgrade_protobuf_to_grpc"))
+            || self.config().is_some_and(|config| config.is_true("upgrade_protobuf_to_grpc"))
     }
 
     pub(crate) fn mutates_headers(&self) -> bool {
@@ -103,6 +107,7 @@ impl<'a> Filter<'a> {
             _ => self.extension.clone(),
         };
         let plugin = extension.typed_config_of("Wasm")?.get("config")?;
+
         let names = [
             Some(self.name()),
             plugin.text("name"),
@@ -111,18 +116,28 @@ impl<'a> Filter<'a> {
             plugin.text("vm_config.code.local.filename"),
             plugin.text("vm_config.code.remote.http_uri.uri"),
         ];
-        let named = || names.into_iter().flatten().any(|it| it.contains(OURS));
-        let configured = || {
-            let text = embedded(&plugin).map(|(_, text)| text).unwrap_or_default();
-            Config::from_json(text.as_bytes()).is_ok()
-        };
-        (named() || configured()).then_some(plugin)
+        if names.into_iter().flatten().any(|name| name.contains(OURS)) {
+            return Some(plugin);
+        }
+
+        let text = embedded(&plugin).map(|(_, text)| text).unwrap_or_default();
+        Config::from_json(text.as_bytes()).is_ok().then_some(plugin)
     }
 
     /// The embedded configuration as it is written, if this is a Latchkey filter. It may be invalid.
     pub(crate) fn our_rules(&self) -> Option<Value> {
         let text = embedded(&self.our_plugin()?).map(|(_, text)| text).unwrap_or_default();
         Some(serde_json::from_str(&text).unwrap_or_default())
+    }
+
+    /// Whether it is a Latchkey filter, also one whose configuration is not in this document.
+    pub(crate) fn is_latchkey(&self) -> bool {
+        self.our_plugin().is_some() || self.is_ours_without_plugin()
+    }
+
+    /// Whether it is neither a Latchkey filter with its plugin, nor a carrier.
+    pub(crate) fn is_from_user(&self) -> bool {
+        self.our_plugin().is_none() && !self.is_carrier()
     }
 
     /// Whether it should be a Latchkey filter, but its configuration is missing or another's.

@@ -11,7 +11,7 @@ use crate::node::Node;
 pub(crate) struct Guard<'a> {
     pub(crate) manager: &'a Manager<'a>,
     /// Its position in the manager's filters.
-    pub(super) at: usize,
+    pub(super) index: usize,
     /// Envoy's configuration of the plugin.
     pub(crate) plugin: Node<'a>,
 }
@@ -19,24 +19,24 @@ pub(crate) struct Guard<'a> {
 impl<'a> Guard<'a> {
     pub(super) fn all_in(manager: &'a Manager<'a>) -> impl Iterator<Item = Self> {
         let filters = manager.filters.iter().enumerate();
-        filters.filter_map(move |(at, filter)| {
-            Some(Self { manager, at, plugin: filter.our_plugin()? })
+        filters.filter_map(move |(index, filter)| {
+            Some(Self { manager, index, plugin: filter.our_plugin()? })
         })
     }
 
     /// The filter.
     pub(crate) fn filter(&self) -> &'a Filter<'a> {
-        &self.manager.filters[self.at]
+        &self.manager.filters[self.index]
     }
 
     /// The filters before this one.
     pub(crate) fn before(&self) -> &'a [Filter<'a>] {
-        &self.manager.filters[..self.at]
+        &self.manager.filters[..self.index]
     }
 
     /// The filters after this one.
     pub(crate) fn after(&self) -> &'a [Filter<'a>] {
-        &self.manager.filters[self.at + 1..]
+        &self.manager.filters[self.index + 1..]
     }
 
     /// The environment variables that its VM gets.

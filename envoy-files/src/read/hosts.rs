@@ -47,6 +47,7 @@ impl<'a> VirtualHosts<'a> {
                 chosen.extend(self.domains_for(name));
             }
         }
+
         let may_fit = |domain: &str| {
             let is_below = |host: &Host| matches!(host, Host::Below(end) if is_below(domain, end));
             chosen.contains(&domain) || hosts.iter().any(is_below)
@@ -57,8 +58,8 @@ impl<'a> VirtualHosts<'a> {
 
     /// The domains that Envoy can choose for this name, with or without a port.
     pub(crate) fn domains_for(&self, name: &str) -> Vec<&'a str> {
-        let domains = self.all.iter().flat_map(|it| it.texts("domains"));
-        let unknown = domains.filter(|it| self.is_by_other_header || has_placeholder(it));
+        let domains = self.all.iter().flat_map(|host| host.texts("domains"));
+        let unknown = domains.filter(|domain| self.is_by_other_header || has_placeholder(domain));
         self.choices(name).into_iter().map(|(_, domain)| domain).chain(unknown).collect()
     }
 
@@ -71,18 +72,27 @@ impl<'a> VirtualHosts<'a> {
 
     /// Envoy's choice for the name without a port, and then for each port.
     fn choices(&self, name: &str) -> Vec<(Fit, &'a str)> {
-        let domains: Vec<&str> = self.all.iter().flat_map(|it| it.texts("domains")).collect();
-        let named = domains.iter().filter_map(|it| it.get(it.rfind(':')?..));
-        let named = named.filter(|it| it[1..].parse::<u16>().is_ok());
-        let ports = named.chain([OTHER_PORT]).filter(|_| !self.ignores_ports);
-        let ports: BTreeSet<&str> = ports.chain([""]).collect();
-        let choose = |port: &str| {
-            let authority = format!("{name}{port}").to_ascii_lowercase();
-            let fits = domains.iter().filter_map(|it| Some((fit(it, &authority)?, it.len(), *it)));
-            fits.max().map(|(fit, _, domain)| (fit, domain))
-        };
-        ports.into_iter().filter_map(choose).collect()
+        let domains: Vec<&str> = self.all.iter().flat_map(|host| host.texts("domains")).collect();
+        let named_ports = domains
+            .iter()
+            .filter_map(|domain| domain.get(domain.rfind(':')?..))
+            .filter(|port| port[1..].parse::<u16>().is_ok());
+        let mut ports = BTreeSet::from([""]);
+        if !self.ignores_ports {
+            ports.extend(named_ports);
+            ports.insert(OTHER_PORT);
+        }
+
+        ports.into_iter().filter_map(|port| best_fit(&domains, &format!("{name}{port}"))).collect()
     }
+}
+
+/// The domain that Envoy chooses for `authority`.
+fn best_fit<'a>(domains: &[&'a str], authority: &str) -> Option<(Fit, &'a str)> {
+    let authority = authority.to_ascii_lowercase();
+    let fits =
+        domains.iter().filter_map(|domain| Some((fit(domain, &authority)?, domain.len(), *domain)));
+    fits.max().map(|(fit, _, domain)| (fit, domain))
 }
 
 fn fit(domain: &str, authority: &str) -> Option<Fit> {

@@ -11,39 +11,46 @@ pub(crate) fn providers<'a>(
     rule: &Rule,
     routes: &[Route<'a>],
 ) -> Vec<(&'a str, Node<'a>)> {
-    let Some(config) = filter.config().filter(|_| filter.kind == "JwtAuthentication") else {
+    let Some(config) = filter.config() else { return Vec::new() };
+    if filter.kind != "JwtAuthentication" {
         return Vec::new();
-    };
+    }
+
     let by_name = |holder: &Node<'a>| {
         let name = holder.text("requirement_name")?;
-        config.entries("requirement_map").into_iter().find(|(it, _)| *it == name).map(|(_, it)| it)
+        let mut named = config.entries("requirement_map").into_iter();
+        named.find(|(key, _)| *key == name).map(|(_, requirement)| requirement)
     };
     let mut requirements: Vec<Node<'a>> = config.get("filter_state_rules").into_iter().collect();
-    let of_routes = routes.iter().filter_map(|it| it.per_filter(filter.name()));
-    requirements.extend(of_routes.filter_map(|it| by_name(&it)));
+    let of_routes = routes.iter().filter_map(|route| route.per_filter(filter.name()));
+    requirements.extend(of_routes.filter_map(|per_route| by_name(&per_route)));
+
     let paths = &rule.matches.paths;
     let paths: Vec<_> =
         if paths.is_empty() { vec![None] } else { paths.iter().map(Some).collect() };
     for path in paths {
-        for asked in config.items("rules") {
-            let overlap = overlap(&asked, rule, path);
+        for jwt_rule in config.items("rules") {
+            let overlap = overlap(&jwt_rule, rule, path);
             if overlap != Overlap::None {
-                requirements.extend(asked.get("requires").or_else(|| by_name(&asked)));
+                requirements.extend(jwt_rule.get("requires").or_else(|| by_name(&jwt_rule)));
             }
             if overlap == Overlap::All {
                 break;
             }
         }
     }
+
     let mut all = config.entries("providers");
-    all.retain(|(name, _)| requirements.iter().any(|it| accepts(it.value(), name)));
+    all.retain(|(name, _)| {
+        requirements.iter().any(|requirement| accepts(requirement.value(), name))
+    });
     all
 }
 
 /// Whether a requirement, or one within it, can verify a token of this provider.
 fn accepts(requirement: &Value, provider: &str) -> bool {
     match requirement {
-        Value::Array(items) => items.iter().any(|it| accepts(it, provider)),
+        Value::Array(items) => items.iter().any(|item| accepts(item, provider)),
         Value::Object(fields) => fields.iter().any(|(name, field)| match name.as_str() {
             "provider_name" | "providerName" => field == provider,
             _ => accepts(field, provider),

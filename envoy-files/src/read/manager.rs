@@ -27,33 +27,42 @@ impl<'a> Manager<'a> {
     pub(super) fn all_of(listener: &Node<'a>, extensions: &[Node<'a>]) -> Vec<Self> {
         let mut chains = listener.items("filter_chains");
         chains.extend(listener.get("default_filter_chain"));
+
         let mut managers = Vec::new();
         for chain in chains {
-            let filters = chain.items("filters").into_iter();
-            for node in filters.filter_map(|it| it.typed_config_of("HttpConnectionManager")) {
-                let read = |list: Vec<Node<'a>>| -> Vec<Filter<'a>> {
-                    list.into_iter().map(|it| Filter::new(it, extensions)).collect()
-                };
-                let filters = read(node.items("http_filters"));
-                let upgrades = node.items("upgrade_configs").into_iter();
-                let upgrades =
-                    upgrades.map(|node| Upgrade { filters: read(node.items("filters")), node });
-                let upgrades = upgrades.filter(|it| !it.filters.is_empty()).collect();
-                let (listener, chain) = (listener.clone(), chain.clone());
-                managers.push(Self { listener, chain, node, filters, upgrades });
+            for filter in chain.items("filters") {
+                if let Some(node) = filter.typed_config_of("HttpConnectionManager") {
+                    managers.push(Self::new(listener, &chain, node, extensions));
+                }
             }
         }
         managers
+    }
+
+    fn new(listener: &Node<'a>, chain: &Node<'a>, node: Node<'a>, extensions: &[Node<'a>]) -> Self {
+        let read_filters = |list: Vec<Node<'a>>| -> Vec<Filter<'a>> {
+            list.into_iter().map(|filter| Filter::new(filter, extensions)).collect()
+        };
+
+        let filters = read_filters(node.items("http_filters"));
+        let upgrades = node
+            .items("upgrade_configs")
+            .into_iter()
+            .map(|node| Upgrade { filters: read_filters(node.items("filters")), node })
+            .filter(|upgrade| !upgrade.filters.is_empty())
+            .collect();
+        Self { listener: listener.clone(), chain: chain.clone(), node, filters, upgrades }
     }
 
     pub(crate) fn listener_name(&self) -> &'a str {
         self.listener.text("name").unwrap_or_default()
     }
 
-    /// What it shares with a manager of another document, the most telling first.
+    /// Whether `other` has the same port, listener name and filter chain match, in order of weight.
     pub(crate) fn similarity(&self, other: &Self) -> [bool; 3] {
-        let port = |it: &Self| it.listener.number("address.socket_address.port_value");
-        let chain = |it: &Self| it.chain.get("filter_chain_match").map(|it| it.value());
+        let port = |manager: &Self| manager.listener.number("address.socket_address.port_value");
+        let chain =
+            |manager: &Self| manager.chain.get("filter_chain_match").map(|matcher| matcher.value());
         [
             port(self) == port(other),
             self.listener_name() == other.listener_name(),
@@ -74,8 +83,11 @@ impl<'a> Manager<'a> {
             levels.extend(host.items("routes"));
             levels.push(host);
         }
+
         let mut text = filter.node.value().to_string();
-        for (name, config) in levels.iter().flat_map(|it| it.entries("typed_per_filter_config")) {
+        for (name, config) in
+            levels.iter().flat_map(|level| level.entries("typed_per_filter_config"))
+        {
             if name == filter.name() {
                 text += &config.value().to_string();
             }
@@ -86,18 +98,21 @@ impl<'a> Manager<'a> {
     /// Whether a `header_mutation` filter sets this header on all requests (`request_mutations`) or
     /// responses (`response_mutations`).
     pub(crate) fn sets(&self, list: &str, header: (&str, &str)) -> bool {
-        let configs = self.filters.iter().filter(|it| it.mutates_headers());
-        let mut mutations = configs.filter_map(|it| it.config()?.get("mutations"));
-        mutations.any(|it| {
-            let mut entries = it.items(list).into_iter();
-            entries.any(|it| it.get("append").is_some_and(|it| is_set(&it, header)))
+        let configs = self.filters.iter().filter(|filter| filter.mutates_headers());
+        let mut mutations = configs.filter_map(|filter| filter.config()?.get("mutations"));
+        mutations.any(|lists| {
+            lists
+                .items(list)
+                .iter()
+                .filter_map(|mutation| mutation.get("append"))
+                .any(|append| is_set(&append, header))
         })
     }
 }
 
 /// Whether an item of a list such as `response_headers_to_add` replaces this header.
 pub(crate) fn is_set(item: &Node<'_>, (key, value): (&str, &str)) -> bool {
-    item.text("header.key").is_some_and(|it| it.eq_ignore_ascii_case(key))
+    item.text("header.key").is_some_and(|name| name.eq_ignore_ascii_case(key))
         && item.text("header.value") == Some(value)
         && item.text("append_action") == Some("OVERWRITE_IF_EXISTS_OR_ADD")
 }

@@ -70,7 +70,7 @@ struct MethodTest<'a> {
 pub(crate) fn overlap(route: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Overlap {
     let Some(matcher) = Matcher::of(route) else { return Overlap::Some };
     let methods = &rule.matches.methods;
-    let taken = methods.iter().filter(|it| matcher.has_method(it)).count();
+    let taken = methods.iter().filter(|method| matcher.has_method(method)).count();
     let by_method = Overlap::new(taken == methods.len() && !matcher.has_conditions, taken > 0);
     by_method.min(matcher.by_path(path, rule.matches.ignore_case))
 }
@@ -102,14 +102,16 @@ impl<'a> Matcher<'a> {
                 has_conditions |= !PATH_FIELDS.contains(&name.as_str());
             }
         }
-        let is_sensitive = matches.get("case_sensitive").map(|_| matches.boolean("case_sensitive"));
-        let paths = if is_sensitive == Some(None) { Paths::Unknown } else { Paths::of(&matches) };
-        Some(Self {
-            paths,
-            ignores_case: is_sensitive == Some(Some(false)),
-            methods,
-            has_conditions,
-        })
+
+        let (paths, ignores_case) = if matches.get("case_sensitive").is_none() {
+            (Paths::of(&matches), false)
+        } else {
+            match matches.boolean("case_sensitive") {
+                Some(is_sensitive) => (Paths::of(&matches), !is_sensitive),
+                None => (Paths::Unknown, false),
+            }
+        };
+        Some(Self { paths, ignores_case, methods, has_conditions })
     }
 
     /// From a `StringMatcher` for the path, as RBAC has.
@@ -141,18 +143,18 @@ impl<'a> Matcher<'a> {
     }
 
     pub(crate) fn has_method(&self, method: &str) -> bool {
-        self.methods.iter().all(|it| it.regex.is_match(method) != it.is_inverted)
+        self.methods.iter().all(|test| test.regex.is_match(method) != test.is_inverted)
     }
 
     /// The method, if it names exactly one.
     pub(crate) fn only_method(&self) -> Option<&'a str> {
-        self.methods.iter().find_map(|it| it.only)
+        self.methods.iter().find_map(|test| test.only)
     }
 
     /// How all its paths begin, apart from case.
     pub(crate) const fn start(&self) -> &'a str {
         match self.paths {
-            Paths::Prefix(it) | Paths::Exact(it) | Paths::Separated(it) => it,
+            Paths::Prefix(path) | Paths::Exact(path) | Paths::Separated(path) => path,
             Paths::Regex(_) | Paths::Template(_) | Paths::Unknown => "",
         }
     }
@@ -161,12 +163,12 @@ impl<'a> Matcher<'a> {
     pub(crate) fn path_regex(&self) -> Option<Regex> {
         let flag = if self.ignores_case { "i" } else { "" };
         let pattern = match self.paths {
-            Paths::Prefix(it) => format!("(?{flag}:{}).*", literal(it)),
-            Paths::Exact(it) => format!("(?{flag}:{})", literal(it)),
-            Paths::Separated(it) => format!("(?{flag}:{})(/.*)?", literal(it)),
+            Paths::Prefix(path) => format!("(?{flag}:{}).*", literal(path)),
+            Paths::Exact(path) => format!("(?{flag}:{})", literal(path)),
+            Paths::Separated(path) => format!("(?{flag}:{})(/.*)?", literal(path)),
             // Envoy applies `case_sensitive` to neither of these.
-            Paths::Regex(it) => it.to_owned(),
-            Paths::Template(it) => of_template(it),
+            Paths::Regex(path) => path.to_owned(),
+            Paths::Template(path) => of_template(path),
             Paths::Unknown => return None,
         };
         Regex::new(&format!("^(?:{pattern})$")).ok()
@@ -176,17 +178,18 @@ impl<'a> Matcher<'a> {
     /// `/API/pay` pass a route for `/api/`, so that route must not hide the one for `/API/`.
     pub(crate) fn respell(&self, path: &PathMatch) -> Option<PathMatch> {
         let own = self.start();
-        let has_capitals = own.contains(|it: char| it.is_ascii_uppercase());
+        let has_capitals = own.contains(|letter: char| letter.is_ascii_uppercase());
         if !has_capitals || self.by_path(Some(path), true) == Overlap::None {
             return None;
         }
+
         let respelled = |text: &str| format!("{own}{}", text.get(own.len()..).unwrap_or_default());
         match (path, self.paths) {
-            (PathMatch::Regex(it), _) => self.respell(&fixed_start(it.template()?)),
-            (PathMatch::Exact(it), _) | (PathMatch::Prefix(it), Paths::Exact(_)) => {
-                Some(PathMatch::Exact(respelled(it)))
+            (PathMatch::Regex(regex), _) => self.respell(&fixed_start(regex.template()?)),
+            (PathMatch::Exact(text), _) | (PathMatch::Prefix(text), Paths::Exact(_)) => {
+                Some(PathMatch::Exact(respelled(text)))
             }
-            (PathMatch::Prefix(it), _) => Some(PathMatch::Prefix(respelled(it))),
+            (PathMatch::Prefix(text), _) => Some(PathMatch::Prefix(respelled(text))),
         }
     }
 
@@ -195,8 +198,8 @@ impl<'a> Matcher<'a> {
     fn by_path(&self, path: Option<&PathMatch>, rule_ignores_case: bool) -> Overlap {
         let (rule, is_prefix) = match (path, self.paths) {
             (_, Paths::Prefix("" | "/")) => return Overlap::All,
-            (Some(PathMatch::Prefix(it)), _) => (it.as_str(), true),
-            (Some(PathMatch::Exact(it)), _) => (it.as_str(), false),
+            (Some(PathMatch::Prefix(text)), _) => (text.as_str(), true),
+            (Some(PathMatch::Exact(text)), _) => (text.as_str(), false),
             (Some(PathMatch::Regex(regex)), _) => {
                 return match regex.template() {
                     Some(template) => self.by_template(template, rule_ignores_case),
@@ -208,20 +211,27 @@ impl<'a> Matcher<'a> {
         if matches!(self.paths, Paths::Regex(_) | Paths::Template(_)) {
             return self.by_pattern(rule, is_prefix, rule_ignores_case);
         }
-        let compare = |ignores_case: bool| {
-            let fold =
-                |it: &str| if ignores_case { it.to_ascii_lowercase() } else { it.to_owned() };
-            let (rule, own) = (fold(rule), fold(self.start()));
-            let is_equal = !is_prefix && rule == own;
-            let takes_all = match self.paths {
-                Paths::Prefix(_) => rule.starts_with(&own),
-                Paths::Exact(_) => is_equal,
-                Paths::Separated(_) => is_equal || rule.starts_with(&format!("{own}/")),
-                Paths::Regex(_) | Paths::Template(_) | Paths::Unknown => return Overlap::Some,
-            };
-            Overlap::new(takes_all, is_prefix && own.starts_with(&rule))
+
+        let as_route_compares = self.by_text(rule, is_prefix, self.ignores_case);
+        let as_rule_compares = self.by_text(rule, is_prefix, rule_ignores_case);
+        as_route_compares.max(as_rule_compares.min(Overlap::Some))
+    }
+
+    /// For a route with a literal path, and the `path` or the prefix of a rule.
+    fn by_text(&self, path: &str, is_prefix: bool, ignores_case: bool) -> Overlap {
+        let fold =
+            |text: &str| if ignores_case { text.to_ascii_lowercase() } else { text.to_owned() };
+        let path = fold(path);
+        let own = fold(self.start());
+
+        let is_equal = !is_prefix && path == own;
+        let takes_all = match self.paths {
+            Paths::Prefix(_) => path.starts_with(&own),
+            Paths::Exact(_) => is_equal,
+            Paths::Separated(_) => is_equal || path.starts_with(&format!("{own}/")),
+            Paths::Regex(_) | Paths::Template(_) | Paths::Unknown => return Overlap::Some,
         };
-        compare(self.ignores_case).max(compare(rule_ignores_case).min(Overlap::Some))
+        Overlap::new(takes_all, is_prefix && own.starts_with(&path))
     }
 
     /// For a route with a regular expression or a template, and the `path` or the prefix of a rule.
@@ -250,16 +260,18 @@ impl<'a> Matcher<'a> {
         if matches!(self.paths, Paths::Regex(_) | Paths::Template(_)) {
             return overlap(fixed_start(template));
         }
+
         let own = self.start().split('/').chain(std::iter::repeat(""));
         let segments = template.trim_end_matches('/').split('/').zip(own);
         let filled =
             segments.map(|(segment, own)| if segment.contains('{') { own } else { segment });
         let nearest = filled.collect::<Vec<_>>().join("/");
+
         let ends = ["", "/", ".json", ".json/", ".xml", ".xml/"];
         let spellings = ends.map(|end| overlap(PathMatch::Exact(format!("{nearest}{end}"))));
         Overlap::new(
             overlap(fixed_start(template)) == Overlap::All,
-            spellings.iter().any(|it| *it != Overlap::None),
+            spellings.iter().any(|overlap| *overlap != Overlap::None),
         )
     }
 }
@@ -271,7 +283,7 @@ fn fixed_start(template: &str) -> PathMatch {
 
 impl<'a> Paths<'a> {
     fn of(matches: &Node<'a>) -> Self {
-        let text = |field: &str| matches.text(field).filter(|it| !has_placeholder(it));
+        let text = |field: &str| matches.text(field).filter(|path| !has_placeholder(path));
         text("prefix")
             .map(Self::Prefix)
             .or_else(|| text("path").map(Self::Exact))
@@ -290,36 +302,46 @@ impl<'a> MethodTest<'a> {
 
     /// `None` for another header, and for a test that we cannot read.
     fn of(header: &Node<'a>) -> Option<Self> {
-        header.text("name").filter(|it| it.eq_ignore_ascii_case(":method"))?;
+        if !header.text("name")?.eq_ignore_ascii_case(":method") {
+            return None;
+        }
+
         let flag = |field: &str| header.at(field).map_or(Some(false), |_| header.boolean(field));
-        let (is_inverted, ignores_case) =
-            (flag("invert_match")?, flag("string_match.ignore_case")?);
+        let is_inverted = flag("invert_match")?;
+        let ignores_case = flag("string_match.ignore_case")?;
+
         let text = |new: &str, old: &str| {
             let text = header.text(&format!("string_match.{new}")).or_else(|| header.text(old));
-            text.filter(|it| !it.is_empty() && !has_placeholder(it))
+            text.filter(|value| !value.is_empty() && !has_placeholder(value))
         };
         let case = if ignores_case { "i" } else { "" };
         let literally = |name: &str, before: &str, after: &str| {
             let text = literal(text(name, &format!("{name}_match"))?);
             Some(format!("{before}(?{case}:{text}){after}"))
         };
+
         let pattern = literally("exact", "", "")
             .or_else(|| literally("prefix", "", ".*"))
             .or_else(|| literally("suffix", ".*", ""))
             .or_else(|| literally("contains", ".*", ".*"))
             .or_else(|| text("safe_regex.regex", "safe_regex_match.regex").map(str::to_owned))?;
-        let only = text("exact", "exact_match").filter(|_| !is_inverted && !ignores_case);
+
+        let exact = text("exact", "exact_match");
+        let only = if is_inverted || ignores_case { None } else { exact };
         Some(Self { regex: Regex::new(&format!("^(?:{pattern})$")).ok()?, is_inverted, only })
     }
 }
 
 /// The pattern of a template such as `/orders/{id}/files/{name=**}`.
 fn of_template(template: &str) -> String {
-    let (segment, rest) = (format!("[{TEMPLATE_SIGNS}]+"), format!("[{TEMPLATE_SIGNS}/]*"));
+    let segment = format!("[{TEMPLATE_SIGNS}]+");
+    let rest = format!("[{TEMPLATE_SIGNS}/]*");
+
     let mut pattern = String::new();
     // Braces alternate, so every second part is a variable.
-    for (at, part) in template.split(['{', '}']).enumerate() {
-        let glob = if at % 2 == 0 { part } else { part.split_once('=').map_or("*", |(_, it)| it) };
+    for (index, part) in template.split(['{', '}']).enumerate() {
+        let glob =
+            if index % 2 == 0 { part } else { part.split_once('=').map_or("*", |(_, glob)| glob) };
         let segments = |text: &str| text.split('*').map(literal).collect::<Vec<_>>().join(&segment);
         pattern += &glob.split("**").map(segments).collect::<Vec<_>>().join(&rest);
     }

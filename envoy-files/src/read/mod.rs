@@ -85,7 +85,7 @@ impl<'a> Gateway<'a> {
             document: self.yaml.file_of(path).unwrap_or(self.document).to_owned(),
             path: path.to_owned(),
             line: self.yaml.line(path),
-            listener: listener.filter(|it| !it.is_empty()).map(str::to_owned),
+            listener: listener.filter(|name| !name.is_empty()).map(str::to_owned),
         }
     }
 
@@ -97,7 +97,7 @@ impl<'a> Gateway<'a> {
         field: &str,
         listener: &str,
     ) -> Place {
-        let nth = Yaml::read(text).ok().and_then(|it| it.line(field));
+        let nth = Yaml::read(text).ok().and_then(|yaml| yaml.line(field));
         let line = nth.and_then(|nth| self.yaml.line_within(path, nth));
         let whole = self.place(path, Some(listener));
         Place { path: format!("{path}: {field}"), line: line.or(whole.line), ..whole }
@@ -105,8 +105,10 @@ impl<'a> Gateway<'a> {
 
     /// The configuration of each Latchkey filter from `config_discovery`, also if no request can reach that filter.
     pub(crate) fn discovered_configurations(&self) -> Vec<String> {
-        let plugins =
-            self.extensions.iter().filter_map(|it| Filter::new(it.clone(), &[]).our_plugin());
+        let plugins = self
+            .extensions
+            .iter()
+            .filter_map(|extension| Filter::new(extension.clone(), &[]).our_plugin());
         plugins.filter_map(|plugin| Some(filter::embedded(&plugin)?.1)).collect()
     }
 
@@ -128,25 +130,30 @@ impl<'a> Gateway<'a> {
     /// Whether a filter runs on any route. If the routes are not in this document, it may.
     pub(crate) fn may_run(&self, guard: &Guard<'a>) -> bool {
         let filter = guard.filter();
-        let runs = |all: Vec<Route<'a>>| all.iter().any(|it| it.runs(filter));
+        let runs = |all: Vec<Route<'a>>| all.iter().any(|route| route.runs(filter));
         !filter.needs_route() || self.all_routes(guard.manager).is_none_or(runs)
     }
 
     /// Filters that should be Latchkey's, but are configured elsewhere or replaced.
     pub(crate) fn discovered(&self) -> Vec<(&Manager<'a>, &Filter<'a>)> {
-        let all = self.managers.iter().flat_map(|it| it.filters.iter().map(move |of| (it, of)));
+        let all = self
+            .managers
+            .iter()
+            .flat_map(|manager| manager.filters.iter().map(move |filter| (manager, filter)));
         all.filter(|(_, filter)| filter.is_ours_without_plugin()).collect()
     }
 
     /// Latchkey filters among the upstream filters of routers and clusters.
     pub(crate) fn upstream_filters(&self) -> Vec<Filter<'a>> {
-        let filters = self.managers.iter().flat_map(|it| &it.filters);
-        let routers = filters.filter(|it| it.is_router()).filter_map(Filter::config);
-        let of_routers = routers.flat_map(|it| it.items("upstream_http_filters"));
+        let filters = self.managers.iter().flat_map(|manager| &manager.filters);
+        let routers = filters.filter(|filter| filter.is_router()).filter_map(Filter::config);
+        let of_routers = routers.flat_map(|router| router.items("upstream_http_filters"));
+
         let options = self.clusters.iter().filter_map(http_options);
-        let of_clusters = options.flat_map(|it| it.items("http_filters"));
-        let all = of_routers.chain(of_clusters).map(|it| Filter::new(it, &[]));
-        all.filter(|it| it.our_plugin().is_some()).collect()
+        let of_clusters = options.flat_map(|options| options.items("http_filters"));
+
+        let all = of_routers.chain(of_clusters).map(|node| Filter::new(node, &[]));
+        all.filter(|filter| filter.our_plugin().is_some()).collect()
     }
 
     pub(crate) fn clusters(&self) -> &[Node<'a>] {
@@ -155,7 +162,7 @@ impl<'a> Gateway<'a> {
 
     /// The cluster with this name.
     pub(crate) fn cluster(&self, name: &str) -> Option<&Node<'a>> {
-        self.clusters.iter().find(|it| it.text("name") == Some(name))
+        self.clusters.iter().find(|cluster| cluster.text("name") == Some(name))
     }
 
     /// A route's clusters that are in the file, with the members of aggregate and composite ones.
@@ -173,12 +180,12 @@ impl<'a> Gateway<'a> {
 
     /// Whether CDS can replace this cluster while Envoy runs. Envoy then ends the filter's calls to it.
     pub(crate) fn can_replace(&self, cluster: &str) -> bool {
-        let is_static = |it: &Node<'_>| it.path().to_ascii_lowercase().contains("static");
+        let is_static = |cluster: &Node<'_>| cluster.path().to_ascii_lowercase().contains("static");
         let has_cds = self
             .bootstrap
             .as_ref()
-            .is_some_and(|it| it.at("dynamic_resources.cds_config").is_some());
-        self.cluster(cluster).map_or(has_cds, |it| !is_static(it))
+            .is_some_and(|bootstrap| bootstrap.at("dynamic_resources.cds_config").is_some());
+        self.cluster(cluster).map_or(has_cds, |cluster| !is_static(cluster))
     }
 
     /// Whether Envoy may have clusters and listeners from other sources.
@@ -189,11 +196,13 @@ impl<'a> Gateway<'a> {
     /// The target of executions through this cluster.
     pub(crate) fn inner(&'a self, cluster: &str) -> Inner<'a> {
         let Some(cluster) = self.cluster(cluster) else { return Inner::NoCluster };
-        let name = lb_endpoints(cluster)
-            .find_map(|it| it.text("endpoint.address.envoy_internal_address.server_listener_name"));
+        let name = lb_endpoints(cluster).find_map(|host| {
+            host.text("endpoint.address.envoy_internal_address.server_listener_name")
+        });
         let Some(name) = name else { return Inner::Elsewhere(cluster.clone()) };
+
         let managers = self.managers.iter();
-        let managers: Vec<_> = managers.filter(|it| it.listener_name() == name).collect();
+        let managers: Vec<_> = managers.filter(|manager| manager.listener_name() == name).collect();
         if managers.is_empty() {
             return Inner::NoListener(cluster.clone(), name);
         }
@@ -206,7 +215,7 @@ impl<'a> Gateway<'a> {
             return Some(inline);
         }
         let name = manager.node.text("rds.route_config_name")?;
-        self.route_configs.iter().find(|it| it.text("name") == Some(name)).cloned()
+        self.route_configs.iter().find(|config| config.text("name") == Some(name)).cloned()
     }
 }
 
@@ -214,7 +223,7 @@ impl<'a> Gateway<'a> {
 /// its `upstream_impl.cc`).
 pub(crate) fn http_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     let options = cluster.entries("typed_extension_protocol_options").into_iter();
-    options.map(|(_, it)| it).find(|it| it.kind() == Some("HttpProtocolOptions"))
+    options.map(|(_, config)| config).find(|config| config.kind() == Some("HttpProtocolOptions"))
 }
 
 /// The options that make a cluster always speak HTTP/`version`.
@@ -251,8 +260,8 @@ pub(crate) fn lb_endpoints<'a>(cluster: &Node<'a>) -> impl Iterator<Item = Node<
 }
 
 pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
-    let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
-    cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))
+    let is_plain = |socket: &Node<'_>| socket.typed_config_of("RawBuffer").is_some();
+    cluster.get("transport_socket").is_some_and(|socket| !is_plain(&socket))
         || cluster.get("transport_socket_matches").is_some()
 }
 

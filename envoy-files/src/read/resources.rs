@@ -12,15 +12,19 @@ impl<'a> Gateway<'a> {
         if root.get("configs").is_some() {
             return Self::of_dump(document, yaml, &root);
         }
+
         let files = [vec![root.clone()], root.items(FILES)].concat();
-        let resources: Vec<_> = files.iter().flat_map(|it| it.items("resources")).collect();
-        let named =
-            |kind: &str| resources.iter().filter(|it| it.kind() == Some(kind)).cloned().collect();
+        let resources: Vec<_> = files.iter().flat_map(|file| file.items("resources")).collect();
+        let named = |kind: &str| {
+            resources.iter().filter(|resource| resource.kind() == Some(kind)).cloned().collect()
+        };
         let all =
             |list: &str, kind: &str| -> Vec<Node<'a>> { [root.items(list), named(kind)].concat() };
+
         let bootstrap = root.get("static_resources").or(root.get("dynamic_resources"));
         let bootstrap = bootstrap.map(|_| root.clone());
         let extensions: Vec<_> = named("TypedExtensionConfig");
+
         Self {
             document,
             yaml,
@@ -39,23 +43,26 @@ impl<'a> Gateway<'a> {
 
     fn of_dump(document: &'a str, yaml: &'a Yaml, root: &Node<'a>) -> Self {
         let sections = root.items("configs");
-        let section = |kind: &str| sections.iter().find(|it| it.kind() == Some(kind));
+        let section = |kind: &str| sections.iter().find(|section| section.kind() == Some(kind));
         let all = |kind: &str, lists: &[(&str, &str)]| -> Vec<Node<'a>> {
             let entries = |(list, field): &(&str, &str)| -> Vec<_> {
-                let entries = section(kind).map(|it| it.items(list)).unwrap_or_default();
-                entries.iter().filter_map(|it| it.at(field)).collect()
+                let entries = section(kind).map(|dump| dump.items(list)).unwrap_or_default();
+                entries.iter().filter_map(|entry| entry.at(field)).collect()
             };
             lists.iter().flat_map(entries).collect()
         };
-        let (listeners, clusters) = ("ListenersConfigDump", "ClustersConfigDump");
+
+        let listeners = "ListenersConfigDump";
+        let clusters = "ClustersConfigDump";
         let extensions = all("EcdsConfigDump", &[("ecds_filters", "ecds_filter")]);
         let draining = all(listeners, &[("dynamic_listeners", "draining_state.listener")]);
         let active =
             [("static_listeners", "listener"), ("dynamic_listeners", "active_state.listener")];
+
         Self {
             document,
             yaml,
-            bootstrap: section("BootstrapConfigDump").and_then(|it| it.get("bootstrap")),
+            bootstrap: section("BootstrapConfigDump").and_then(|dump| dump.get("bootstrap")),
             are_complete: section(listeners).is_some() && section(clusters).is_some(),
             is_dump: true,
             rejected_updates: all(listeners, &[("dynamic_listeners", "error_state")]),

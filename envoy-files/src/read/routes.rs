@@ -28,6 +28,14 @@ pub(crate) struct Traffic<'a> {
     paths: &'a [PathMatch],
 }
 
+/// How one path of a rule relates to a route.
+struct RouteMatch {
+    /// How many of the path's requests take the route.
+    overlap: Overlap,
+    /// Whether the rule guards the requests that take the route.
+    is_guarded: bool,
+}
+
 impl<'a> Traffic<'a> {
     /// Requests before the filter.
     pub(crate) fn before(rule: &'a Rule) -> Self {
@@ -45,22 +53,29 @@ impl<'a> Traffic<'a> {
         if self.paths.is_empty() {
             return vec![None];
         }
+
         let mut paths = self.paths.to_vec();
         if self.rule.matches.ignore_case {
             for matcher in routes.iter().filter_map(Matcher::of) {
-                paths.extend(self.paths.iter().filter_map(|it| matcher.respell(it)));
+                paths.extend(self.paths.iter().filter_map(|path| matcher.respell(path)));
             }
         }
         paths.into_iter().map(Some).collect()
     }
 
-    /// The overlap of one path with this route, and whether this rule guards the route.
-    fn on(self, route: &Node<'_>, path: Option<&PathMatch>) -> (Overlap, bool) {
+    fn match_route(self, route: &Node<'_>, path: Option<&PathMatch>) -> RouteMatch {
         let overlap = overlap(route, self.rule, path);
-        match route.text(RULE).filter(|_| self.named) {
-            Some(name) if name == self.rule.name => (Overlap::Some, true),
-            Some(_) => (overlap, false),
-            None => (overlap, !self.named || path.is_some()),
+        let named_rule = route.text(RULE);
+        if !self.named {
+            return RouteMatch { overlap, is_guarded: true };
+        }
+
+        match named_rule {
+            Some(name) if name == self.rule.name => {
+                RouteMatch { overlap: Overlap::Some, is_guarded: true }
+            }
+            Some(_) => RouteMatch { overlap, is_guarded: false },
+            None => RouteMatch { overlap, is_guarded: path.is_some() },
         }
     }
 }
@@ -69,11 +84,14 @@ impl<'a> Gateway<'a> {
     /// All routes of this manager, if they are in this document.
     pub(crate) fn all_routes(&self, manager: &Manager<'a>) -> Option<Vec<Route<'a>>> {
         let config = self.route_config(manager)?;
-        let of_host = |host: Node<'a>| {
-            let (nodes, config) = (host.items("routes").into_iter(), config.clone());
-            nodes.map(move |node| Route { config: config.clone(), host: host.clone(), node })
-        };
-        Some(config.items("virtual_hosts").into_iter().flat_map(of_host).collect())
+
+        let mut routes = Vec::new();
+        for host in config.items("virtual_hosts") {
+            for node in host.items("routes") {
+                routes.push(Route { config: config.clone(), host: host.clone(), node });
+            }
+        }
+        Some(routes)
     }
 
     /// This manager's routes for the rule's requests. Empty if the routes are not in this document.
@@ -81,19 +99,21 @@ impl<'a> Gateway<'a> {
         let Some(config) = self.route_config(manager) else { return Vec::new() };
         let hosts =
             VirtualHosts::new(&manager.node, &config).for_hosts(&traffic.rule.matches.hosts);
+
         let mut taken = Vec::new();
         for host in hosts {
-            // The paths of which some requests have not found their route yet.
             let routes = host.items("routes");
+            // The paths of which some requests have not found their route yet.
             let mut unrouted = traffic.paths(&routes);
             for node in routes {
                 let mut is_taken = false;
                 unrouted.retain(|path| {
-                    let (overlap, guarded) = traffic.on(&node, path.as_ref());
-                    is_taken |= overlap != Overlap::None && guarded;
+                    let RouteMatch { overlap, is_guarded } =
+                        traffic.match_route(&node, path.as_ref());
+                    is_taken |= overlap != Overlap::None && is_guarded;
                     overlap != Overlap::All
                 });
-                if is_taken && !answers_only_upgrades(&node) {
+                if is_taken && !only_responds_to_upgrades(&node) {
                     taken.push(Route { config: config.clone(), host: host.clone(), node });
                 }
             }
@@ -110,24 +130,23 @@ impl<'a> Route<'a> {
 
     /// The configuration for a filter: the route's, the virtual host's, or the one for all routes.
     pub(crate) fn per_filter(&self, filter: &str) -> Option<Node<'a>> {
-        let levels = [&self.node, &self.host, &self.config];
-        let of = |it: &Node<'a>| {
-            let all = it.entries("typed_per_filter_config");
-            all.into_iter().find(|(name, _)| *name == filter).map(|(_, it)| it)
-        };
-        levels.into_iter().find_map(of)
+        [&self.node, &self.host, &self.config]
+            .into_iter()
+            .flat_map(|level| level.entries("typed_per_filter_config"))
+            .find(|(name, _)| *name == filter)
+            .map(|(_, config)| config)
     }
 
     /// Whether the filter runs for this route's requests.
     pub(crate) fn runs(&self, filter: &Filter<'_>) -> bool {
         let own = self.per_filter(filter.name());
-        own.map_or(!filter.needs_route(), |it| !it.is_true("disabled"))
+        own.map_or(!filter.needs_route(), |config| !config.is_true("disabled"))
     }
 
     /// The rule that it names for this Latchkey filter. Where the filter is off, that is `off`.
     pub(crate) fn rule_for(&self, filter: &Filter<'_>) -> Option<&'a str> {
         if self.runs(filter) {
-            self.node.text(RULE).filter(|it| !it.is_empty())
+            self.node.text(RULE).filter(|name| !name.is_empty())
         } else {
             Some(NO_RULE)
         }
@@ -136,7 +155,7 @@ impl<'a> Route<'a> {
     /// Its clusters.
     pub(crate) fn clusters(&self) -> Vec<&'a str> {
         let weighted = self.node.items("route.weighted_clusters.clusters");
-        let weighted = weighted.iter().filter_map(|it| it.text("name"));
+        let weighted = weighted.iter().filter_map(|cluster| cluster.text("name"));
         self.node.text("route.cluster").into_iter().chain(weighted).collect()
     }
 
@@ -152,10 +171,10 @@ impl<'a> Route<'a> {
     }
 }
 
-/// Whether a route answers by itself, and only takes upgrades. Latchkey executes no upgrade.
-fn answers_only_upgrades(route: &Node<'_>) -> bool {
+/// Whether a route responds directly, and only takes upgrades. Latchkey executes no upgrade.
+fn only_responds_to_upgrades(route: &Node<'_>) -> bool {
     let is_upgrade = |header: &Node<'_>| {
-        header.text("name").is_some_and(|it| it.eq_ignore_ascii_case("upgrade"))
+        header.text("name").is_some_and(|name| name.eq_ignore_ascii_case("upgrade"))
             && header.is_true("present_match")
             && !header.is_true("invert_match")
     };

@@ -38,7 +38,7 @@ impl<'a> Routing<'a> {
     /// The routes for a host.
     pub(crate) fn of_host(&self, host: &str) -> Vec<&Choice<'a>> {
         let domain = self.hosts.best_domain(host).unwrap_or_default();
-        self.choices.iter().filter(|it| it.domains.contains(&domain)).collect()
+        self.choices.iter().filter(|choice| choice.domains.contains(&domain)).collect()
     }
 }
 
@@ -48,13 +48,16 @@ impl<'a> Choice<'a> {
         let matcher = Matcher::of(&route.node)?;
         let path = matcher.path_regex();
         let is_conditional = path.is_none() || matcher.has_conditions();
-        let matches = route.node.get("match").filter(|_| is_conditional);
-        let condition = matches.map(|it| it.value().to_string());
+        let condition = match route.node.get("match") {
+            Some(matches) if is_conditional => Some(matches.value().to_string()),
+            Some(_) | None => None,
+        };
+
         Some(Self { domains: route.host.texts("domains"), path, matcher, condition, rule: None })
     }
 
     pub(crate) fn has_path(&self, path: &str) -> bool {
-        self.path.as_ref().is_none_or(|it| it.is_match(path))
+        self.path.as_ref().is_none_or(|regex| regex.is_match(path))
     }
 
     /// Whether it takes a request that has its host and path.
@@ -76,7 +79,7 @@ pub(crate) enum Handling {
 
 impl Handling {
     pub(crate) fn rule(self, config: &Config) -> Option<&Rule> {
-        if let Self::Rule(at) = self { config.rules.get(at) } else { None }
+        if let Self::Rule(index) = self { config.rules.get(index) } else { None }
     }
 
     pub(crate) fn when(self, config: &Config) -> Option<&Condition> {
@@ -95,13 +98,15 @@ pub(crate) fn handlings(
     let mut all = vec![first];
     let may_pass_on =
         |handling: Handling| handling.rule(config).is_some_and(|rule| rule.may_pass_on());
-    if may_pass_on(first) {
-        let rules = config.rules_for(target).into_iter().map(|(at, _)| Handling::Rule(at));
-        for other in rules.filter(|other| *other != first).chain([Handling::Pass]) {
-            all.push(other);
-            if !may_pass_on(other) {
-                break;
-            }
+    if !may_pass_on(first) {
+        return all;
+    }
+
+    let rules = config.rules_for(target).into_iter().map(|(index, _)| Handling::Rule(index));
+    for other in rules.filter(|other| *other != first).chain([Handling::Pass]) {
+        all.push(other);
+        if !may_pass_on(other) {
+            break;
         }
     }
     all
@@ -113,12 +118,13 @@ pub(crate) fn handling(config: &Config, named: Option<&str>, target: &Target<'_>
         Some(NO_RULE) => return Handling::Pass,
         Some(name) => match config.rule_named(name.as_bytes()) {
             None => return Handling::UnknownRule,
-            rule => rule.filter(|(_, it)| it.matches.has_method(target)),
+            rule => rule.filter(|(_, rule)| rule.matches.has_method(target)),
         },
         None => config.rule_for(target),
     };
+
     match rule {
-        Some((at, _)) => Handling::Rule(at),
+        Some((index, _)) => Handling::Rule(index),
         None if config.on_unmatched == OnUnmatched::Reject && target.is_unsafe() => {
             Handling::Reject
         }

@@ -6,21 +6,27 @@ impl Manager<'_> {
     /// Whether a script replaces the path or the method. We cannot tell with what.
     pub(crate) fn rewrites_path(&self, filter: &Filter<'_>) -> bool {
         let names = self.written_headers(filter);
-        names.iter().any(|it| it.starts_with("\":path\"") || it.starts_with("\":method\""))
+        names.iter().any(|arguments| {
+            arguments.starts_with("\":path\"") || arguments.starts_with("\":method\"")
+        })
     }
 
     /// Whether a script may write `:path` unseen: it computes a header's name, or has code in another file.
     pub(crate) fn may_rewrite_path(&self, filter: &Filter<'_>) -> bool {
         let is_computed = |arguments: &String| {
-            let Some((start, rest)) = arguments.strip_prefix('"').and_then(|it| it.split_once('"'))
+            let Some((start, rest)) =
+                arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'))
             else {
                 return true;
             };
             // `"x-" .. name` is no pseudo-header, whatever follows.
-            !rest.starts_with(',') && !start.starts_with(|it: char| it.is_ascii_alphabetic())
+            !rest.starts_with(',') && !start.starts_with(|first: char| first.is_ascii_alphabetic())
         };
+
         let code = self.code(filter);
-        ["\"filename\":", "require(", "require\"", "dofile("].iter().any(|it| code.contains(it))
+        ["\"filename\":", "require(", "require\"", "dofile("]
+            .iter()
+            .any(|marker| code.contains(marker))
             || self.written_headers(filter).iter().any(is_computed)
     }
 
@@ -39,7 +45,8 @@ impl Manager<'_> {
         // The scripts are strings in JSON.
         let settings =
             self.settings(filter).replace("\\n", "").replace("\\t", "").replace("\\r", "");
-        let code = settings.replace(|it: char| it.is_whitespace() || it == '\\', "");
+        let code =
+            settings.replace(|character: char| character.is_whitespace() || character == '\\', "");
         code.replace('\'', "\"").to_ascii_lowercase()
     }
 

@@ -9,15 +9,17 @@ use crate::node::Expected;
 const FILL_IN: &str = "the value itself. If this file is a template, check what it renders";
 
 impl Gateway<'_> {
-    /// Adds a finding for each such value so far, in place of those that took it for missing.
+    /// Reports each unreadable value so far, and drops the findings that took it for missing.
     pub(crate) fn report_unreadable(&self, found: &mut Findings) {
         for (path, expected) in self.yaml.unreadable.borrow().iter() {
-            let (lint, place) = (lint(path), self.place(path, None));
+            let place = self.place(path, None);
             // A text is compared as it is, and a list or a map has its effect just by being there.
             if matches!(expected, Expected::Number | Expected::Duration | Expected::Boolean) {
-                found.take(|it| it.place.path == *path && it.place.document == place.document);
+                found.take(|finding| {
+                    finding.place.path == *path && finding.place.document == place.document
+                });
             }
-            found.add(lint, place, what(path, *expected), FILL_IN);
+            found.add(lint(path), place, what(path, *expected), FILL_IN);
         }
     }
 
@@ -26,25 +28,30 @@ impl Gateway<'_> {
     /// value, because it can be compared and copied as it is.
     pub(crate) fn ensure_readable(&self) -> Result<(), InputError> {
         let unreadable = self.yaml.unreadable.borrow();
-        let needed = unreadable
-            .iter()
-            .filter(|(path, it)| **it != Expected::Text && lint(path) == Lint::ValueUnreadable);
+        let needed = unreadable.iter().filter(|(path, expected)| {
+            **expected != Expected::Text && lint(path) == Lint::ValueUnreadable
+        });
+
         let mut errors = needed.map(|(path, expected)| {
             let place = self.place(path, None);
             let reason = format!(
-                "{}, and the result depends on it. If this file is a template, render it first. Or write \
-                 the largest value that you use, run this again, and then put your placeholder back",
+                "{}, and the result depends on it. If this file is a template, render it first. Or \
+                 write the largest value that you use, run this again, and then put your \
+                 placeholder back",
                 what(path, *expected)
             );
             InputError { line: place.line, ..InputError::whole(&place.document, reason) }
         });
-        errors.next().map_or(Ok(()), |first| Err(InputError { others: errors.collect(), ..first }))
+
+        let Some(first) = errors.next() else { return Ok(()) };
+        Err(InputError { others: errors.collect(), ..first })
     }
 }
 
 /// Most templates leave their addresses open, and no guarantee depends on one.
 fn lint(path: &str) -> Lint {
-    let is_address = [".socket_address.", ".socketAddress."].iter().any(|it| path.contains(it));
+    let is_address =
+        [".socket_address.", ".socketAddress."].iter().any(|field| path.contains(field));
     if is_address { Lint::NotJudged } else { Lint::ValueUnreadable }
 }
 
