@@ -9,43 +9,55 @@ use super::{Case, Findings, Lint, certificate};
 use crate::read::{Filter, RULE, Route};
 use crate::rules::{OWN_LOGINS, leaves_logins_to_service};
 
-const INSTEAD: &str = "an authentication filter before Latchkey, as `latchkey envoy-config` prints it, or \
-                       client certificates. No change if only trusted callers can connect";
+const INSTEAD: &str = "an authentication filter before Latchkey, as `latchkey envoy-config` prints \
+                       it, or client certificates. No change if only trusted callers can connect";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     if certificate::authenticates(case) {
         return;
     }
+
     let (senders, others): (Vec<&Rule>, Vec<&Rule>) =
-        case.config.rules.iter().partition(|it| it.is_for_events());
+        case.config.rules.iter().partition(|rule| rule.is_for_events());
     let filters = case.guard.manager.node.path_of("http_filters");
-    for rule in
-        others.iter().filter(|it| !is_judged_elsewhere(case, it) && !leaves_logins_to_service(it))
-    {
-        let Some(path) = open_place(case, rule, &filters) else { continue };
-        let uncovered = uncovered(case, rule, |_| true).filter(|_| path == filters);
-        if let Some(Uncovered { path, what, instead }) = uncovered {
-            found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
-        } else {
-            let what = format!("nothing authenticates the callers of the rule `{}`", rule.name);
-            let instead = format!("{INSTEAD}. {OWN_LOGINS}");
-            found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
+    for rule in &others {
+        if !is_judged_elsewhere(case, rule) && !leaves_logins_to_service(rule) {
+            check_rule(case, rule, &filters, found);
         }
     }
+
     // With other rules, a gateway without any authentication has its finding already.
     let is_open = others.is_empty()
-        && !senders.iter().any(|it| is_judged_elsewhere(case, it))
+        && !senders.iter().any(|rule| is_judged_elsewhere(case, rule))
         && !case.guard.before().iter().any(may_authenticate);
+
     let routes = case.gateway.all_routes(case.guard.manager).unwrap_or_default();
-    let is_foreign = |route: &Route<'_>| !senders.iter().any(|it| belongs_to(route, it));
-    if is_open && routes.iter().any(|it| it.forwards() && is_foreign(it)) {
+    let is_foreign = |route: &Route<'_>| !senders.iter().any(|sender| belongs_to(route, sender));
+    if is_open && routes.iter().any(|route| route.forwards() && is_foreign(route)) {
         let what =
             "nothing authenticates callers, also on routes that belong to no sender of events";
         found.add(Lint::AuthenticationMissing, case.place(&filters), what, INSTEAD);
     }
 }
 
-/// Whether another lint speaks up if the rule has no authentication before Latchkey.
+/// `filters` is the path of the manager's `http_filters`.
+fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings) {
+    let Some(path) = unauthenticated_path(case, rule, filters) else { return };
+
+    if let Some(uncovered) = uncovered(case, rule, |_| true)
+        && path == filters
+    {
+        let Uncovered { path, what, instead } = uncovered;
+        found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
+        return;
+    }
+
+    let what = format!("nothing authenticates the callers of the rule `{}`", rule.name);
+    let instead = format!("{INSTEAD}. {OWN_LOGINS}");
+    found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
+}
+
+/// Whether another lint reports if the rule has no authentication before Latchkey.
 fn is_judged_elsewhere(case: &Case<'_>, rule: &Rule) -> bool {
     case.after(rule).any(is_authentication)
         || rule.clients().any(|client| match &client.name {
@@ -55,18 +67,26 @@ fn is_judged_elsewhere(case: &Case<'_>, rule: &Rule) -> bool {
         })
 }
 
-/// What lets strangers use the rule: the list of `filters`, or a route that turns authentication off.
-fn open_place(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<String> {
-    let asks_for_token =
-        |it: &Filter<'_>| it.config().is_none_or(|it| jwt_required(&it, rule) != Proof::None);
-    let guards: Vec<_> = (case.guard.before().iter())
-        .filter(|it| may_authenticate(it) && (it.kind != "JwtAuthentication" || asks_for_token(it)))
+/// The path of what lets unauthenticated callers use the rule: the list of `filters`, or a route
+/// that turns authentication off.
+fn unauthenticated_path(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<String> {
+    let asks_for_token = |filter: &Filter<'_>| {
+        filter.config().is_none_or(|config| jwt_required(&config, rule) != Proof::None)
+    };
+    let guards: Vec<_> = case
+        .guard
+        .before()
+        .iter()
+        .filter(|filter| may_authenticate(filter))
+        .filter(|filter| filter.kind != "JwtAuthentication" || asks_for_token(filter))
         .collect();
     if guards.is_empty() {
         return Some(filters.to_owned());
     }
-    let is_open = |route: &Route<'_>| route.forwards() && !guards.iter().any(|it| route.runs(it));
-    case.routes(rule).into_iter().find(is_open).map(|it| it.node.path().to_owned())
+
+    let is_open =
+        |route: &Route<'_>| route.forwards() && !guards.iter().any(|filter| route.runs(filter));
+    case.routes(rule).into_iter().find(is_open).map(|route| route.node.path().to_owned())
 }
 
 /// Scripts and unknown filters count, because this check cannot see what they do.
@@ -77,16 +97,17 @@ fn may_authenticate(filter: &Filter<'_>) -> bool {
 /// Whether a route names the sender's rule, or has no other paths than that rule.
 fn belongs_to(route: &Route<'_>, sender: &Rule) -> bool {
     let text = |field: &str| route.node.text(&format!("match.{field}"));
-    let is = |path: &str, own: &str| {
+    let is_same = |path: &str, own: &str| {
         path == own || sender.matches.ignore_case && path.eq_ignore_ascii_case(own)
     };
+
     route.node.text(RULE) == Some(sender.name.as_str())
         || sender.matches.paths.iter().any(|own| match own {
             PathMatch::Prefix(own) => ["prefix", "path", "path_separated_prefix"]
                 .into_iter()
                 .filter_map(|field| text(field)?.get(..own.len()))
-                .any(|start| is(start, own)),
-            PathMatch::Exact(own) => text("path").is_some_and(|path| is(path, own)),
+                .any(|start| is_same(start, own)),
+            PathMatch::Exact(own) => text("path").is_some_and(|path| is_same(path, own)),
             PathMatch::Regex(own) => text("safe_regex.regex") == Some(own.pattern()),
         })
 }

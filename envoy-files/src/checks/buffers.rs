@@ -28,45 +28,57 @@ struct Limit {
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let rules = case.config.rules.iter();
     for limit in limits(case) {
-        let requests = rules.clone().map(|it| (it, it.request_body_max_bytes));
-        add(case, &limit, Lint::BufferTooSmall, "request_body_max_bytes", requests, found);
+        let requests = rules.clone().map(|rule| (rule, rule.request_body_max_bytes));
+        report_largest(
+            case,
+            &limit,
+            Lint::BufferTooSmall,
+            "request_body_max_bytes",
+            requests,
+            found,
+        );
+
         let holds_uploads = |rule: &&Rule| {
-            let reads_body = rule
-                .matches
-                .when
-                .iter()
-                .flat_map(|when| &when.parts)
-                .any(|(part, _)| matches!(part, Part::Field(_)));
-            reads_body
+            matches_on_body(rule)
                 && rule.mode == RuleMode::Enforce
                 && limit.bytes.max(raised(case, rule)) < BEGINNING_BYTES as u64
         };
         let uploads =
             rules.clone().filter(holds_uploads).map(|rule| (rule, rule.request_body_max_bytes));
-        add(case, &limit, Lint::UploadStalls, "request_body_max_bytes", uploads, found);
-        let attached = rules.clone().filter(|it| it.execute == Execute::Attached);
-        let answers = attached.map(|it| (it, it.store.response_body_max_bytes));
-        add(
+        report_largest(case, &limit, Lint::UploadStalls, "request_body_max_bytes", uploads, found);
+
+        let attached = rules.clone().filter(|rule| rule.execute == Execute::Attached);
+        let responses = attached.map(|rule| (rule, rule.store.response_body_max_bytes));
+        report_largest(
             case,
             &limit,
             Lint::BufferTooSmallToStore,
             "store.response_body_max_bytes",
-            answers,
+            responses,
             found,
         );
     }
 }
 
+/// Whether the rule's `match.when` reads a field of the body.
+fn matches_on_body(rule: &Rule) -> bool {
+    let mut parts = rule.matches.when.iter().flat_map(|when| &when.parts);
+    parts.any(|(part, _)| matches!(part, Part::Field(_)))
+}
+
 /// HTTP/1 uses the limit of the connection. Later versions use the window of the stream instead.
 fn limits(case: &Case<'_>) -> Vec<Limit> {
-    let (listener, manager) = (&case.guard.manager.listener, &case.guard.manager.node);
+    let listener = &case.guard.manager.listener;
+    let manager = &case.guard.manager.node;
     let limit = |node: &Node<'_>, parents: &str, field: &'static str, default: u64| {
         let fields = format!("{parents}{field}");
         Limit { field, path: node.path_of(&fields), bytes: node.number(&fields).unwrap_or(default) }
     };
+
     let http1 = limit(listener, "", BUFFER, BUFFER_DEFAULT_BYTES);
     let http2 = limit(manager, "http2_protocol_options.", WINDOW, WINDOW_DEFAULT_BYTES);
     let quic = "udp_listener_config.quic_options.quic_protocol_options.";
+
     match manager.text("codec_type") {
         Some("HTTP1") => vec![http1],
         Some("HTTP2") => vec![http2],
@@ -76,7 +88,7 @@ fn limits(case: &Case<'_>) -> Vec<Limit> {
 }
 
 /// Reports the largest body that a rule allows and Envoy does not.
-fn add<'a>(
+fn report_largest<'a>(
     case: &Case<'_>,
     limit: &Limit,
     lint: Lint,
@@ -95,8 +107,10 @@ fn add<'a>(
 
 /// The limit that all routes of the rule set, or 0.
 fn raised(case: &Case<'_>, rule: &Rule) -> u64 {
-    let of = |node: &Node<'_>| RAISED.iter().find_map(|field| node.number(field));
+    let limit_of = |node: &Node<'_>| RAISED.iter().find_map(|field| node.number(field));
     let routes = case.routes(rule);
-    let limits = routes.iter().map(|it| of(&it.node).or(of(&it.host)).unwrap_or_default());
+    let limits = routes
+        .iter()
+        .map(|route| limit_of(&route.node).or(limit_of(&route.host)).unwrap_or_default());
     limits.min().unwrap_or_default()
 }

@@ -16,16 +16,18 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let gateway = case.gateway;
     let is_complete = !gateway.may_have_more();
     let state = &case.config.state.cluster;
+
     match gateway.cluster(state) {
         Some(cluster) => {
             check_tls(case, cluster, found);
             check_health(case, cluster, found);
             check_protocol(case, cluster, found);
         }
-        None if is_complete => missing(case, "state.cluster", state, found),
+        None if is_complete => report_missing_cluster(case, "state.cluster", state, found),
         None => {}
     }
-    routes(case, case.guard.manager, found);
+
+    check_routes_known(case, case.guard.manager, found);
     check_token(case, found);
 }
 
@@ -37,15 +39,23 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
         let Some((name, _)) = execute_cluster(rule) else { continue };
         let inner = gateway.inner(name);
         if matches!(inner, Inner::NoListener(..) | Inner::Managers(_)) {
-            extension(case, found);
+            check_extension(case, found);
         }
+
         let (path, part) = match &inner {
             Inner::Managers(managers) => {
-                managers.iter().for_each(|it| routes(case, it, found));
+                for manager in managers {
+                    check_routes_known(case, manager, found);
+                }
                 continue;
             }
             Inner::NoCluster if is_complete => {
-                missing(case, &format!("execute.cluster of `{}`", rule.name), name, found);
+                report_missing_cluster(
+                    case,
+                    &format!("execute.cluster of `{}`", rule.name),
+                    name,
+                    found,
+                );
                 continue;
             }
             Inner::NoCluster => ("", format!("the cluster `{name}`")),
@@ -70,6 +80,7 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
                 (cluster.path(), format!("the listener `{listener}`"))
             }
         };
+
         let what = format!("{part} of the rule `{}` is not in this document", rule.name);
         found.add(Lint::NotJudged, gateway.place(path, None), what, ELSEWHERE);
     }
@@ -77,8 +88,8 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
 
 /// An address of the cluster on another machine.
 fn remote_address<'a>(cluster: &Node<'a>) -> Option<&'a str> {
-    let mut addresses =
-        lb_endpoints(cluster).filter_map(|it| it.text("endpoint.address.socket_address.address"));
+    let mut addresses = lb_endpoints(cluster)
+        .filter_map(|host| host.text("endpoint.address.socket_address.address"));
     addresses.find(|address| !is_local(address))
 }
 
@@ -89,6 +100,7 @@ fn check_token(case: &Case<'_>, found: &mut Findings) {
     if case.config.state.token_env.is_some() || cluster.is_some_and(has_certificate) {
         return;
     }
+
     let (lint, what) = match cluster.and_then(remote_address) {
         Some(address) => (
             Lint::StateTokenMissing,
@@ -100,6 +112,7 @@ fn check_token(case: &Case<'_>, found: &mut Findings) {
         ),
         None => (Lint::StateWithoutToken, "the filter sends no token to the server".to_owned()),
     };
+
     let instead = format!(r#"`"token_env": "{TOKEN}"` in `state`, and {TOKEN} in host_env_keys"#);
     let place = case.place(&case.guard.plugin.path_of("configuration"));
     found.add(lint, place, what, instead);
@@ -109,9 +122,9 @@ fn check_token(case: &Case<'_>, found: &mut Findings) {
 fn has_certificate(cluster: &Node<'_>) -> bool {
     let mut owners = cluster.items("transport_socket_matches");
     owners.push(cluster.clone());
-    let mut contexts = owners
-        .iter()
-        .filter_map(|it| it.get("transport_socket")?.typed_config()?.get("common_tls_context"));
+    let mut contexts = owners.iter().filter_map(|owner| {
+        owner.get("transport_socket")?.typed_config()?.get("common_tls_context")
+    });
     let fields = ["tls_certificates", "tls_certificate_sds_secret_configs"];
     contexts.any(|context| fields.iter().any(|field| !context.items(field).is_empty()))
 }
@@ -151,35 +164,34 @@ fn check_protocol(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
     }
 }
 
-fn routes(case: &Case<'_>, manager: &Manager<'_>, found: &mut Findings) {
+fn check_routes_known(case: &Case<'_>, manager: &Manager<'_>, found: &mut Findings) {
     if case.gateway.route_config(manager).is_none() {
         let what = "the routes are not in this document";
         found.add(Lint::NotJudged, case.place_in(manager, manager.node.path()), what, ELSEWHERE);
     }
 }
 
-fn missing(case: &Case<'_>, field: &str, name: &str, found: &mut Findings) {
+fn report_missing_cluster(case: &Case<'_>, field: &str, name: &str, found: &mut Findings) {
     let what = format!("{field}: the cluster `{name}` does not exist");
     let instead = format!("add a cluster `{name}`, as `latchkey envoy-config` does");
-    let clusters =
-        case.gateway.bootstrap.as_ref().map(|it| it.path_of("static_resources.clusters"));
+    let clusters = case
+        .gateway
+        .bootstrap
+        .as_ref()
+        .map(|bootstrap| bootstrap.path_of("static_resources.clusters"));
     let place = case.gateway.place(&clusters.unwrap_or_default(), None);
     found.add(Lint::ClusterMissing, place, what, instead);
 }
 
-fn extension(case: &Case<'_>, found: &mut Findings) {
+fn check_extension(case: &Case<'_>, found: &mut Findings) {
     let Some(bootstrap) = &case.gateway.bootstrap else { return };
     let extensions = bootstrap.items("bootstrap_extensions");
-    if extensions.iter().all(|it| it.typed_config_of(EXTENSION).is_none()) {
+    if extensions.iter().all(|extension| extension.typed_config_of(EXTENSION).is_none()) {
         let what = "envoy.bootstrap.internal_listener is missing";
         let instead = "- { name: envoy.bootstrap.internal_listener, typed_config: { \"@type\": \
                        type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.\
                        InternalListener } }";
-        found.add(
-            Lint::InternalListenersOff,
-            case.gateway.place(&bootstrap.path_of("bootstrap_extensions"), None),
-            what,
-            instead,
-        );
+        let place = case.gateway.place(&bootstrap.path_of("bootstrap_extensions"), None);
+        found.add(Lint::InternalListenersOff, place, what, instead);
     }
 }

@@ -13,37 +13,34 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         let Execute::Detached { to, .. } = &rule.execute else { continue };
         match to {
-            ExecuteTo::Direct => internal(case, rule, found),
-            ExecuteTo::Cluster(_) => certificate(case, rule, found),
+            ExecuteTo::Direct => check_internal(case, rule, found),
+            ExecuteTo::Cluster(_) => check_certificate(case, rule, found),
         }
-        trace(case, found);
+        check_trace(case, found);
     }
 }
 
-fn internal(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    for name in case.routes(rule).iter().flat_map(|it| it.clusters()) {
+fn check_internal(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    for name in case.routes(rule).iter().flat_map(|route| route.clusters()) {
         let Some(cluster) = case.gateway.cluster(name) else { continue };
-        let filters = http_options(cluster).into_iter().flat_map(|it| it.items("http_filters"));
-        let mut configs = filters.filter_map(|it| it.typed_config());
-        if !configs.any(|it| mutates(&it, "remove", "x-envoy-internal")) {
+        let filters =
+            http_options(cluster).into_iter().flat_map(|options| options.items("http_filters"));
+        let mut configs = filters.filter_map(|filter| filter.typed_config());
+        if !configs.any(|config| mutates(&config, "remove", "x-envoy-internal")) {
             let what = format!("the cluster `{name}` does not remove x-envoy-internal");
             let instead =
                 "the `http_filters` of the service's cluster that `latchkey envoy-config` prints";
-            found.add(
-                Lint::ClientsLookInternal,
-                case.gateway.place(cluster.path(), None),
-                what,
-                instead,
-            );
+            let place = case.gateway.place(cluster.path(), None);
+            found.add(Lint::ClientsLookInternal, place, what, instead);
         }
     }
 }
 
 /// An internal listener has no TLS, so every other setting removes the header.
-fn certificate(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+fn check_certificate(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     const FIELD: &str = "forward_client_cert_details";
     const ALWAYS: &str = "ALWAYS_FORWARD_ONLY";
-    let is_sent = case.guard.manager.node.text(FIELD).is_some_and(|it| it != "SANITIZE");
+    let is_sent = case.guard.manager.node.text(FIELD).is_some_and(|mode| mode != "SANITIZE");
     for inner in executing(case, rule) {
         if is_sent && inner.node.text(FIELD) != Some(ALWAYS) {
             let place = case.place_in(inner, &inner.node.path_of(FIELD));
@@ -53,10 +50,10 @@ fn certificate(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-fn trace(case: &Case<'_>, found: &mut Findings) {
+fn check_trace(case: &Case<'_>, found: &mut Findings) {
     let Some(tracing) = case.guard.manager.node.at("tracing.provider") else { return };
-    let mut configs = case.guard.before().iter().filter_map(|it| it.config());
-    if !configs.any(|it| mutates(&it, "append.header.key", "traceparent")) {
+    let mut configs = case.guard.before().iter().filter_map(|filter| filter.config());
+    if !configs.any(|config| mutates(&config, "append.header.key", "traceparent")) {
         let what = "detached requests have no traceparent if Envoy starts their trace";
         let instead = "the filter in deploy/trace.yaml, before the Latchkey filter";
         found.add(Lint::HeaderLost, case.place(tracing.path()), what, instead);
@@ -68,6 +65,6 @@ fn mutates(config: &Node<'_>, field: &str, header: &str) -> bool {
     config
         .items(MUTATIONS)
         .iter()
-        .filter_map(|it| it.text(field))
-        .any(|it| it.eq_ignore_ascii_case(header))
+        .filter_map(|mutation| mutation.text(field))
+        .any(|name| name.eq_ignore_ascii_case(header))
 }

@@ -56,15 +56,19 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for (cluster, priority) in clusters(case) {
         let too_low = limits_too_low(case, cluster, priority);
         let Some(lowest) = too_low.iter().min_by_key(|limit| limit.room()) else { continue };
+
         let of_priority = if priority == Priority::High { " for the priority HIGH" } else { "" };
         let what = format!(
-            "limits.listening_max ({listening_max}) is more than half of the calls that {} ({}){} allows{of_priority}",
+            "limits.listening_max ({listening_max}) is more than half of the calls that {} ({}){} \
+             allows{of_priority}",
             lowest.field, lowest.value, lowest.location
         );
+
         let raised: Vec<String> =
             too_low.iter().map(|limit| limit.raised_for(listening_max)).collect();
         let instead = format!(
-            "`\"limits\": {{ \"listening_max\": {} }}` in the filter's configuration, or {}{of_priority}",
+            "`\"limits\": {{ \"listening_max\": {} }}` in the filter's configuration, or \
+             {}{of_priority}",
             lowest.room(),
             raised.join(" and ")
         );
@@ -100,6 +104,7 @@ fn clusters<'a>(case: &Case<'a>) -> Vec<(&'a Node<'a>, Priority)> {
     let mut add = |name: &str, priority: Priority| {
         clusters.extend(case.gateway.cluster(name).map(|cluster| (cluster, priority)));
     };
+
     // The filter's own call has the default priority, whatever its route says.
     for rule in &case.config.rules {
         let Execute::Detached { to, listen_ms: 1.., .. } = &rule.execute else { continue };
@@ -126,20 +131,23 @@ fn clusters<'a>(case: &Case<'a>) -> Vec<(&'a Node<'a>, Priority)> {
 /// The cluster's limits of which listening calls could take more than half.
 fn limits_too_low(case: &Case<'_>, cluster: &Node<'_>, priority: Priority) -> Vec<Limit> {
     // Envoy uses the first entry of a priority.
-    let written = |list: &str, field: &str| {
+    let configured = |list: &str, field: &str| {
         let thresholds = cluster.items(&format!("circuit_breakers.{list}"));
-        let threshold = thresholds.iter().find(|it| Priority::of(it, "priority") == priority)?;
+        let threshold =
+            thresholds.iter().find(|entry| Priority::of(entry, "priority") == priority)?;
         threshold.number(field)
     };
+
     let of_cluster = |field: &'static str, calls_per_unit: u64| {
-        let value = written("thresholds", field).unwrap_or(LIMIT_DEFAULT);
+        let value = configured("thresholds", field).unwrap_or(LIMIT_DEFAULT);
         Limit { field, location: "", value, calls_per_unit }
     };
+
     let calls_per_unit = calls_per_connection(cluster);
     let field = "max_connections";
     let mut limits = vec![of_cluster(field, calls_per_unit), of_cluster("max_requests", 1)];
     // If only one host hangs, all calls that listen are on that host.
-    if let Some(value) = written("per_host_thresholds", field) {
+    if let Some(value) = configured("per_host_thresholds", field) {
         limits.push(Limit { field, location: " in `per_host_thresholds`", value, calls_per_unit });
     }
     limits.retain(|limit| limit.room() < u64::from(case.config.limits.listening_max));
@@ -151,6 +159,7 @@ fn calls_per_connection(cluster: &Node<'_>) -> u64 {
     let Some(multiplexing) = protocol(cluster, 2).or_else(|| protocol(cluster, 3)) else {
         return 1;
     };
+
     let options = http_options(cluster).unwrap_or_else(|| cluster.clone());
     let limits = [
         multiplexing.number("max_concurrent_streams"),

@@ -15,9 +15,9 @@ const MARKERS: [(&str, &str); 2] = [
 ];
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    for rule in case.config.rules.iter().filter(|it| execute_cluster(it).is_some()) {
+    for rule in case.config.rules.iter().filter(|rule| execute_cluster(rule).is_some()) {
         for inner in executing(case, rule) {
-            let missing = MARKERS.into_iter().filter(|it| !marks(case, inner, *it));
+            let missing = MARKERS.into_iter().filter(|marker| !marks(case, inner, *marker));
             let missing: Vec<&str> = missing.map(|(name, _)| name).collect();
             if !missing.is_empty() {
                 let place = case.place_in(inner, &inner.node.path_of("http_filters"));
@@ -34,8 +34,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 fn marks(case: &Case<'_>, inner: &Manager<'_>, marker: (&str, &str)) -> bool {
     let mappers = inner.node.items("local_reply_config.mappers");
     inner.sets("response_mutations", marker)
-        || (mappers.iter().any(|it| has(it, "headers_to_add", marker))
-            && case.gateway.route_config(inner).is_none_or(|it| routes_add(&it, marker)))
+        || (mappers.iter().any(|mapper| has(mapper, "headers_to_add", marker))
+            && case.gateway.route_config(inner).is_none_or(|config| routes_add(&config, marker)))
 }
 
 /// Whether every response on these routes gets the header.
@@ -49,5 +49,5 @@ fn routes_add(config: &Node<'_>, marker: (&str, &str)) -> bool {
 }
 
 fn has(node: &Node<'_>, list: &str, marker: (&str, &str)) -> bool {
-    node.items(list).iter().any(|it| is_set(it, marker))
+    node.items(list).iter().any(|item| is_set(item, marker))
 }

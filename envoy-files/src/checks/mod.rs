@@ -63,33 +63,8 @@ pub(crate) fn check(
     found: &mut Findings,
 ) -> Result<(), InputError> {
     let guards = gateway.guards();
-    let discovered = gateway.discovered();
-    // `running` explains what a dump lacks.
-    for (manager, filter) in discovered.iter().filter(|_| !gateway.is_dump) {
-        let place = gateway.place(filter.node.path(), Some(manager.listener_name()));
-        if filter.kind.is_empty() {
-            let what = format!("`{}` is configured elsewhere (config_discovery)", filter.name());
-            found.add(Lint::NotJudged, place, what, "check a document that contains the filter");
-        } else {
-            let what = format!("`{}` is a filter of the type {}", filter.name(), filter.kind);
-            found.add(Lint::FilterNotFound, place, what, "a Wasm filter");
-        }
-    }
-    let upstream = gateway.upstream_filters();
-    for filter in &upstream {
-        let what = format!("`{}` is an upstream filter", filter.name());
-        let instead = "move it to the `http_filters` of the connection manager, before the router";
-        found.add(Lint::UpstreamFilter, gateway.place(filter.node.path(), None), what, instead);
-    }
-    if guards.is_empty() && discovered.is_empty() && upstream.is_empty() {
-        let instead = if gateway.managers.is_empty() && gateway.may_have_more() {
-            "check the running Envoy, as in `--envoy http://127.0.0.1:9901`. This document has no HTTP listener"
-        } else {
-            "add the filter before the router, as `latchkey envoy-config` does"
-        };
-        let place = gateway.place("", None);
-        found.add(Lint::FilterNotFound, place, "no Latchkey filter found", instead);
-    }
+    check_placement(gateway, &guards, found);
+
     let mut sources = identity::Sources::default();
     for guard in &guards {
         if !gateway.may_run(guard) {
@@ -100,12 +75,14 @@ pub(crate) fn check(
             found.add(Lint::FilterNotFound, place, what, instead);
             continue;
         }
+
         let embedded = embedded(guard, document)?;
         let config = match (file, &embedded) {
             (Some(file), _) => file,
             (None, Some(embedded)) => &embedded.config,
             (None, None) => return Err(InputError::unconfigured(document, guard.plugin.path())),
         };
+
         let case = Case { gateway, guard, config };
         if let (None, Some(Embedded { at, text, .. })) = (file, &embedded) {
             let listener = guard.manager.listener_name();
@@ -113,6 +90,7 @@ pub(crate) fn check(
             rules::check(config, text, &place, found);
             network.check_filter(config, &place, found);
         }
+
         plugin::check(&case, embedded.as_ref(), found);
         identity::check(&case, found);
         sources.check(&case, found);
@@ -122,28 +100,71 @@ pub(crate) fn check(
         clusters::check(&case, found);
         network.check_cluster(&case, found);
         repeats::check_observed(&case, found);
-        with_rules_in(RuleMode::Enforce, &case, found);
+
+        check_rules_in(RuleMode::Enforce, &case, found);
         let mut after_switch = Findings::default();
-        with_rules_in(RuleMode::Observe, &case, &mut after_switch);
+        check_rules_in(RuleMode::Observe, &case, &mut after_switch);
         found.add_after_switch(after_switch);
     }
     Ok(())
 }
 
+/// Reports Latchkey filters that are missing, configured elsewhere, or in the wrong list.
+fn check_placement(gateway: &Gateway<'_>, guards: &[Guard<'_>], found: &mut Findings) {
+    let discovered = gateway.discovered();
+    // `running` explains what a dump lacks.
+    if !gateway.is_dump {
+        for (manager, filter) in &discovered {
+            let place = gateway.place(filter.node.path(), Some(manager.listener_name()));
+            if filter.kind.is_empty() {
+                let what =
+                    format!("`{}` is configured elsewhere (config_discovery)", filter.name());
+                found.add(
+                    Lint::NotJudged,
+                    place,
+                    what,
+                    "check a document that contains the filter",
+                );
+            } else {
+                let what = format!("`{}` is a filter of the type {}", filter.name(), filter.kind);
+                found.add(Lint::FilterNotFound, place, what, "a Wasm filter");
+            }
+        }
+    }
+
+    let upstream = gateway.upstream_filters();
+    for filter in &upstream {
+        let what = format!("`{}` is an upstream filter", filter.name());
+        let instead = "move it to the `http_filters` of the connection manager, before the router";
+        found.add(Lint::UpstreamFilter, gateway.place(filter.node.path(), None), what, instead);
+    }
+
+    if guards.is_empty() && discovered.is_empty() && upstream.is_empty() {
+        let instead = if gateway.managers.is_empty() && gateway.may_have_more() {
+            "check the running Envoy, as in `--envoy http://127.0.0.1:9901`. This document has no \
+             HTTP listener"
+        } else {
+            "add the filter before the router, as `latchkey envoy-config` does"
+        };
+        let place = gateway.place("", None);
+        found.add(Lint::FilterNotFound, place, "no Latchkey filter found", instead);
+    }
+}
+
 /// Checks the rules in this mode, as if they were the only ones and enforced.
-fn with_rules_in(mode: RuleMode, case: &Case<'_>, found: &mut Findings) {
+fn check_rules_in(mode: RuleMode, case: &Case<'_>, found: &mut Findings) {
     let mut config = case.config.clone();
     config.rules.retain(|rule| rule.mode == mode);
     for rule in &mut config.rules {
         rule.mode = RuleMode::Enforce;
     }
     if !config.rules.is_empty() {
-        when_enforced(&Case { config: &config, ..*case }, found);
+        check_as_enforced(&Case { config: &config, ..*case }, found);
     }
 }
 
 /// Finds what does no harm while a rule only observes, because its requests pass unchanged.
-fn when_enforced(case: &Case<'_>, found: &mut Findings) {
+fn check_as_enforced(case: &Case<'_>, found: &mut Findings) {
     plugin::check_enforced(case, found);
     order::check(case, found);
     identity::check_enforced(case, found);

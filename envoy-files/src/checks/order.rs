@@ -47,17 +47,22 @@ const FIRST: &str = "put it before the Latchkey filter";
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         for filter in case.after(rule) {
-            let lint = match filter {
-                it if is_authentication(it) => Lint::AuthenticationAfter,
-                it if is_cors(it) => Lint::CorsAfter,
-                _ => continue,
+            let lint = if is_authentication(filter) {
+                Lint::AuthenticationAfter
+            } else if is_cors(filter) {
+                Lint::CorsAfter
+            } else {
+                continue;
             };
             let what = format!("`{}` comes after the Latchkey filter", filter.name());
             found.add(lint, case.place(filter.node.path()), what, FIRST);
         }
+
         match &rule.execute {
-            Execute::Detached { to: ExecuteTo::Direct, .. } => direct(case, rule, found),
-            Execute::Detached { to: ExecuteTo::Cluster(_), .. } => cluster(case, rule, found),
+            Execute::Detached { to: ExecuteTo::Direct, .. } => check_direct(case, rule, found),
+            Execute::Detached { to: ExecuteTo::Cluster(_), .. } => {
+                check_through_listener(case, rule, found)
+            }
             Execute::Attached => {}
         }
     }
@@ -71,45 +76,48 @@ pub(crate) fn is_authentication(filter: &Filter<'_>) -> bool {
     AUTHENTICATION.contains(&filter.kind)
 }
 
-fn direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    let instead = "run `latchkey envoy-config --into` with this file. It puts Latchkey after your filters, and \
-                   generates an internal listener from your routes";
+fn check_direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let instead = "run `latchkey envoy-config --into` with this file. It puts Latchkey after your \
+                   filters, and generates an internal listener from your routes";
     for filter in case.after(rule) {
         let what = format!("the rule `{}` skips `{}`", rule.name, filter.name());
         found.add(Lint::DirectSkipsFilters, case.place(filter.node.path()), what, instead);
     }
+
     let router = case.guard.after().last().and_then(Filter::config);
-    for filter in router.iter().flat_map(|it| it.items("upstream_http_filters")) {
+    for filter in router.iter().flat_map(|router| router.items("upstream_http_filters")) {
         if filter.typed_config_of("UpstreamCodec").is_none() {
             let name = filter.text("name").unwrap_or_default();
             let what = format!("the rule `{}` skips `{name}`", rule.name);
             found.add(Lint::DirectSkipsFilters, case.place(filter.path()), what, instead);
         }
     }
+
     for route in case.routes(rule) {
-        let mut clusters = route.clusters().into_iter().filter_map(|it| case.gateway.cluster(it));
-        if let Some(cluster) = clusters.find(|it| it.text("type") == Some("ORIGINAL_DST")) {
+        let mut clusters =
+            route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
+        if let Some(cluster) = clusters.find(|cluster| cluster.text("type") == Some("ORIGINAL_DST"))
+        {
             let name = cluster.text("name").unwrap_or_default();
             let what = format!("the cluster `{name}` has no address of its own");
-            let instead = "in Istio, a `Sidecar` with a `defaultEndpoint`, as `latchkey envoy-config \
-                           --for istio-sidecar` prints it";
+            let instead = "in Istio, a `Sidecar` with a `defaultEndpoint`, as `latchkey \
+                           envoy-config --for istio-sidecar` prints it";
             let place = case.gateway.place(&cluster.path_of("type"), None);
             found.add(Lint::DirectWithoutAddress, place, what, instead);
         }
-        if let Some(name) = route.clusters().into_iter().find(|it| case.gateway.can_replace(it)) {
+
+        if let Some(name) = route.clusters().into_iter().find(|name| case.gateway.can_replace(name))
+        {
             let what = format!(
                 "the rule `{}` calls the cluster `{name}` directly, which comes from CDS",
                 rule.name
             );
-            let instead = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`, and run `latchkey \
-                           envoy-config --into` with these rules";
-            found.add(
-                Lint::ClusterUpdateCuts,
-                case.place(case.guard.filter().node.path()),
-                what,
-                instead,
-            );
+            let instead = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`, and \
+                           run `latchkey envoy-config --into` with these rules";
+            let place = case.place(case.guard.filter().node.path());
+            found.add(Lint::ClusterUpdateCuts, place, what, instead);
         }
+
         for skipped in skipped(&route) {
             let field = skipped.path().rsplit('.').next().unwrap_or_default();
             let what = format!("the rule `{}` skips {field}", rule.name);
@@ -123,16 +131,17 @@ fn skipped<'a>(route: &Route<'a>) -> Vec<Node<'a>> {
     if !route.forwards() {
         return Vec::new();
     }
+
     let action = ACTION.iter().filter_map(|field| route.inherited(field));
     let headers = [&route.node, &route.host, &route.config].into_iter();
-    let headers = headers.flat_map(|it| HEADERS.iter().filter_map(|field| it.get(field)));
+    let headers = headers.flat_map(|level| HEADERS.iter().filter_map(|field| level.get(field)));
     let weighted = route.node.items("route.weighted_clusters.clusters");
     let of_clusters = weighted.iter().flat_map(|cluster| {
         let fields = HEADERS.iter().chain(&["host_rewrite_literal", "metadata_match"]);
         fields.filter_map(|field| cluster.get(field))
     });
     let all = action.chain(headers).chain(of_clusters);
-    all.filter(|it| !is_default(it.value())).collect()
+    all.filter(|setting| !is_default(setting.value())).collect()
 }
 
 /// Whether a field has no effect.
@@ -141,7 +150,7 @@ fn is_default(field: &Value) -> bool {
         Value::Array(items) => items.iter().all(is_for_the_filter),
         Value::Object(fields) => fields.values().all(is_default),
         Value::String(text) => text.is_empty() || text == "0s",
-        Value::Bool(it) => !it,
+        Value::Bool(is_set) => !is_set,
         Value::Null | Value::Number(_) => false,
     }
 }
@@ -156,28 +165,37 @@ fn is_for_the_filter(header: &Value) -> bool {
 /// sends requests to the cluster of the client's route.
 fn is_like_direct<'a>(case: &Case<'a>, rule: &Rule, inner: &Manager<'a>) -> bool {
     let is_plain = |filter: &Filter<'a>| {
-        let more = filter.config().and_then(|it| it.get("upstream_http_filters"));
+        let more = filter.config().and_then(|config| config.get("upstream_http_filters"));
         filter.mutates_headers() || (filter.is_router() && more.is_none())
     };
+
     // A control plane can change these routes at any time.
     let is_shared = inner.node.get("rds").is_some();
     let observes = ["access_log", "tracing"].iter().any(|field| inner.node.get(field).is_some());
-    let cluster = |routes: &[Route<'a>]| {
-        let mut clusters: Vec<_> = routes.iter().map(Route::clusters).collect();
-        clusters.dedup();
-        let forwards = routes.iter().all(|it| it.forwards() && skipped(it).is_empty());
-        clusters.pop().filter(|it| clusters.is_empty() && forwards && it.len() == 1)
-    };
-    let inside = cluster(&case.routes_in(inner, rule));
+
+    let inside = only_cluster(&case.routes_in(inner, rule));
     case.after(rule).next().is_none()
         && inner.filters.iter().all(is_plain)
         && !observes
         && !is_shared
-        && inside.as_ref().is_some_and(|all| !all.iter().any(|it| case.gateway.can_replace(it)))
-        && inside == cluster(&case.routes(rule))
+        && inside.is_some_and(|name| !case.gateway.can_replace(name))
+        && inside == only_cluster(&case.routes(rule))
 }
 
-fn cluster(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+/// The one cluster to which all `routes` forward, if a direct execution skips nothing on them.
+fn only_cluster<'a>(routes: &[Route<'a>]) -> Option<&'a str> {
+    let mut clusters: Vec<_> = routes.iter().map(Route::clusters).collect();
+    clusters.dedup();
+    if !routes.iter().all(|route| route.forwards() && skipped(route).is_empty()) {
+        return None;
+    }
+
+    let [names] = clusters.as_slice() else { return None };
+    let [name] = names.as_slice() else { return None };
+    Some(name)
+}
+
+fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for inner in executing(case, rule) {
         if !is_generated(&inner.listener) && is_like_direct(case, rule, inner) {
             let listener = inner.listener_name();
@@ -186,13 +204,16 @@ fn cluster(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             let place = case.place_in(inner, inner.listener.path());
             found.add(Lint::ListenerNotNeeded, place, what, "`\"execute\": { \"direct\": true }`");
         }
+
         // Other lints report filters that must come first.
-        let after = case.after(rule).filter(|it| !is_authentication(it) && !is_cors(it));
+        let after =
+            case.after(rule).filter(|filter| !is_authentication(filter) && !is_cors(filter));
         for filter in after {
-            if inner.filters.iter().any(|it| it.kind == filter.kind) {
+            if inner.filters.iter().any(|own| own.kind == filter.kind) {
                 continue;
             }
-            let (name, listener) = (filter.name(), inner.listener_name());
+            let name = filter.name();
+            let listener = inner.listener_name();
             let what = format!("the listener `{listener}` has no filter like `{name}`");
             // A copy in the internal listener would lack the client's metadata, and change responses again.
             let place = case.place(filter.node.path());

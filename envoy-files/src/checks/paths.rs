@@ -10,8 +10,11 @@ use crate::rules::covers;
 const ESCAPED: [&str; 3] = ["REJECT_REQUEST", "UNESCAPE_AND_REDIRECT", "UNESCAPE_AND_FORWARD"];
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    paths(case, found);
-    for script in case.guard.before().iter().filter(|it| case.guard.manager.may_rewrite_path(it)) {
+    check_normalisation(case, found);
+
+    for script in
+        case.guard.before().iter().filter(|filter| case.guard.manager.may_rewrite_path(filter))
+    {
         let what = format!(
             "the script of `{}` may write a header whose name is not in this document",
             script.name()
@@ -19,9 +22,14 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         let instead = "an inline script in which each name is fixed, or begins with fixed text";
         found.add(Lint::ScriptMayChangePath, case.place(script.node.path()), what, instead);
     }
-    case.config.rules.iter().for_each(|rule| widened(case, rule, found));
+
+    for rule in &case.config.rules {
+        check_widened(case, rule, found);
+    }
     if case.config.on_unmatched == OnUnmatched::Pass {
-        case.config.rules.iter().for_each(|rule| hosts(case, rule, found));
+        for rule in &case.config.rules {
+            check_hosts(case, rule, found);
+        }
     }
 }
 
@@ -32,20 +40,23 @@ pub(crate) struct Widening {
 }
 
 impl Widening {
-    pub(crate) const INSTEAD: &str = "name the rule on a separate route that has only the rule's paths. If a \
-        script changes paths, give the rule and that route the paths after the script";
+    pub(crate) const INSTEAD: &str = "name the rule on a separate route that has only the rule's \
+        paths. If a script changes paths, give the rule and that route the paths after the \
+        script";
 
     pub(crate) fn all<'a>(gateway: &Gateway<'a>, manager: &Manager<'a>, rule: &Rule) -> Vec<Self> {
         let mut routes = gateway.all_routes(manager).unwrap_or_default();
-        routes
-            .retain(|it| !rule.matches.paths.is_empty() && it.node.text(RULE) == Some(&rule.name));
+        routes.retain(|route| {
+            !rule.matches.paths.is_empty() && route.node.text(RULE) == Some(&rule.name)
+        });
         routes.iter().filter_map(|route| Self::of(route, rule)).collect()
     }
 
     fn of(route: &Route<'_>, rule: &Rule) -> Option<Self> {
         let matcher = Matcher::of(&route.node)?;
-        let method = rule.matches.methods.iter().find(|it| matcher.has_method(it))?;
+        let method = rule.matches.methods.iter().find(|method| matcher.has_method(method))?;
         let regex = matcher.path_regex()?;
+
         let any_host = Match { hosts: Vec::new(), ..rule.matches.clone() };
         let patterns = examples::patterns(&any_host).chain([regex.to_string()]).collect();
         let is_added = |path: &String| {
@@ -54,6 +65,7 @@ impl Widening {
             is_plain && regex.is_match(path) && !any_host.matches(&target)
         };
         let example = examples::of(&patterns)?.into_iter().find(is_added)?;
+
         let name = &rule.name;
         let what = format!(
             "a route names the rule `{name}`, which therefore also guards `{method} {example}`"
@@ -63,9 +75,9 @@ impl Widening {
 }
 
 /// Without a script, the list of routes shows what such a route guards.
-fn widened(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+fn check_widened(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let manager = case.guard.manager;
-    if case.guard.before().iter().any(|it| manager.rewrites_path(it)) {
+    if case.guard.before().iter().any(|filter| manager.rewrites_path(filter)) {
         for Widening { path, what } in Widening::all(case.gateway, manager, rule) {
             found.add(Lint::RuleWidened, case.place(&path), what, Widening::INSTEAD);
         }
@@ -73,19 +85,21 @@ fn widened(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
 }
 
 /// Finds routes to the rule's service for any other `Host`.
-fn hosts(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+fn check_hosts(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let mut any_host = rule.clone();
     any_host.matches.hosts.clear();
-    let covered = || case.config.rules.iter().any(|it| covers(&it.matches, &any_host.matches));
+    let covered =
+        || case.config.rules.iter().any(|other| covers(&other.matches, &any_host.matches));
     if rule.matches.hosts.is_empty() || covered() {
         return;
     }
+
     let guarded = case.routes(rule);
     let services: Vec<&str> = guarded.iter().flat_map(Route::clusters).collect();
     let is_open = |route: &Route<'_>| {
         route.node.text(RULE).is_none()
             && route.host.texts("domains").contains(&"*")
-            && route.clusters().iter().any(|it| services.contains(it))
+            && route.clusters().iter().any(|name| services.contains(name))
     };
     if let Some(route) = case.routes(&any_host).into_iter().find(is_open) {
         let what =
@@ -107,23 +121,24 @@ fn routes_decide(case: &Case<'_>) -> bool {
         || routes.iter().any(|route| route.forwards() && is_wide(route) && is_special(route))
 }
 
-fn paths(case: &Case<'_>, found: &mut Findings) {
+fn check_normalisation(case: &Case<'_>, found: &mut Findings) {
     if case.config.rules.iter().all(|rule| rule.matches.paths.is_empty()) || !routes_decide(case) {
         return;
     }
+
     let manager = &case.guard.manager.node;
     let escaped = manager.text("path_with_escaped_slashes_action");
-    let missing: Vec<&str> = [
-        (manager.is_true("normalize_path"), "normalize_path: true"),
-        (manager.is_true("merge_slashes"), "merge_slashes: true"),
-        (
-            escaped.is_some_and(|it| ESCAPED.contains(&it)),
-            "path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT",
-        ),
-    ]
-    .into_iter()
-    .filter_map(|(is, line)| (!is).then_some(line))
-    .collect();
+    let mut missing = Vec::new();
+    if !manager.is_true("normalize_path") {
+        missing.push("normalize_path: true");
+    }
+    if !manager.is_true("merge_slashes") {
+        missing.push("merge_slashes: true");
+    }
+    if !escaped.is_some_and(|action| ESCAPED.contains(&action)) {
+        missing.push("path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT");
+    }
+
     if !missing.is_empty() {
         let what = "Envoy does not normalise paths";
         let place = case.place(manager.path());

@@ -9,20 +9,20 @@ use crate::read::RULE;
 /// `embedded` is the filter's configuration in this document.
 pub(super) fn check(case: &Case<'_>, embedded: Option<&Embedded>, found: &mut Findings) {
     let plugin = &case.guard.plugin;
-    environment(case, found);
-    routes(case, found);
-    let place = |at: &str| case.place(at);
+    check_environment(case, found);
+    check_routes(case, found);
+
     match embedded {
         None => {
             let what = "the filter has no configuration here";
             let instead = "embed the file as a StringValue";
-            let place = place(&plugin.path_of("configuration"));
+            let place = case.place(&plugin.path_of("configuration"));
             found.add(Lint::ConfigurationDiffers, place, what, instead);
         }
         Some(Embedded { at, config, .. }) if config != case.config => {
             let what = "the embedded configuration differs from the file";
             let instead = "run `latchkey envoy-config` with the file as `--config`";
-            found.add(Lint::ConfigurationDiffers, place(at), what, instead);
+            found.add(Lint::ConfigurationDiffers, case.place(at), what, instead);
         }
         Some(_) => {}
     }
@@ -36,26 +36,28 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
         let instead = "allow_on_headers_stop_iteration: true";
         found.add(Lint::StopIterationNotAllowed, place, what, instead);
     }
-    failure_policy(case, found);
+    check_failure_policy(case, found);
 }
 
 /// Routes that name an unknown rule or turn the filter off.
-fn routes(case: &Case<'_>, found: &mut Findings) {
+fn check_routes(case: &Case<'_>, found: &mut Findings) {
     for route in case.gateway.all_routes(case.guard.manager).unwrap_or_default() {
         let Some(rule) = route.node.at(RULE) else { continue };
         let name = rule.value().as_str().unwrap_or_default();
-        if name != NO_RULE && case.config.rules.iter().all(|it| it.name != name) {
+        if name != NO_RULE && case.config.rules.iter().all(|known| known.name != name) {
             let what = format!("this route names the unknown rule `{name}`");
             let instead = format!("the name of a rule, or `{NO_RULE}`");
             found.add(Lint::RouteNamesNoRule, case.place(rule.path()), what, instead);
         }
     }
+
     let ours = case.guard.filter();
     for rule in &case.config.rules {
-        for off in case.routes(rule).iter().filter(|it| !it.runs(ours)) {
+        for off in case.routes(rule).iter().filter(|route| !route.runs(ours)) {
             let what = format!("the filter is off on a route of the rule `{}`", rule.name);
-            let path =
-                off.per_filter(ours.name()).map_or_else(String::new, |it| it.path().to_owned());
+            let path = off
+                .per_filter(ours.name())
+                .map_or_else(String::new, |config| config.path().to_owned());
             let instead = format!(
                 "`metadata: {{ filter_metadata: {{ latchkey: {{ rule: \"{NO_RULE}\" }} }} }}` \
                  if this is intended"
@@ -65,7 +67,7 @@ fn routes(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-fn failure_policy(case: &Case<'_>, found: &mut Findings) {
+fn check_failure_policy(case: &Case<'_>, found: &mut Findings) {
     const INSTEAD: &str = "failure_policy: FAIL_RELOAD";
     let plugin = &case.guard.plugin;
     let policy = plugin.text("failure_policy");
@@ -82,14 +84,16 @@ fn failure_policy(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-fn environment(case: &Case<'_>, found: &mut Findings) {
-    let (plugin, passed) = (&case.guard.plugin, case.guard.variables());
-    let secrets = case.config.secrets.iter().map(|it| it.env.as_str());
+fn check_environment(case: &Case<'_>, found: &mut Findings) {
+    let plugin = &case.guard.plugin;
+    let passed = case.guard.variables();
+    let secrets = case.config.secrets.iter().map(|secret| secret.env.as_str());
     let wanted = secrets.chain(case.config.state.token_env.as_deref());
-    let missing: Vec<&str> = wanted.filter(|it| !passed.contains(it)).collect();
+    let missing: Vec<&str> = wanted.filter(|name| !passed.contains(name)).collect();
     if missing.is_empty() {
         return;
     }
+
     let missing = missing.join(", ");
     let place = case.place(&plugin.path_of("vm_config.environment_variables.host_env_keys"));
     let what = format!("the VM does not get {missing}");

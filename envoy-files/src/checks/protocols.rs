@@ -13,58 +13,67 @@ const TRANSCODER: &str = "GrpcJsonTranscoder";
 const EXHAUSTED: u16 = 429;
 
 const MOVE: &str = "put it after the Latchkey filter, and into the internal listener of \
-                    `execute.cluster`. For `--into`, put it after your authentication, and set the rule's \
-                    `execute.mode` to `attached`";
+                    `execute.cluster`. For `--into`, put it after your authentication, and set the \
+                    rule's `execute.mode` to `attached`";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let manager = &case.guard.manager.node;
-    if let Some(field) =
-        manager.get("proxy_100_continue").filter(|_| manager.is_true("proxy_100_continue"))
+    if let Some(field) = manager.get("proxy_100_continue")
+        && manager.is_true("proxy_100_continue")
     {
-        let what = "guarded requests with `Expect: 100-continue` wait until the client sends the body anyway";
+        let what = "guarded requests with `Expect: 100-continue` wait until the client sends the \
+                    body anyway";
         found.add(Lint::ProxyContinue, case.place(field.path()), what, "proxy_100_continue: false");
     }
+
     for rule in &case.config.rules {
-        upgrades(case, rule, found);
-        before(case, rule, found);
-        streaming_processor(case, rule, found);
-        rewritten_host(case, rule, found);
-        let inner =
-            executing(case, rule).into_iter().filter(|it| !std::ptr::eq(*it, case.guard.manager));
-        let inside = inner.flat_map(|it| &it.filters).find(|it| it.kind == TRANSCODER);
-        let outside = case.after(rule).find(|it| it.kind == TRANSCODER);
+        check_upgrades(case, rule, found);
+        check_grpc_before(case, rule, found);
+        check_streaming_processor(case, rule, found);
+        check_rewritten_host(case, rule, found);
+
+        let inner = executing(case, rule)
+            .into_iter()
+            .filter(|manager| !std::ptr::eq(*manager, case.guard.manager));
+        let inside =
+            inner.flat_map(|manager| &manager.filters).find(|filter| filter.kind == TRANSCODER);
+        let outside = case.after(rule).find(|filter| filter.kind == TRANSCODER);
         if let Some(transcoder) = outside.or(inside) {
-            transcoder_after(case, rule, transcoder, found);
+            check_transcoder_after(case, rule, transcoder, found);
         }
     }
 }
 
 /// Finds upgrades whose own filters lack this Latchkey filter. Envoy upgrades requests of any method.
-fn upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    let rules = case.guard.plugin.get("configuration").map(|it| it.value());
+fn check_upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let rules = case.guard.plugin.get("configuration").map(|rules| rules.value());
     for upgrade in &case.guard.manager.upgrades {
         let mut plugins = upgrade.filters.iter().filter_map(Filter::our_plugin);
-        if plugins.any(|it| it.get("configuration").map(|it| it.value()) == rules) {
+        if plugins.any(|plugin| plugin.get("configuration").map(|own| own.value()) == rules) {
             continue;
         }
+
         let kind = upgrade.node.text("upgrade_type").unwrap_or_default();
-        let is_enabled = |it: &Node<'_>| it.get("enabled").is_none() || it.is_true("enabled");
+        let is_enabled =
+            |config: &Node<'_>| config.get("enabled").is_none() || config.is_true("enabled");
         let is_allowed = |route: &Route<'_>| {
             let own = route.node.items("route.upgrade_configs");
-            let own = own.iter().find(|it| {
-                it.text("upgrade_type").is_some_and(|other| other.eq_ignore_ascii_case(kind))
+            let own = own.iter().find(|config| {
+                config.text("upgrade_type").is_some_and(|other| other.eq_ignore_ascii_case(kind))
             });
             route.forwards() && is_enabled(own.unwrap_or(&upgrade.node))
         };
+
         let routes = case.routes(rule);
         if routes.iter().any(is_allowed) || (routes.is_empty() && is_enabled(&upgrade.node)) {
             let what = format!(
-                "requests with `Upgrade: {kind}` take the filters in `upgrade_configs`, and skip the rule `{}`",
+                "requests with `Upgrade: {kind}` take the filters in `upgrade_configs`, and skip \
+                 the rule `{}`",
                 rule.name
             );
             let instead = format!(
-                "remove these `filters`, or add `upgrade_configs: [{{ upgrade_type: {kind}, enabled: false }}]` \
-                 to the `route` of each guarded route"
+                "remove these `filters`, or add `upgrade_configs: [{{ upgrade_type: {kind}, \
+                 enabled: false }}]` to the `route` of each guarded route"
             );
             let place = case.place(&upgrade.node.path_of("filters"));
             found.add(Lint::UpgradeSkipsFilter, place, what, instead);
@@ -72,7 +81,7 @@ fn upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-fn rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+fn check_rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     const REWRITES: [&str; 5] = [
         "host_rewrite",
         "host_rewrite_literal",
@@ -86,14 +95,16 @@ fn rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     {
         return;
     }
+
     for route in case.routes(rule) {
         if let Some(rewrite) =
             REWRITES.iter().find_map(|field| route.node.at(&format!("route.{field}")))
         {
             let what = format!("a route of the attached rule `{}` rewrites the host", rule.name);
+            let place = case.place(rewrite.path());
             found.add(
                 Lint::RewrittenHostUnseen,
-                case.place(rewrite.path()),
+                place,
                 what,
                 "the whole URL as a further choice in `header:location`",
             );
@@ -101,51 +112,56 @@ fn rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-fn streaming_processor(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    const MODE: &str = "processing_mode.response_body_mode";
-    let processors = case.guard.before().iter().filter(|filter| filter.kind == "ExternalProcessor");
-    for filter in processors.filter(|_| rule.execute == Execute::Attached) {
-        let streams = |route: Option<&Route<'_>>| {
-            let own = route
-                .and_then(|route| route.per_filter(filter.name())?.get("overrides"))
-                .filter(|own| own.get("processing_mode").is_some());
-            own.or_else(|| filter.config()).is_some_and(|config| {
-                config.text(MODE).is_some_and(|mode| mode.contains("STREAMED"))
-            })
-        };
+fn check_streaming_processor(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    if rule.execute != Execute::Attached {
+        return;
+    }
+
+    for filter in case.guard.before().iter().filter(|filter| filter.kind == "ExternalProcessor") {
         let routes = case.routes(rule);
-        if routes.iter().any(|route| route.runs(filter) && streams(Some(route)))
-            || routes.is_empty() && streams(None)
+        if routes.iter().any(|route| route.runs(filter) && streams_responses(filter, Some(route)))
+            || routes.is_empty() && streams_responses(filter, None)
         {
             let what = format!(
                 "`{}` streams the responses of the attached rule `{}`",
                 filter.name(),
                 rule.name
             );
-            found.add(
-                Lint::StreamHangs,
-                case.place(filter.node.path()),
-                what,
-                "put it after the Latchkey filter",
-            );
+            let place = case.place(filter.node.path());
+            found.add(Lint::StreamHangs, place, what, "put it after the Latchkey filter");
         }
     }
 }
 
+/// Whether an `ext_proc` filter streams the bodies of responses. A route can override its mode.
+fn streams_responses(filter: &Filter<'_>, route: Option<&Route<'_>>) -> bool {
+    let overrides = route
+        .and_then(|route| route.per_filter(filter.name())?.get("overrides"))
+        .filter(|overrides| overrides.get("processing_mode").is_some());
+    let Some(config) = overrides.or_else(|| filter.config()) else { return false };
+    config.text("processing_mode.response_body_mode").is_some_and(|mode| mode.contains("STREAMED"))
+}
+
 /// Finds filters that hand Latchkey gRPC.
-fn before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    for filter in
-        case.guard.before().iter().filter(|it| it.kind == TRANSCODER || it.is_grpc_bridge())
+fn check_grpc_before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    for filter in case
+        .guard
+        .before()
+        .iter()
+        .filter(|filter| filter.kind == TRANSCODER || filter.is_grpc_bridge())
     {
         let routes = case.routes(rule);
-        if !routes.is_empty() && !routes.iter().any(|it| it.runs(filter)) {
+        if !routes.is_empty() && !routes.iter().any(|route| route.runs(filter)) {
             continue;
         }
+
         let is_transcoder = filter.kind == TRANSCODER;
         let is_certain = case.is_for_grpc(rule)
             || (is_transcoder && case.leads_to_http2(rule))
             || services(filter).iter().any(|service| guards(rule, service));
-        let (name, place) = (filter.name(), case.place(filter.node.path()));
+
+        let name = filter.name();
+        let place = case.place(filter.node.path());
         if is_certain {
             let what = format!("`{name}` turns requests of the rule `{}` into gRPC", rule.name);
             found.add(Lint::GrpcBefore, place, what, MOVE);
@@ -161,7 +177,8 @@ fn before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         } else if rule.execute == Execute::Attached && case.gateway.control_plane().is_none() {
             // Control planes add this filter to every listener. In a file, somebody has such clients.
             let what = format!(
-                "`{name}` comes before the rule `{}`, which answers each call that it translates with 400",
+                "`{name}` comes before the rule `{}`, which answers each call that it translates \
+                 with 400",
                 rule.name
             );
             found.add(Lint::BridgeBefore, place, what, MOVE);
@@ -169,11 +186,17 @@ fn before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-fn transcoder_after(case: &Case<'_>, rule: &Rule, transcoder: &Filter<'_>, found: &mut Findings) {
+fn check_transcoder_after(
+    case: &Case<'_>,
+    rule: &Rule,
+    transcoder: &Filter<'_>,
+    found: &mut Findings,
+) {
     let place = || case.gateway.place(transcoder.node.path(), None);
     // The check cannot tell which service has the rule's methods, so one guarded service is enough.
     let services = services(transcoder);
     let is_guarded = |service: &&str| case.config.rules.iter().any(|rule| guards(rule, service));
+
     if let Some(service) = services.first()
         && !services.iter().any(is_guarded)
         && case.config.on_unmatched == OnUnmatched::Pass
@@ -185,6 +208,7 @@ fn transcoder_after(case: &Case<'_>, rule: &Rule, transcoder: &Filter<'_>, found
         );
         found.add(Lint::GrpcUnguarded, place(), what, instead);
     }
+
     // The filter takes the transcoder's 429 for unknown, unless the rule says otherwise.
     let lists = [("retryable", &rule.statuses.retryable), ("not_done", &rule.statuses.not_done)];
     if rule.terms.on_ambiguous.holds()
@@ -198,7 +222,7 @@ fn transcoder_after(case: &Case<'_>, rule: &Rule, transcoder: &Filter<'_>, found
 
 /// The gRPC services of a transcoder.
 fn services<'a>(filter: &Filter<'a>) -> Vec<&'a str> {
-    filter.config().map(|it| it.texts("services")).unwrap_or_default()
+    filter.config().map(|config| config.texts("services")).unwrap_or_default()
 }
 
 /// Whether the rule has the path of one of the service's methods, or of all of them.
@@ -210,6 +234,7 @@ fn guards(rule: &Rule, service: &str) -> bool {
         }
         PathMatch::Regex(regex) => regex.pattern().replace('\\', "").contains(service),
     });
+
     let any_host = Match { hosts: Vec::new(), ..rule.matches.clone() };
     let method = format!("/{service}/Method");
     names_method || any_host.matches(&Target::new(vec![b"POST"], b"", method.as_bytes()))

@@ -18,6 +18,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             let what = format!("{what}, so the rule `{}` rejects every request", rule.name);
             found.add(Lint::AllRejected, case.place(node.path()), what, instead);
         };
+
         let for_grpc: Option<Vec<_>> = routes.iter().map(grpc_condition).collect();
         if let Some(condition) = for_grpc.iter().flatten().next() {
             let instead =
@@ -27,10 +28,12 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 
         let runs = |filter: &&Filter<'_>| match routes.as_slice() {
             [] => !filter.needs_route(),
-            routes => routes.iter().all(|it| it.runs(filter)),
+            routes => routes.iter().all(|route| route.runs(filter)),
         };
         let mutations = mutations(case, case.guard.before().iter().filter(runs), &routes);
-        if let Some(mutation) = last_for(&mutations, CONTENT_TYPE).filter(|it| sets_grpc(it)) {
+        if let Some(mutation) =
+            last_for(&mutations, CONTENT_TYPE).filter(|mutation| sets_grpc(mutation))
+        {
             let instead = "set the content type in the route, with `request_headers_to_add`";
             add(mutation, "this turns requests into gRPC", instead);
         }
@@ -46,7 +49,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 fn grpc_condition<'a>(route: &Route<'a>) -> Option<Node<'a>> {
     let asks_for_grpc = |header: &Node<'_>| {
         let exact = header.text("string_match.exact").or_else(|| header.text("exact_match"));
-        header.text("name").is_some_and(|it| it.eq_ignore_ascii_case(CONTENT_TYPE))
+        header.text("name").is_some_and(|name| name.eq_ignore_ascii_case(CONTENT_TYPE))
             && exact.is_some_and(is_grpc)
             && !header.is_true("invert_match")
     };
@@ -55,7 +58,9 @@ fn grpc_condition<'a>(route: &Route<'a>) -> Option<Node<'a>> {
 }
 
 fn is_grpc(content_type: &str) -> bool {
-    content_type.strip_prefix(GRPC).is_some_and(|it| it.is_empty() || it.starts_with(['+', ';']))
+    content_type
+        .strip_prefix(GRPC)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(['+', ';']))
 }
 
 /// The changes that all of the rule's requests get before Latchkey, in their order.
@@ -65,46 +70,55 @@ fn mutations<'a>(
     routes: &[Route<'a>],
 ) -> Vec<Node<'a>> {
     let early = case.guard.manager.node.items(EARLY).into_iter();
-    let mut all: Vec<_> = early.flat_map(|it| it.items("typed_config.mutations")).collect();
-    for filter in filters.filter(|it| it.mutates_headers()) {
-        let own = routes.iter().map(|it| it.per_filter(filter.name())).collect::<Option<Vec<_>>>();
-        let shared = own.filter(|all| all.windows(2).all(|it| it[0].value() == it[1].value()));
+    let mut all: Vec<_> =
+        early.flat_map(|extension| extension.items("typed_config.mutations")).collect();
+    for filter in filters.filter(|filter| filter.mutates_headers()) {
+        let own =
+            routes.iter().map(|route| route.per_filter(filter.name())).collect::<Option<Vec<_>>>();
+        let shared =
+            own.filter(|all| all.windows(2).all(|pair| pair[0].value() == pair[1].value()));
         let configs = filter.config().into_iter().chain(shared.into_iter().flatten().take(1));
-        all.extend(configs.flat_map(|it| it.items("mutations.request_mutations")));
+        all.extend(configs.flat_map(|config| config.items("mutations.request_mutations")));
     }
     all
 }
 
 fn last_for<'m, 'a>(mutations: &'m [Node<'a>], header: &str) -> Option<&'m Node<'a>> {
-    mutations.iter().rfind(|it| {
-        let name = it.text("remove").or_else(|| it.text("append.header.key"));
-        name.is_some_and(|it| it.eq_ignore_ascii_case(header))
+    mutations.iter().rfind(|mutation| {
+        let name = mutation.text("remove").or_else(|| mutation.text("append.header.key"));
+        name.is_some_and(|name| name.eq_ignore_ascii_case(header))
     })
 }
 
 fn sets_grpc(mutation: &Node<'_>) -> bool {
     mutation.text("append.header.value").is_some_and(is_grpc)
-        && mutation.text("append.append_action").is_some_and(|it| it.starts_with("OVERWRITE"))
+        && mutation
+            .text("append.append_action")
+            .is_some_and(|action| action.starts_with("OVERWRITE"))
 }
 
 /// What removes the key's header, if the rule needs a key and no other place can have it.
 fn key_removal<'a>(case: &Case<'a>, rule: &Rule, mutations: &[Node<'a>]) -> Option<Node<'a>> {
     let key = &rule.key;
     // A script or a service can set the header again.
-    let may_set = |it: &Filter<'_>| matches!(it.kind, "Lua" | "ExtAuthz" | "ExternalProcessor");
-    let has_other_place = key.body.is_some() || !key.forms.is_empty() || rule.keys().count() > 1;
-    if !key.required || has_other_place || case.guard.before().iter().any(may_set) {
+    let may_set =
+        |filter: &Filter<'_>| matches!(filter.kind, "Lua" | "ExtAuthz" | "ExternalProcessor");
+    let has_other_source = key.body.is_some() || !key.forms.is_empty() || rule.keys().count() > 1;
+    if !key.required || has_other_source || case.guard.before().iter().any(may_set) {
         return None;
     }
+
     let manager = &case.guard.manager.node;
     let removal = |header: &String| {
         if let Some(last) = last_for(mutations, header) {
             return last.get("remove");
         }
+
         let underscores = "common_http_protocol_options.headers_with_underscores_action";
-        let drops =
-            header.contains('_') && manager.text(underscores).is_some_and(|it| it != "ALLOW");
-        manager.at(underscores).filter(|_| drops)
+        let drops = header.contains('_')
+            && manager.text(underscores).is_some_and(|action| action != "ALLOW");
+        let setting = manager.at(underscores)?;
+        drops.then_some(setting)
     };
     key.headers.iter().map(removal).collect::<Option<Vec<_>>>()?.into_iter().next()
 }

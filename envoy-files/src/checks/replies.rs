@@ -21,10 +21,12 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let Some(config) = case.guard.manager.node.get("local_reply_config") else { return };
     let instead =
         "only mappers with a response_flag_filter, which never match Latchkey's responses";
+
     if let Some(format) = config.get("body_format") {
         let what = "body_format replaces the body of every local reply";
         found.add(Lint::RepliesRewritten, case.place(format.path()), what, instead);
     }
+
     for mapper in mappers_for_our_replies(&case.guard.manager.node) {
         let replaced: Vec<&str> =
             REPLACED.into_iter().filter(|field| mapper.get(field).is_some()).collect();
@@ -54,8 +56,9 @@ pub(crate) fn mappers_for_our_replies<'a>(manager: &Node<'a>) -> Vec<Node<'a>> {
     for mapper in manager.items("local_reply_config.mappers") {
         let takes_all =
             mapper.text("filter.extension_filter.typed_config.expression") == Some(OWN_REPLIES);
-        let changes = REPLACED.iter().chain(&["headers_to_add"]).any(|it| mapper.get(it).is_some());
-        if changes && mapper.get("filter").is_none_or(|it| fit(&it) != Fit::Never) {
+        let changes =
+            REPLACED.iter().chain(&["headers_to_add"]).any(|field| mapper.get(field).is_some());
+        if changes && mapper.get("filter").is_none_or(|filter| fit(&filter) != Fit::Never) {
             mappers.push(mapper);
         }
         if takes_all {
@@ -78,5 +81,5 @@ fn fit(filter: &Node<'_>) -> Fit {
         return filter.items("or_filter.filters").iter().map(fit).max().unwrap_or(Fit::May);
     }
     let unknown = ["extension_filter", "metadata_filter"];
-    if unknown.iter().any(|it| filter.get(it).is_some()) { Fit::Unknown } else { Fit::May }
+    if unknown.iter().any(|field| filter.get(field).is_some()) { Fit::Unknown } else { Fit::May }
 }

@@ -17,6 +17,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         if !of_host.iter().any(|route| route.runs(case.guard.filter())) {
             continue;
         }
+
         let mut conditions = Vec::new();
         for route in of_host {
             let mut inputs = route.inputs();
@@ -26,8 +27,9 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             }
             conditions.extend(inputs);
         }
-        for at in 0..case.guard.before().len() {
-            by_filter(case, at, of_host, &conditions, found);
+
+        for index in 0..case.guard.before().len() {
+            by_filter(case, index, of_host, &conditions, found);
         }
     }
 }
@@ -45,22 +47,24 @@ fn keeps_out_clients(case: &Case<'_>, route: &Route<'_>, input: &Input, node: &N
             .any(|client| matches!(&client.name, ClientName::Header(header) if header == name))
 }
 
-/// Finds the `conditions` whose input the filter with the index `at` changes.
+/// Finds the `conditions` whose input the filter at `index` changes.
 fn by_filter<'a>(
     case: &Case<'a>,
-    at: usize,
+    index: usize,
     routes: &[Route<'a>],
     conditions: &[(Input, Node<'a>)],
     found: &mut Findings,
 ) {
-    let Some((filter, later)) = case.guard.before()[at..].split_first() else { return };
+    let Some((filter, later)) = case.guard.before()[index..].split_first() else { return };
     if filter.is_carrier() || !routes.iter().any(|route| route.runs(filter)) {
         return;
     }
+
     // If a later filter clears the route cache anyway, these requests may change their route without Latchkey too.
     let is_chosen_again = later.iter().any(|later| {
         later.clears_route() && routes.iter().all(|route| route.per_filter(later.name()).is_none())
     });
+
     let configs = filter.configs_on(routes);
     for (input, node) in conditions {
         let changes = configs.iter().map(|config| filter.changes_silently(config, input)).max();
@@ -70,25 +74,28 @@ fn by_filter<'a>(
             Changes::Yes => (Lint::RouteChanges, "changes"),
             Changes::Maybe => (Lint::RouteMayChange, "may change"),
         };
-        let (name, input) = (filter.name(), input.describe());
+
+        let name = filter.name();
+        let input = input.describe();
         let what = format!("`{name}` {verb} {input} after Envoy has chosen a route by it");
-        found.add(lint, case.place(node.path()), what, way_out(filter));
+        found.add(lint, case.place(node.path()), what, advice(filter));
     }
 }
 
-fn way_out(filter: &Filter<'_>) -> &'static str {
+fn advice(filter: &Filter<'_>) -> &'static str {
     match filter.kind {
         "JwtAuthentication" => {
-            "`clear_route_cache: true` in the provider, if routes should see its claims. If they match \
-             the token itself, `forward: true`"
+            "`clear_route_cache: true` in the provider, if routes should see its claims. If they \
+             match the token itself, `forward: true`"
         }
         "ExtAuthz" | "Lua" => {
             "`clear_route_cache: true` in the filter, if routes should see the change. Otherwise, \
              another name for what the filter changes"
         }
         _ => {
-            "change headers with the routes' `request_headers_to_add` and `request_headers_to_remove`. \
-             If routes should see the change, make it in the manager's `early_header_mutation_extensions`"
+            "change headers with the routes' `request_headers_to_add` and \
+             `request_headers_to_remove`. If routes should see the change, make it in the \
+             manager's `early_header_mutation_extensions`"
         }
     }
 }
@@ -106,6 +113,7 @@ fn by_latchkey(
     let is_replaced = [NOT_ENCODED.0, SENT_ONCE.0].contains(&name)
         || RETRY_CONTROLS.contains(&name)
         || (name == ours::KEY && node.get("present_match").is_none() && has_value(node));
+
     let takes_route = |rule: &Rule| {
         rule.execute == Execute::Attached
             && case
@@ -113,15 +121,12 @@ fn by_latchkey(
                 .iter()
                 .any(|rule_route| rule_route.node.path() == route.node.path())
     };
+
     if is_forged(name) || (is_replaced && case.config.rules.iter().any(takes_route)) {
         let what =
             format!("Latchkey changes the header `{name}` after Envoy has chosen a route by it");
-        found.add(
-            Lint::RouteChanges,
-            case.place(node.path()),
-            what,
-            "a condition on another header",
-        );
+        let place = case.place(node.path());
+        found.add(Lint::RouteChanges, place, what, "a condition on another header");
     }
 }
 

@@ -18,13 +18,14 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         let services = services(case, rule);
         for service in &services {
-            keep_alive(case, service, found);
+            check_keep_alive(case, service, found);
         }
+
         if let Some((name, _)) = execute_cluster(rule)
-            && let (Some(cluster), Inner::Managers(_)) =
-                (case.gateway.cluster(name), case.gateway.inner(name))
+            && let Some(cluster) = case.gateway.cluster(name)
+            && let Inner::Managers(_) = case.gateway.inner(name)
         {
-            limits(case, cluster, &services, found);
+            check_limits(case, cluster, &services, found);
         }
     }
 }
@@ -37,16 +38,16 @@ fn services<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Node<'a>> {
             executing(case, rule)
         }
     };
-    let routes = managers.into_iter().flat_map(|it| case.routes_in(it, rule));
-    let names = routes.flat_map(|it| it.clusters());
-    names.filter_map(|it| case.gateway.cluster(it)).collect()
+    let routes = managers.into_iter().flat_map(|manager| case.routes_in(manager, rule));
+    let names = routes.flat_map(|route| route.clusters());
+    names.filter_map(|name| case.gateway.cluster(name)).collect()
 }
 
 /// Only HTTP/1 needs this. HTTP/2 reports the requests that a closing connection did not accept.
-fn keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
+fn check_keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "idle_timeout";
     let is_newer = protocol(service, 2).or_else(|| protocol(service, 3)).is_some();
-    let timeout_ms = option(service, |it| it.milliseconds(FIELD)).unwrap_or_default();
+    let timeout_ms = option(service, |options| options.milliseconds(FIELD)).unwrap_or_default();
     if timeout_ms == 0 && !is_newer {
         let name = service.text("name").unwrap_or_default();
         let what = format!("Envoy keeps idle connections to `{name}` for an hour or longer");
@@ -55,11 +56,13 @@ fn keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     }
 }
 
-fn limits(case: &Case<'_>, cluster: &Node<'_>, services: &[&Node<'_>], found: &mut Findings) {
+fn check_limits(case: &Case<'_>, cluster: &Node<'_>, services: &[&Node<'_>], found: &mut Findings) {
     for (field, default, added) in LIMITS {
-        let limit = |it: &Node<'_>| option(it, |it| it.number(field)).unwrap_or(default);
-        let largest = services.iter().map(|it| limit(it)).max().unwrap_or(default);
-        let limit = limit(cluster);
+        let limit_of = |cluster: &Node<'_>| {
+            option(cluster, |options| options.number(field)).unwrap_or(default)
+        };
+        let largest = services.iter().map(|service| limit_of(service)).max().unwrap_or(default);
+        let limit = limit_of(cluster);
         if limit < largest.saturating_add(added) {
             let what = format!("{field} is {limit}, but {largest} for the service's cluster");
             let instead = format!("{field}: {}", largest.saturating_mul(2));

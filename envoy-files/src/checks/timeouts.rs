@@ -20,30 +20,33 @@ const NO_ROUTE_TIMEOUT: (&str, &str) = ("x-envoy-upstream-rq-timeout-ms", "0");
 pub(crate) const MARGIN_MS: u64 = 30_000;
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    outer(case, found);
+    check_outer(case, found);
     for rule in &case.config.rules {
         if rule.execute == Execute::Attached {
-            attached(case, rule, found);
+            check_attached(case, rule, found);
         }
+
         let Some((_, timeout_ms)) = execute_cluster(rule) else { continue };
         for inner in executing(case, rule) {
-            idle(case, inner, timeout_ms.into(), found);
-            routes(case, inner, rule, timeout_ms.into(), found);
-            listening(case, inner, rule, found);
+            check_listener_limits(case, inner, timeout_ms.into(), found);
+            check_route_limits(case, inner, rule, timeout_ms.into(), found);
+            check_listening(case, inner, rule, found);
             if is_generated(&inner.listener) {
-                replaced(case, rule, timeout_ms.into(), found);
+                check_replaced_timeout(case, rule, timeout_ms.into(), found);
             }
         }
     }
 }
 
 /// `--into` cannot tell its own `timeout_ms` from the user's, so it keeps both when a route changes.
-fn replaced(case: &Case<'_>, rule: &Rule, timeout_ms: u64, found: &mut Findings) {
+fn check_replaced_timeout(case: &Case<'_>, rule: &Rule, timeout_ms: u64, found: &mut Findings) {
     for route in case.routes(rule) {
         let Some(limit) = Limit::of(&route.node, "route.timeout", None) else { continue };
         let wanted_ms = limit.ms.min(EXECUTE_TIMEOUT_MAX_MS.into());
         if wanted_ms > timeout_ms {
-            let (name, own, of_route) = (&rule.name, seconds(timeout_ms), seconds(limit.ms));
+            let name = &rule.name;
+            let own = seconds(timeout_ms);
+            let of_route = seconds(limit.ms);
             let what = format!("the rule `{name}` waits {own}, but its route waits {of_route}");
             let instead = format!("`\"timeout_ms\": {wanted_ms}` in the rule's `execute`");
             found.add(Lint::RuleTimeoutBelowRoute, case.place(&limit.path), what, instead);
@@ -52,8 +55,8 @@ fn replaced(case: &Case<'_>, rule: &Rule, timeout_ms: u64, found: &mut Findings)
 }
 
 /// A route's own `timeout` is a choice, and limits unguarded requests alike.
-fn attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    for route in case.routes(rule).iter().filter(|it| it.forwards()) {
+fn check_attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    for route in case.routes(rule).iter().filter(|route| route.forwards()) {
         if route.node.at("route.timeout").is_none() {
             let default = seconds(ROUTE_TIMEOUT_DEFAULT_MS);
             let what = format!("Envoy ends attempts of the rule `{}` after {default}", rule.name);
@@ -78,7 +81,7 @@ fn attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
 }
 
 /// The `per_try_timeout` that the filter turns off, if the route has no other deadline.
-/// A stream's idle timeout is none: each stream has one, usually of minutes.
+/// A stream's idle timeout does not count: each stream has one, usually of minutes.
 fn lost_deadline(case: &Case<'_>, route: &Route<'_>) -> Option<Limit> {
     const DURATION: &str = "common_http_protocol_options.max_stream_duration";
 
@@ -110,20 +113,22 @@ fn only_per_try_timeout(policy: &Node<'_>) -> Option<Limit> {
     Limit::of(policy, "per_try_timeout", None)
 }
 
-fn outer(case: &Case<'_>, found: &mut Findings) {
+fn check_outer(case: &Case<'_>, found: &mut Findings) {
     let manager = &case.guard.manager.node;
     let longest = case.config.rules.iter().map(client_wait_ms).max().unwrap_or_default();
     let instead = |field: &str| {
         let last = field.rsplit('.').next().unwrap_or_default();
         format!("{last}: {}", seconds(longest.saturating_add(MARGIN_MS)))
     };
+
     let bounds = ["request_timeout", "stream_idle_timeout"];
-    if bounds.iter().all(|it| manager.milliseconds(it).unwrap_or_default() == 0) {
+    if bounds.iter().all(|field| manager.milliseconds(field).unwrap_or_default() == 0) {
         let field = "stream_idle_timeout";
         let what = "neither request_timeout nor stream_idle_timeout is set";
         let place = case.place(&manager.path_of(field));
         found.add(Lint::OuterTimeoutMissing, place, what, instead(field));
     }
+
     let limits = [
         ("request_timeout", None),
         ("stream_idle_timeout", Some(STREAM_IDLE_DEFAULT_MS)),
@@ -131,7 +136,7 @@ fn outer(case: &Case<'_>, found: &mut Findings) {
     ];
     for (field, default) in limits {
         let limit = manager.milliseconds(field).or(default);
-        if let Some(limit) = limit.filter(|it| *it != 0 && *it <= longest) {
+        if let Some(limit) = limit.filter(|ms| *ms != 0 && *ms <= longest) {
             let place = case.place(&manager.path_of(field));
             found.add(
                 Lint::OuterTimeoutTooShort,
@@ -141,11 +146,12 @@ fn outer(case: &Case<'_>, found: &mut Findings) {
             );
         }
     }
+
     for rule in &case.config.rules {
         for route in case.routes(rule) {
             let field = "route.idle_timeout";
-            let limit = route.node.milliseconds(field).filter(|it| *it != 0);
-            if let Some(limit) = limit.filter(|it| *it <= client_wait_ms(rule)) {
+            let limit = route.node.milliseconds(field).filter(|ms| *ms != 0);
+            if let Some(limit) = limit.filter(|ms| *ms <= client_wait_ms(rule)) {
                 let place = case.place(&route.node.path_of(field));
                 let what = too_short("idle_timeout", limit, client_wait_ms(rule));
                 found.add(Lint::OuterTimeoutTooShort, place, what, instead(field));
@@ -195,8 +201,9 @@ fn limits_of_routes<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule) -> Ve
     if !inner.sets("request_mutations", NO_ROUTE_TIMEOUT) {
         fields.insert(0, ("route.timeout", Some(ROUTE_TIMEOUT_DEFAULT_MS)));
     }
+
     let mut limits = Vec::new();
-    for route in case.routes_in(inner, rule).iter().filter(|it| it.forwards()) {
+    for route in case.routes_in(inner, rule).iter().filter(|route| route.forwards()) {
         limits.extend(
             fields.iter().filter_map(|(field, default)| Limit::of(&route.node, field, *default)),
         );
@@ -204,7 +211,12 @@ fn limits_of_routes<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule) -> Ve
     limits
 }
 
-fn idle<'a>(case: &Case<'a>, inner: &Manager<'a>, timeout_ms: u64, found: &mut Findings) {
+fn check_listener_limits<'a>(
+    case: &Case<'a>,
+    inner: &Manager<'a>,
+    timeout_ms: u64,
+    found: &mut Findings,
+) {
     for limit in limits_of_listener(inner).iter().filter(|limit| limit.ms <= timeout_ms) {
         let what =
             format!("{} is not above execute.timeout_ms ({timeout_ms} ms)", seconds(limit.ms));
@@ -213,7 +225,7 @@ fn idle<'a>(case: &Case<'a>, inner: &Manager<'a>, timeout_ms: u64, found: &mut F
 }
 
 /// Limits that allow the rule's timeout, but not all of its listening. Shorter ones are errors.
-fn listening<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
+fn check_listening<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
     let Execute::Detached { timeout_ms, listen_ms, .. } = rule.execute else { return };
     let whole_ms = u64::from(timeout_ms) + u64::from(listen_ms);
     let limits = limits_of_listener(inner).into_iter().chain(limits_of_routes(case, inner, rule));
@@ -228,7 +240,7 @@ fn listening<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut 
     }
 }
 
-fn routes<'a>(
+fn check_route_limits<'a>(
     case: &Case<'a>,
     inner: &Manager<'a>,
     rule: &Rule,

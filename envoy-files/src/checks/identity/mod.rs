@@ -8,19 +8,22 @@ mod proxy;
 mod removed;
 mod sources;
 mod spellings;
+mod tokens;
 
-use latchkey_core::config::{ClientName, PathMatch, Rule};
+use latchkey_core::config::{ClientName, Rule};
 
 pub(crate) use self::proxy::SET_BY;
 use self::proxy::proxy_that_sets;
 pub(super) use self::sources::Sources;
 pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
 pub(crate) use self::spellings::{EARLY, is_written_by_filter, should_remove};
+pub(super) use self::tokens::{Uncovered, has_payload, jwt_required, uncovered};
+use self::tokens::{check_jwt_payload, jwt_proves};
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
 use crate::endpoint::is_local;
 use crate::node::Node;
-use crate::read::{Filter, Overlap, Route, overlap};
+use crate::read::{Filter, Route};
 use crate::rules::OWN_LOGINS;
 
 /// Envoy writes the client's certificate to this header.
@@ -59,12 +62,13 @@ pub(super) enum Proof {
 }
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    public_keys(case, found);
+    check_public_keys(case, found);
+
     // Without the payload, a rule cannot even observe.
-    for (at, rule) in case.config.rules.iter().enumerate() {
+    for (index, rule) in case.config.rules.iter().enumerate() {
         for client in rule.clients() {
             if let ClientName::JwtClaim { payload, .. } = &client.name {
-                jwt(case, at, rule, payload, found);
+                check_jwt_payload(case, index, rule, payload, found);
             }
         }
     }
@@ -78,9 +82,9 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
             match &client.name {
                 ClientName::Header(name) if name == CERTIFICATE_HEADER => {
                     certificate::check(case, found);
-                    certificate_header(case, rule, found);
+                    check_certificate_header(case, rule, found);
                 }
-                ClientName::Header(name) => header(case, rule, name, found),
+                ClientName::Header(name) => check_header(case, rule, name, found),
                 ClientName::UriSan => certificate::check(case, found),
                 ClientName::JwtClaim { .. } | ClientName::Fixed(_) => {}
             }
@@ -88,29 +92,35 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-fn public_keys(case: &Case<'_>, found: &mut Findings) {
-    let filters = case.guard.before().iter().filter(|it| it.kind == "ApiKeyAuth");
-    let mut credentials = filters.filter_map(Filter::config).flat_map(|it| it.items("credentials"));
-    let is_public = |it: &Node<'_>| it.text("key").is_some_and(|key| PUBLIC_KEYS.contains(&key));
-    let Some(public) = credentials.find(is_public) else { return };
-    let address = case.guard.manager.listener.text("address.socket_address.address");
-    let (lint, what) = match address.is_some_and(is_local) {
-        true => (Lint::ApiKeyPublic, "an API key is the example's"),
-        false => {
-            (Lint::ClientForgeable, "other machines can use the example's API key, which is public")
-        }
+fn check_public_keys(case: &Case<'_>, found: &mut Findings) {
+    let filters = case.guard.before().iter().filter(|filter| filter.kind == "ApiKeyAuth");
+    let mut credentials =
+        filters.filter_map(Filter::config).flat_map(|config| config.items("credentials"));
+    let is_public = |credential: &Node<'_>| {
+        credential.text("key").is_some_and(|key| PUBLIC_KEYS.contains(&key))
     };
-    let instead = "your own keys. `latchkey envoy-config` takes them from LATCHKEY_API_KEYS, as CLIENT:KEY,CLIENT:KEY";
+    let Some(public) = credentials.find(is_public) else { return };
+
+    let address = case.guard.manager.listener.text("address.socket_address.address");
+    let (lint, what) = if address.is_some_and(is_local) {
+        (Lint::ApiKeyPublic, "an API key is the example's")
+    } else {
+        (Lint::ClientForgeable, "other machines can use the example's API key, which is public")
+    };
+
+    let instead = "your own keys. `latchkey envoy-config` takes them from LATCHKEY_API_KEYS, as \
+                   CLIENT:KEY,CLIENT:KEY";
     found.add(lint, case.place(public.path()), what, instead);
 }
 
-fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
+fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
     // A declared proxy does not count if a filter writes the header: an incoming value is then untrusted.
     if !is_written_by_filter(case.guard.before(), name)
         && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
     {
         return proxy::remind(case, name, &proxy, found);
     }
+
     let proof = header_proof(case, name, rule, |_| true);
     if proof != Proof::None {
         spellings::check(case, rule, name, found);
@@ -118,12 +128,16 @@ fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
     if proof == Proof::Proven {
         return;
     }
+
     let uncovered = uncovered(case, rule, |provider| jwt_proves(provider, name));
-    if let Some(Uncovered { path, what, instead }) = uncovered.filter(|_| proof == Proof::None) {
+    if let Some(Uncovered { path, what, instead }) = uncovered
+        && proof == Proof::None
+    {
         let what = format!("{what}, so nothing sets `{name}` for them");
         found.add(Lint::ClientForgeable, case.place(&path), what, instead);
         return;
     }
+
     let place = case.place(&case.guard.manager.node.path_of("http_filters"));
     let rule = &rule.name;
     let instead = format!(
@@ -150,7 +164,7 @@ fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
 }
 
 /// Checks that clients cannot send the certificate's header themselves.
-fn certificate_header(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+fn check_certificate_header(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let manager = &case.guard.manager.node;
     if manager.text("forward_client_cert_details") == Some("SANITIZE_SET") {
         return;
@@ -174,33 +188,35 @@ fn header_proof(
 ) -> Proof {
     let filters =
         || case.guard.before().iter().filter(|filter| !filter.is_carrier() && counts(filter));
-    let on = |route: &Route<'_>| {
-        let running = filters().filter(|filter| route.runs(filter));
-        running
+
+    let on_route = |route: &Route<'_>| {
+        filters()
+            .filter(|filter| route.runs(filter))
             .map(|filter| proof(filter, route.per_filter(filter.name()).as_ref(), header, rule))
             .max()
+            .unwrap_or(Proof::None)
     };
-    let routes = case.routes(rule);
-    let known = routes.iter().map(|route| on(route).unwrap_or(Proof::None)).min();
-    known.unwrap_or_else(|| {
-        let unknown = |filter: &Filter<'_>| match filter.needs_route() {
-            true => Proof::Unknown,
-            false => proof(filter, None, header, rule),
-        };
-        filters().map(unknown).max().unwrap_or(Proof::None)
-    })
+    if let Some(weakest) = case.routes(rule).iter().map(on_route).min() {
+        return weakest;
+    }
+
+    let without_routes = |filter: &Filter<'_>| {
+        if filter.needs_route() { Proof::Unknown } else { proof(filter, None, header, rule) }
+    };
+    filters().map(without_routes).max().unwrap_or(Proof::None)
 }
 
 /// Whether a filter makes a header safe for the rule's requests. `own` is the route's configuration of it.
 fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule) -> Proof {
     let Some(config) = filter.config() else { return Proof::Unknown };
     let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));
+
     let proven = match filter.kind {
         "ApiKeyAuth" => {
-            let of =
+            let setting =
                 |field: &str| own.and_then(|per_route| per_route.get(field)).or(config.get(field));
-            let sources = of("key_sources").map(|it| it.list()).unwrap_or_default();
-            is_header(of("forwarding").and_then(|forwarding| forwarding.text("header")))
+            let sources = setting("key_sources").map(|sources| sources.list()).unwrap_or_default();
+            is_header(setting("forwarding").and_then(|forwarding| forwarding.text("header")))
                 || sources.iter().any(|source| is_header(source.text("header")))
         }
         "BasicAuth" => {
@@ -219,111 +235,4 @@ fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule)
         _ => return Proof::Unknown,
     };
     if proven { Proof::Proven } else { Proof::None }
-}
-
-fn jwt_proves(provider: &Node<'_>, header: &str) -> bool {
-    let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));
-    let sets =
-        provider.items("claim_to_headers").iter().any(|claim| is_header(claim.text("header_name")));
-    let from = provider.items("from_headers");
-    let reads = from.iter().any(|source| is_header(source.text("name")))
-        || (from.is_empty() && header == "authorization");
-    sets || reads || is_header(provider.text("forward_payload_header"))
-}
-
-/// Whether `jwt_authn` requires a token for the requests of `rule`. The first match in its own `rules` decides.
-pub(super) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
-    let weakest = rule.matches.paths.iter().map(|it| jwt_required_at(config, rule, Some(it))).min();
-    weakest.unwrap_or_else(|| jwt_required_at(config, rule, None))
-}
-
-fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Proof {
-    let mut sure = true;
-    for asked in config.items("rules") {
-        let overlap = overlap(&asked, rule, path);
-        let asks = asked.get("requires").is_some() || asked.get("requirement_name").is_some();
-        match overlap {
-            Overlap::None => {}
-            Overlap::Some => sure &= asks,
-            Overlap::All if sure && asks => return Proof::Proven,
-            Overlap::All => return if asks { Proof::Unknown } else { Proof::None },
-        }
-    }
-    let elsewhere = ["requirement_map", "filter_state_rules"];
-    let touches = |jwt_rule: &Node<'_>| overlap(jwt_rule, rule, path) != Overlap::None;
-    if elsewhere.iter().any(|it| config.get(it).is_some())
-        || config.items("rules").iter().any(touches)
-    {
-        Proof::Unknown
-    } else {
-        Proof::None
-    }
-}
-
-/// A `jwt_authn` whose rules leave out the requests of a rule.
-pub(super) struct Uncovered {
-    pub(super) path: String,
-    pub(super) what: String,
-    pub(super) instead: String,
-}
-
-/// Finds a `jwt_authn` that has a provider that `fits`, but asks for no token on a path of the rule.
-pub(super) fn uncovered(
-    case: &Case<'_>,
-    rule: &Rule,
-    fits: impl Fn(&Node<'_>) -> bool,
-) -> Option<Uncovered> {
-    let filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
-    filters.filter_map(Filter::config).find_map(|config| {
-        let (provider, _) = config.entries("providers").into_iter().find(|(_, candidate)| fits(candidate))?;
-        let mut paths = rule.matches.paths.iter();
-        let open = paths.find(|path| jwt_required_at(&config, rule, Some(path)) == Proof::None)?;
-        let prefix = match open {
-            PathMatch::Prefix(path) | PathMatch::Exact(path) => path.as_str(),
-            PathMatch::Regex(regex) => regex.template().and_then(|template| template.split('{').next()).unwrap_or("/"),
-        };
-        Some(Uncovered {
-            path: config.path_of("rules"),
-            what: format!(
-                "jwt_authn asks for no token with the requests for `{prefix}` of the rule `{}`",
-                rule.name
-            ),
-            instead: format!(
-                "`{{ match: {{ prefix: \"{prefix}\" }}, requires: {{ provider_name: {provider} }} }}` as \
-                 the first of the `rules` of jwt_authn that matches them"
-            ),
-        })
-    })
-}
-
-/// Whether a filter before Latchkey stores a token's payload under this name.
-pub(super) fn has_payload(case: &Case<'_>, payload: &str) -> bool {
-    let mut filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
-    filters.any(|filter| {
-        let providers =
-            filter.config().map(|config| config.entries("providers")).unwrap_or_default();
-        providers.iter().any(|(_, provider)| provider.text("payload_in_metadata") == Some(payload))
-    })
-}
-
-fn jwt(case: &Case<'_>, at: usize, rule: &Rule, payload: &str, found: &mut Findings) {
-    if has_payload(case, payload) {
-        return;
-    }
-    if let Some(Uncovered { path, what, instead }) = uncovered(case, rule, |_| true) {
-        let instead = format!("{instead}, and `payload_in_metadata: {payload}` in that provider");
-        found.add(Lint::JwtPayloadMissing, case.place(&path), what, instead);
-        return;
-    }
-    let place = case.place(&case.guard.manager.node.path_of("http_filters"));
-    let what = format!(
-        "rules[{at}] reads a claim from `{payload}`, and no jwt_authn provider before Latchkey \
-         stores its payload there"
-    );
-    let instead = if case.guard.manager.filters.iter().any(|it| it.kind == "JwtAuthentication") {
-        format!("payload_in_metadata: {payload}")
-    } else {
-        format!("jwt_authn before Latchkey, with `payload_in_metadata: {payload}`. {OWN_LOGINS}")
-    };
-    found.add(Lint::JwtPayloadMissing, place, what, instead);
 }

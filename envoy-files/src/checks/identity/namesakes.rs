@@ -20,16 +20,18 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     if case.guard.manager.chain.at(SAME_CLIENTS).is_some() {
         return;
     }
+
     let has_lost_credential = removed::check_credentials(case, rule, found);
     // A request with another credential gets a mismatch, and never the response.
     if !has_lost_credential && compares(rule, "authorization") {
         return;
     }
-    issuers(case, rule, found);
+
+    check_issuers(case, rule, found);
     if rule.client.name == ClientName::UriSan
         && case.guard.manager.listener_name() == SIDECAR_LISTENER
     {
-        gateways(case, rule, found);
+        check_gateways(case, rule, found);
     }
 }
 
@@ -40,10 +42,11 @@ fn compares(rule: &Rule, header: &str) -> bool {
         .is_some_and(|recipe| recipe.headers.iter().any(|name| name.eq_ignore_ascii_case(header)))
 }
 
-fn issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+fn check_issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let providers = naming_providers(case, rule, &case.routes(rule));
     let issuers: BTreeSet<&str> =
-        providers.iter().map(|(_, it)| it.text("issuer").unwrap_or("any")).collect();
+        providers.iter().map(|(_, provider)| provider.text("issuer").unwrap_or("any")).collect();
+
     let shows_issuer = |provider: &Node<'_>| {
         let mut claims = provider.items("claim_to_headers").into_iter();
         claims.any(|claim| {
@@ -51,56 +54,56 @@ fn issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
                 && claim.text("header_name").is_some_and(|name| compares(rule, name))
         })
     };
-    if issuers.len() < 2 || providers.iter().all(|(_, it)| shows_issuer(it)) {
+    if issuers.len() < 2 || providers.iter().all(|(_, provider)| shows_issuer(provider)) {
         return;
     }
+
     let issuers = Vec::from_iter(issuers).join("` and `");
     let what = format!(
-        "the rule `{}` takes names from the issuers `{issuers}`. Two clients with the same name would get each \
-         other's responses",
+        "the rule `{}` takes names from the issuers `{issuers}`. Two clients with the same name \
+         would get each other's responses",
         rule.name
     );
     let instead = if case.gateway.control_plane() == Some(ControlPlane::Istio) {
-        "copy the claim `iss` to a header with `outputClaimToHeaders` for each issuer, and add that header to the \
-         rule's `fingerprint.headers`"
+        "copy the claim `iss` to a header with `outputClaimToHeaders` for each issuer, and add \
+         that header to the rule's `fingerprint.headers`"
             .to_owned()
     } else {
         format!(
-            "a rule with a `client.realm` for each issuer. Or copy the claim `iss` to a header with `claim_to_headers`, \
-             and add that header to the rule's `fingerprint.headers`. {DECLARE}"
+            "a rule with a `client.realm` for each issuer. Or copy the claim `iss` to a header \
+             with `claim_to_headers`, and add that header to the rule's `fingerprint.headers`. \
+             {DECLARE}"
         )
     };
     found.add(Lint::ClientsCollide, case.place(case.guard.filter().node.path()), what, instead);
 }
 
 /// Finds a gateway that may call this sidecar with its own certificate.
-fn gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    let names = case.gateway.clusters().iter().filter_map(|it| it.text("name"));
-    let services: Vec<&str> = names.filter_map(|it| it.strip_prefix(GATEWAY_CLUSTER)).collect();
-    // Istio's charts give a gateway's account the name of its Service.
+fn check_gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let names = case.gateway.clusters().iter().filter_map(|cluster| cluster.text("name"));
+    let services: Vec<&str> = names.filter_map(|name| name.strip_prefix(GATEWAY_CLUSTER)).collect();
+
     let is_gateway = |principal: &&str| {
-        let has_account = |service: &&str| {
-            let mut labels = service.split('.');
-            labels.next().zip(labels.next()).is_some_and(|(name, namespace)| {
-                principal.contains(&format!("/ns/{namespace}/sa/{name}"))
-                    || principal.ends_with(&format!("/ns/{namespace}/.*"))
-            })
-        };
-        principal.contains("ingress") || services.iter().any(has_account)
+        principal.contains("ingress")
+            || services.iter().any(|service| has_account_of(principal, service))
     };
     // A whole namespace may get a gateway later.
     let may_be_gateway =
         |principal: &&str| principal.contains("gateway") || principal.ends_with(".*");
+
     let allowed = allowed_principals(case, rule);
     let gateway = match &allowed {
         Some(principals) => principals.iter().copied().find(is_gateway),
         None => services.first().copied(),
     };
+
     let place = case.place(case.guard.filter().node.path());
-    let instead = "`client.jwt_claim`. If only services pay, an AuthorizationPolicy that allows only their `principals`";
+    let instead = "`client.jwt_claim`. If only services pay, an AuthorizationPolicy that allows \
+                   only their `principals`";
     if let Some(gateway) = gateway {
         let what = format!(
-            "the gateway {gateway} may call this pod, and the rule `{}` would take all its users for one client",
+            "the gateway {gateway} may call this pod, and the rule `{}` would take all its users \
+             for one client",
             rule.name
         );
         found.add(Lint::ClientsCollide, place, what, instead);
@@ -115,15 +118,24 @@ fn gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+/// Istio's charts give a gateway's account the name of its Service.
+fn has_account_of(principal: &str, service: &str) -> bool {
+    let mut labels = service.split('.');
+    let (Some(name), Some(namespace)) = (labels.next(), labels.next()) else { return false };
+    principal.contains(&format!("/ns/{namespace}/sa/{name}"))
+        || principal.ends_with(&format!("/ns/{namespace}/.*"))
+}
+
 /// The workloads that RBAC lets in. `None` if there are no `ALLOW` rules, or if a principal names no certain workload.
 fn allowed_principals<'a>(case: &Case<'a>, rule: &Rule) -> Option<Vec<&'a str>> {
-    let filters = case.guard.before().iter().filter(|it| it.kind == "RBAC");
-    let mut all_rules = filters.filter_map(|it| it.config()?.get("rules"));
+    let filters = case.guard.before().iter().filter(|filter| filter.kind == "RBAC");
+    let mut all_rules = filters.filter_map(|filter| filter.config()?.get("rules"));
     let rules =
         all_rules.find(|rbac| rbac.text("action").is_none_or(|action| action == "ALLOW"))?;
+
     let mut all = Vec::new();
     for (_, policy) in rules.entries("policies") {
-        if !policy.items("permissions").iter().any(|it| may_permit(it, rule)) {
+        if !policy.items("permissions").iter().any(|permission| may_permit(permission, rule)) {
             continue;
         }
         for source in policy.items("principals") {
@@ -140,12 +152,12 @@ fn allowed_principals<'a>(case: &Case<'a>, rule: &Rule) -> Option<Vec<&'a str>> 
 /// False if an RBAC `permission` is only for other paths than the rule's, such as `/healthz`.
 fn may_permit(permission: &Node<'_>, rule: &Rule) -> bool {
     if let Some(alternatives) = permission.get("or_rules") {
-        return alternatives.items("rules").iter().any(|it| may_permit(it, rule));
+        return alternatives.items("rules").iter().any(|alternative| may_permit(alternative, rule));
     }
     if let Some(path) = permission.at("url_path.path") {
         return Matcher::of_path(&path).overlap_with_paths(rule) != Overlap::None;
     }
-    permission.items("and_rules.rules").iter().all(|it| may_permit(it, rule))
+    permission.items("and_rules.rules").iter().all(|part| may_permit(part, rule))
 }
 
 /// Finds exact workloads, and whole namespaces in Istio's form `.*/ns/NAME/.*`. Skips prefixes and `not_id`, which name
@@ -154,15 +166,23 @@ fn collect_principals<'a>(value: &'a Value, all: &mut Vec<&'a str>) {
     for item in value.as_array().into_iter().flatten() {
         collect_principals(item, all);
     }
-    for (name, field) in
-        value.as_object().into_iter().flatten().filter(|(name, _)| *name != "not_id")
-    {
-        all.extend(field.as_str().filter(|it| name == "exact" && it.starts_with("spiffe://")));
-        let is_namespace = |regex: &&str| {
-            let namespace = regex.strip_prefix(".*/ns/").and_then(|rest| rest.strip_suffix("/.*"));
-            name == "regex" && namespace.is_some_and(|namespace| !namespace.contains('*'))
-        };
-        all.extend(field.as_str().filter(is_namespace));
+
+    for (name, field) in value.as_object().into_iter().flatten() {
+        if name == "not_id" {
+            continue;
+        }
+
+        if let Some(text) = field.as_str() {
+            let is_workload = name == "exact" && text.starts_with("spiffe://");
+            if is_workload || (name == "regex" && is_whole_namespace(text)) {
+                all.push(text);
+            }
+        }
         collect_principals(field, all);
     }
+}
+
+fn is_whole_namespace(regex: &str) -> bool {
+    let namespace = regex.strip_prefix(".*/ns/").and_then(|rest| rest.strip_suffix("/.*"));
+    namespace.is_some_and(|namespace| !namespace.contains('*'))
 }

@@ -19,7 +19,8 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
     for settings in [Some(config), own].into_iter().flatten() {
         collect(settings.value(), &mut texts);
     }
-    let is_named = texts.iter().any(|it| names(it, header));
+    let is_named = texts.iter().any(|text| names(text, header));
+
     match kind {
         "Lua" => {
             let Some(scripts) = scripts(config, own) else { return false };
@@ -31,9 +32,10 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
             let returns = |list: &&str| {
                 lists_header(config, &format!("http_service.authorization_response.{list}"), header)
             };
-            let has_own_service = own.is_some_and(|it| {
-                it.at("check_settings.http_service")
-                    .or(it.at("check_settings.grpc_service"))
+            let has_own_service = own.is_some_and(|per_route| {
+                per_route
+                    .at("check_settings.http_service")
+                    .or(per_route.at("check_settings.grpc_service"))
                     .is_some()
             });
             !(is_named || has_own_service || shows(config, header) || lists.iter().any(returns))
@@ -52,7 +54,7 @@ pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
     let added = config.items("http_service.authorization_request.headers_to_add");
     lists_header(config, list, header)
         && !shows(config, header)
-        && !added.iter().any(|it| names(&it.value().to_string(), header))
+        && !added.iter().any(|entry| names(&entry.value().to_string(), header))
 }
 
 /// Whether `ext_authz` may send the header to its service. A gRPC service gets all headers by default.
@@ -72,7 +74,7 @@ fn lists_header(config: &Node<'_>, list: &str, header: &str) -> bool {
 pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
     let text = |field: &str| pattern.text(field).map(str::to_ascii_lowercase);
     let regex = pattern.text("safe_regex.regex");
-    let regex = regex.and_then(|it| Regex::new(&format!("^(?i:{it})$")).ok());
+    let regex = regex.and_then(|pattern| Regex::new(&format!("^(?i:{pattern})$")).ok());
     (text("exact").map(|exact| exact == header))
         .or_else(|| text("prefix").map(|prefix| header.starts_with(&prefix)))
         .or_else(|| text("suffix").map(|suffix| header.ends_with(&suffix)))
@@ -82,17 +84,22 @@ pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
 
 /// The code of a Lua filter. `None` if some of it is not in the file.
 fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>> {
-    let mut sources: Vec<_> = config.entries("source_codes").into_iter().map(|it| it.1).collect();
+    let mut sources: Vec<_> =
+        config.entries("source_codes").into_iter().map(|(_, source)| source).collect();
     sources.extend(config.get("default_source_code"));
-    sources.extend(own.and_then(|it| it.at("source_code").or(it.at("config.source_code"))));
+    sources.extend(
+        own.and_then(|per_route| {
+            per_route.at("source_code").or(per_route.at("config.source_code"))
+        }),
+    );
     let mut scripts: Vec<_> =
-        sources.iter().map(|it| it.text("inline_string")).collect::<Option<_>>()?;
+        sources.iter().map(|source| source.text("inline_string")).collect::<Option<_>>()?;
     scripts.extend(config.text("inline_code"));
     (!scripts.is_empty()).then_some(scripts)
 }
 
 fn loads_code(code: &str) -> bool {
-    LUA_INDIRECT[1..].iter().any(|it| code.contains(it))
+    LUA_INDIRECT[1..].iter().any(|marker| code.contains(marker))
 }
 
 /// Whether a script may use a header whose name it computes.
@@ -102,22 +109,23 @@ fn is_indirect(code: &str) -> bool {
         let rest = arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'));
         rest.is_some_and(|(_, rest)| rest.starts_with([',', ')']))
     };
-    LUA_INDIRECT.iter().any(|it| code.contains(it))
+    LUA_INDIRECT.iter().any(|marker| code.contains(marker))
         || LUA_BY_NAME.iter().any(|call| !code.split(call).skip(1).all(starts_with_literal))
 }
 
 /// Whether the header's name is a whole word of the text.
 fn names(text: &str, header: &str) -> bool {
-    let mut words = text.split(|it: char| !it.is_ascii_alphanumeric() && !"-_".contains(it));
-    words.any(|it| it.eq_ignore_ascii_case(header))
+    let mut words = text
+        .split(|character: char| !character.is_ascii_alphanumeric() && !"-_".contains(character));
+    words.any(|word| word.eq_ignore_ascii_case(header))
         || (header.contains('.') && text.to_ascii_lowercase().contains(header))
 }
 
 fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
     match value {
         Value::String(text) => texts.push(text),
-        Value::Array(items) => items.iter().for_each(|it| collect(it, texts)),
-        Value::Object(fields) => fields.values().for_each(|it| collect(it, texts)),
+        Value::Array(items) => items.iter().for_each(|item| collect(item, texts)),
+        Value::Object(fields) => fields.values().for_each(|field| collect(field, texts)),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }

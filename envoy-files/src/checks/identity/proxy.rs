@@ -14,17 +14,20 @@ pub(super) fn proxy_that_sets(manager: &Manager<'_>, header: &str) -> Option<Str
     let declared = manager.chain.entries(SET_BY);
     let (_, proxy) = declared.iter().find(|(name, _)| name.eq_ignore_ascii_case(header))?;
     let name = proxy.value().as_str()?.trim();
-    (!name.is_empty() && !is_removed_early(manager, header))
-        .then(|| name.escape_debug().to_string())
+    if name.is_empty() || is_removed_early(manager, header) {
+        return None;
+    }
+    Some(name.escape_debug().to_string())
 }
 
 /// The advice about proxies, for a client header that no filter sets.
 pub(super) fn advice(manager: &Manager<'_>, header: &str) -> &'static str {
     if is_removed_early(manager, header) {
-        "A proxy in front of Envoy cannot set it, because this listener removes it from each request"
+        "A proxy in front of Envoy cannot set it, because this listener removes it from each \
+         request"
     } else {
-        "If a proxy in front of Envoy overwrites the header, name that proxy with `latchkey envoy-config \
-         --into FILE --client-header-set-by NAME`"
+        "If a proxy in front of Envoy overwrites the header, name that proxy with `latchkey \
+         envoy-config --into FILE --client-header-set-by NAME`"
     }
 }
 
@@ -33,8 +36,8 @@ pub(super) fn remind(case: &Case<'_>, header: &str, proxy: &str, found: &mut Fin
     let place = case.place(&format!("{}.{header}", case.guard.manager.chain.path_of(SET_BY)));
     let what = format!("Envoy trusts the proxy `{proxy}` to name the client in `{header}`");
     let instead = format!(
-        "no change if that proxy overwrites `{header}` in every request, and nobody else can connect \
-         to this listener"
+        "no change if that proxy overwrites `{header}` in every request, and nobody else can \
+         connect to this listener"
     );
     found.add(Lint::ClientUnproven, place, what, instead);
 }

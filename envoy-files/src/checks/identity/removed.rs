@@ -24,12 +24,14 @@ pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
         Part::Query(name) => Input::Parameter(name.clone()),
         Part::Path(_) | Part::Field(_) | Part::Body => return,
     };
+
     let hides_cookie = |filter: &&Filter<'_>| {
         let (Part::Cookie(name), Some(config)) = (part, filter.config()) else { return false };
         config.is_true("forwarding.hide_credentials")
             && config.items("key_sources").iter().any(|source| source.text("cookie") == Some(name))
     };
     let api_keys = case.guard.before().iter().find(hides_cookie).map(Filter::name);
+
     if let Some(remover) = remover(case, rule, &input).or(api_keys) {
         let what = format!(
             "the rule `{}` finds the session in `{part}`, but `{remover}` removes that first",
@@ -42,39 +44,18 @@ pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
 
 /// Returns whether Envoy removes a header that the rule compares. That is an error if nothing else tells callers apart.
 pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findings) -> bool {
-    let listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
-    let mut compared: Vec<&str> =
-        listed.map(|name| if name.starts_with("cookie:") { "cookie" } else { name }).collect();
-    // A rule with `one_at_a_time` compares all credentials. Their removal is harmless if the fingerprint has a header
-    // in which an authentication filter names the caller.
-    if rule.key.is_session
-        && !compared.iter().any(|name| is_written_by_filter(case.guard.before(), name))
-    {
-        compared.extend(["authorization", "cookie", "x-api-key"]);
-        for config in case.guard.before().iter().filter_map(Filter::config) {
-            let mutations = config.items("mutations.request_mutations");
-            compared.extend(
-                mutations
-                    .iter()
-                    .filter_map(|mutation| mutation.text("remove"))
-                    .filter(|name| names_caller(name.to_ascii_lowercase().as_bytes())),
-            );
-        }
-        for (_, provider) in providers(case, rule, &case.routes(rule)) {
-            compared.extend(
-                provider.items("from_headers").iter().filter_map(|source| source.text("name")),
-            );
-        }
-    }
+    let compared = compared_headers(case, rule);
     let removal = |name: &&str| remover(case, rule, &Input::Header(name.to_ascii_lowercase()));
     let Some((header, remover)) = compared.iter().find_map(|name| Some((name, removal(name)?)))
     else {
         return false;
     };
+
     let has_secret_key = rule.one_at_a_time().map_or(rule.key.is_credential, Part::is_credential);
     if matches!(rule.client.name, ClientName::Fixed(_)) && !has_secret_key {
         let what = format!(
-            "the rule `{}` tells callers apart by the header `{header}`, but `{remover}` removes that header first",
+            "the rule `{}` tells callers apart by the header `{header}`, but `{remover}` removes \
+             that header first",
             rule.name
         );
         let instead = if remover == JWT_FILTER {
@@ -87,13 +68,43 @@ pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findin
     true
 }
 
+/// The headers by which the rule tells callers apart.
+fn compared_headers<'a>(case: &Case<'a>, rule: &'a Rule) -> Vec<&'a str> {
+    let listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
+    let mut compared: Vec<&str> =
+        listed.map(|name| if name.starts_with("cookie:") { "cookie" } else { name }).collect();
+
+    // A rule with `one_at_a_time` compares all credentials. Their removal is harmless if the
+    // fingerprint has a header in which an authentication filter names the caller.
+    if !rule.key.is_session
+        || compared.iter().any(|name| is_written_by_filter(case.guard.before(), name))
+    {
+        return compared;
+    }
+
+    compared.extend(["authorization", "cookie", "x-api-key"]);
+    for config in case.guard.before().iter().filter_map(Filter::config) {
+        let mutations = config.items("mutations.request_mutations");
+        let removed = mutations.iter().filter_map(|mutation| mutation.text("remove"));
+        compared.extend(removed.filter(|name| names_caller(name.to_ascii_lowercase().as_bytes())));
+    }
+    for (_, provider) in providers(case, rule, &case.routes(rule)) {
+        let sources = provider.items("from_headers");
+        compared.extend(sources.iter().filter_map(|source| source.text("name")));
+    }
+    compared
+}
+
 /// The filter or setting that takes `input` from the rule's requests before Latchkey sees them.
 fn remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
-    let (routes, manager) = (case.routes(rule), case.guard.manager);
+    let routes = case.routes(rule);
+    let manager = case.guard.manager;
     if providers(case, rule, &routes).iter().any(|(_, provider)| removes_token(provider, input)) {
         return Some(JWT_FILTER);
     }
+
     let (Input::Header(name) | Input::Parameter(name)) = input else { return None };
+
     let mut remover = is_removed_early(manager, name).then_some("http_connection_manager");
     let runs =
         |filter: &&Filter<'_>| routes.is_empty() || routes.iter().any(|route| route.runs(filter));
@@ -136,6 +147,7 @@ fn removes(config: &Node<'_>, name: &str) -> bool {
             }
         }
     }
+
     let is_api_key = config
         .items("key_sources")
         .iter()
@@ -143,6 +155,7 @@ fn removes(config: &Node<'_>, name: &str) -> bool {
     let is_injected = config
         .at("credential.typed_config")
         .is_some_and(|credential| is_named(credential.text("header").or(Some("authorization"))));
+
     is_gone
         || is_api_key && config.is_true("forwarding.hide_credentials")
         || is_injected && config.is_true("overwrite")

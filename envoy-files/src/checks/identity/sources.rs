@@ -15,8 +15,8 @@ use crate::read::{Filter, Route, jwt};
 pub(crate) const SAME_CLIENTS: &str = "metadata.filter_metadata.latchkey.clients";
 
 /// The advice for users whose sources never give one name to different clients.
-pub(crate) const DECLARE: &str = "If a name always means the same client, write `metadata: { filter_metadata: \
-                                  { latchkey: { clients: shared } } }` into each filter chain";
+pub(crate) const DECLARE: &str = "If a name always means the same client, write `metadata: { \
+    filter_metadata: { latchkey: { clients: shared } } }` into each filter chain";
 
 /// Who names a rule's clients.
 #[derive(Default, PartialEq)]
@@ -24,7 +24,7 @@ struct Source {
     /// For messages.
     label: String,
     /// What identifies the source: issuers, CAs, services or API keys. Sources that share a value count as one source.
-    marks: BTreeSet<String>,
+    identifiers: BTreeSet<String>,
     /// All names with their API keys, if the file lists them.
     names: Option<BTreeMap<String, BTreeSet<String>>>,
 }
@@ -66,13 +66,15 @@ pub(in crate::checks) struct Sources(Vec<Clients>);
 impl Sources {
     /// Compares the clients of each of this filter's rules with those of all rules checked so far.
     pub(in crate::checks) fn check(&mut self, case: &Case<'_>, found: &mut Findings) {
-        let (manager, config) = (case.guard.manager, case.config);
+        let manager = case.guard.manager;
+        let config = case.config;
         for rule in &config.rules {
             let routes = case.routes(rule);
             if routes.is_empty() && case.gateway.route_config(manager).is_some() {
                 continue;
             }
             let Some(source) = source(case, rule, &routes) else { continue };
+
             let space = |namespace: &str, client: &ClientRule| Space {
                 state_cluster: config.state.cluster.clone(),
                 namespace: namespace.to_owned(),
@@ -91,14 +93,16 @@ impl Sources {
                 place: case.place(&manager.node.path_of("http_filters")),
                 observes: rule.mode == RuleMode::Observe,
             };
+
             let collisions =
                 self.0.iter().filter_map(|earlier| Some((earlier, earlier.collision(&clients)?)));
-            // A doubt must not hide a certain collision.
+            // A possible collision must not hide a certain one.
             let worst =
                 collisions.min_by_key(|(_, collision)| !matches!(collision, Collision::SameSpace));
             if let Some((earlier, collision)) = worst {
                 report(earlier, &clients, &collision, found);
             }
+
             if !self.0.contains(&clients) {
                 self.0.push(clients);
             }
@@ -120,7 +124,8 @@ impl Clients {
         if !shares_space || is_reported || is_declared {
             return None;
         }
-        let is_same_source = !self.source.marks.is_disjoint(&other.source.marks);
+
+        let is_same_source = !self.source.identifiers.is_disjoint(&other.source.identifiers);
         if let (Some(own), Some(others)) = (&self.source.names, &other.source.names) {
             let (name, _) = own.iter().find(|(name, keys)| {
                 others.get(*name).is_some_and(|other_keys| other_keys.is_disjoint(keys))
@@ -140,16 +145,19 @@ fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &
     let (there, how) = if first.place == second.place {
         ("another rule".to_owned(), "")
     } else if first.place.listener == second.place.listener {
-        let how = ". `--into` gives all chains of a listener the same rules, so it needs a listener for each";
+        let how = ". `--into` gives all chains of a listener the same rules, so it needs a \
+                   listener for each";
         ("another filter chain".to_owned(), how)
     } else {
         let how = ". `--into` with `--listener` and `--config` gives a listener its own rules";
         (format!("the listener `{listener}`"), how)
     };
+
     let sources = format!(
         "clients get their names from {} here, and from {} in {there}",
         second.source.label, first.source.label
     );
+
     let (lint, risk, instead) = match collision {
         Collision::SameSpace => (
             Lint::ClientsCollide,
@@ -174,11 +182,15 @@ fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &
             ),
         ),
     };
+
     let what = format!("{sources}. {risk}");
-    let mut finding = Findings::default();
-    let target = if first.observes || second.observes { &mut finding } else { &mut *found };
-    target.add(lint, second.place.clone(), what, instead);
-    found.add_after_switch(finding);
+    let mut after_switch = Findings::default();
+    if first.observes || second.observes {
+        after_switch.add(lint, second.place.clone(), what, instead);
+    } else {
+        found.add(lint, second.place.clone(), what, instead);
+    }
+    found.add_after_switch(after_switch);
 }
 
 /// Finds what gives the rule's clients their names. `None` if the file does not show a source that could collide.
@@ -225,7 +237,7 @@ pub(super) fn naming_providers<'a>(
         ClientName::Header(name) => name != "authorization" && jwt_proves(provider, name),
         ClientName::Fixed(_) | ClientName::UriSan => false,
     };
-    providers(case, rule, routes).into_iter().filter(|(_, it)| gives_name(it)).collect()
+    providers(case, rule, routes).into_iter().filter(|(_, provider)| gives_name(provider)).collect()
 }
 
 /// The providers of `jwt_authn` that see the rule's requests before Latchkey does.
@@ -234,7 +246,7 @@ pub(super) fn providers<'a>(
     rule: &Rule,
     routes: &[Route<'a>],
 ) -> Vec<(&'a str, Node<'a>)> {
-    running(case, routes).flat_map(|it| jwt::providers(it, rule, routes)).collect()
+    running(case, routes).flat_map(|filter| jwt::providers(filter, rule, routes)).collect()
 }
 
 fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
@@ -243,59 +255,46 @@ fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
         Some(issuer) => format!("the issuer `{issuer}`"),
         None => format!("the keys of the provider `{name}`"),
     };
+
     // Identify each provider by its `issuer`. If it has no `issuer`, use its JWKS: the URI, or the local key set.
-    let mut marks = BTreeSet::new();
+    let mut identifiers = BTreeSet::new();
     for (_, provider) in providers {
         let keys = provider.at("remote_jwks.http_uri.uri").or(provider.get("local_jwks"));
-        marks.extend(provider.get("issuer").or(keys).map(|it| it.value().to_string()));
+        identifiers
+            .extend(provider.get("issuer").or(keys).map(|identity| identity.value().to_string()));
     }
-    (!marks.is_empty()).then_some(Source { label, marks, names: None })
+    (!identifiers.is_empty()).then_some(Source { label, identifiers, names: None })
 }
 
 fn of_proxy(case: &Case<'_>, header: &str) -> Option<Source> {
     let label = format!("the proxy `{}`", proxy_that_sets(case.guard.manager, header)?);
-    Some(Source { marks: BTreeSet::from([label.clone()]), label, names: None })
+    Some(Source { identifiers: BTreeSet::from([label.clone()]), label, names: None })
 }
 
 fn of_certificates(chain: &Node<'_>) -> Option<Source> {
     let socket = chain.get("transport_socket")?.typed_config()?;
     let tls = socket.get("downstream_tls_context").unwrap_or(socket).get("common_tls_context")?;
+
     let fields = [
         "validation_context.trusted_ca",
         "validation_context_sds_secret_config.name",
         "combined_validation_context.validation_context_sds_secret_config.name",
         "combined_validation_context.default_validation_context.trusted_ca",
     ];
-    let authority = fields.iter().find_map(|it| tls.at(it))?;
+    let authority = fields.iter().find_map(|field| tls.at(field))?;
     let name = authority.text("filename").or(authority.value().as_str()).unwrap_or("trusted_ca");
-    Some(single(format!("the authority `{name}`"), &authority))
+    Some(single_source(format!("the authority `{name}`"), &authority))
 }
 
 fn of_filter(case: &Case<'_>, filter: &Filter<'_>, header: &str) -> Option<Source> {
     let config = filter.config()?;
-    let is =
+    let names_header =
         |field: &str| config.text(field).is_some_and(|value| value.eq_ignore_ascii_case(header));
+
     match filter.kind {
-        "ApiKeyAuth" if is("forwarding.header") => {
-            let credentials = config.items("credentials");
-            let mut names = BTreeMap::<String, BTreeSet<String>>::new();
-            for credential in &credentials {
-                if let Some(client) = credential.text("client") {
-                    names
-                        .entry(client.to_owned())
-                        .or_default()
-                        .extend(credential.text("key").map(str::to_owned));
-                }
-            }
-            let label = format!("the API keys of `{}`", filter.name());
-            (!credentials.is_empty()).then(|| Source {
-                label,
-                marks: names.values().flatten().cloned().collect(),
-                names: Some(names),
-            })
-        }
-        "BasicAuth" if is("forward_username_header") => {
-            Some(single(format!("the users of `{}`", filter.name()), &config.get("users")?))
+        "ApiKeyAuth" if names_header("forwarding.header") => of_api_keys(filter, &config),
+        "BasicAuth" if names_header("forward_username_header") => {
+            Some(single_source(format!("the users of `{}`", filter.name()), &config.get("users")?))
         }
         "ExtAuthz" if !super::opaque::ignores(filter.kind, &config, None, header) => {
             let fields = [
@@ -303,17 +302,38 @@ fn of_filter(case: &Case<'_>, filter: &Filter<'_>, header: &str) -> Option<Sourc
                 "grpc_service.envoy_grpc.cluster_name",
                 "grpc_service.google_grpc.target_uri",
             ];
-            let service = fields.iter().find_map(|it| config.at(it))?;
+            let service = fields.iter().find_map(|field| config.at(field))?;
             let name = service.value().as_str()?;
             // Compare endpoints where possible, because two clusters can lead to the same service.
-            let hosts =
-                case.gateway.cluster(name).and_then(|it| it.at("load_assignment.endpoints"));
-            Some(single(format!("the service `{name}`"), &hosts.unwrap_or(service)))
+            let hosts = case
+                .gateway
+                .cluster(name)
+                .and_then(|cluster| cluster.at("load_assignment.endpoints"));
+            Some(single_source(format!("the service `{name}`"), &hosts.unwrap_or(service)))
         }
         _ => None,
     }
 }
 
-fn single(label: String, mark: &Node<'_>) -> Source {
-    Source { label, marks: BTreeSet::from([mark.value().to_string()]), names: None }
+fn of_api_keys(filter: &Filter<'_>, config: &Node<'_>) -> Option<Source> {
+    let credentials = config.items("credentials");
+    let mut names = BTreeMap::<String, BTreeSet<String>>::new();
+    for credential in &credentials {
+        if let Some(client) = credential.text("client") {
+            let keys = names.entry(client.to_owned()).or_default();
+            keys.extend(credential.text("key").map(str::to_owned));
+        }
+    }
+
+    let label = format!("the API keys of `{}`", filter.name());
+    if credentials.is_empty() {
+        return None;
+    }
+
+    let identifiers = names.values().flatten().cloned().collect();
+    Some(Source { label, identifiers, names: Some(names) })
+}
+
+fn single_source(label: String, identifier: &Node<'_>) -> Source {
+    Source { label, identifiers: BTreeSet::from([identifier.value().to_string()]), names: None }
 }

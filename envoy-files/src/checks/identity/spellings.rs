@@ -19,12 +19,14 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
     if is_removed_early(manager, header) || is_credential(case.guard.before(), header) {
         return;
     }
+
     let resolves_dots = manager.node.is_true("normalize_path");
     let mut open = open_routes(case.gateway, manager, case.guard.before(), rule, header);
     open.retain(|route| {
         route.runs(case.guard.filter()) && (!resolves_dots || is_fallback(route, rule))
     });
     let Some(route) = open.first() else { return };
+
     let what = format!(
         "other spellings of the paths of the rule `{}`, such as with `//` or `..`, can take this \
          route, on which no filter sets `{header}`",
@@ -36,8 +38,8 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
         format!("if clients need not send `{header}`, remove it")
     };
     let instead = format!(
-        "{removal} with a header_mutation filter before your authentication. Or authenticate on this \
-         route too, or give it an exact `path`"
+        "{removal} with a header_mutation filter before your authentication. Or authenticate on \
+         this route too, or give it an exact `path`"
     );
     found.add(Lint::ClientForgeable, case.place(route.node.path()), what, instead);
 }
@@ -50,8 +52,9 @@ pub(crate) fn should_remove<'a>(
     rule: &Rule,
     header: &str,
 ) -> bool {
-    let mut configs = filters.iter().filter(|it| it.kind == "ExtAuthz").filter_map(Filter::config);
-    let fails_open = configs.any(|it| it.is_true("failure_mode_allow"));
+    let mut configs =
+        filters.iter().filter(|filter| filter.kind == "ExtAuthz").filter_map(Filter::config);
+    let fails_open = configs.any(|config| config.is_true("failure_mode_allow"));
     is_written_by_filter(filters, header)
         && !is_removed_early(manager, header)
         && (fails_open || !open_routes(gateway, manager, filters, rule, header).is_empty())
@@ -68,6 +71,7 @@ fn open_routes<'a>(
     if rule.matches.paths.is_empty() {
         return Vec::new();
     }
+
     let usual = gateway.routes(manager, Traffic::before(rule));
     let mut routes = gateway.all_routes(manager).unwrap_or_default();
     routes.retain(|route| {
@@ -78,24 +82,24 @@ fn open_routes<'a>(
             let own = route.per_filter(filter.name());
             route.runs(filter) && proof(filter, own.as_ref(), header, rule) != Proof::None
         };
+
         has_host
             && route.node.text(RULE).is_none()
             && (is_exact.is_none() || is_fallback(route, rule))
             && usual.iter().all(|usual_route| usual_route.node.path() != route.node.path())
-            && !filters.iter().filter(|filter| is_users(filter)).any(protects)
+            && !filters
+                .iter()
+                .filter(|filter| filter.is_from_user() && !filter.is_router())
+                .any(protects)
     });
     routes
-}
-
-fn is_users(filter: &Filter<'_>) -> bool {
-    !filter.is_carrier() && !filter.is_router() && filter.our_plugin().is_none()
 }
 
 /// Whether the route takes the rule's requests that earlier routes miss, even without a `..`. A client
 /// can send them with any method, and name the guarded one in `X-HTTP-Method-Override`.
 fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
     let mut any_method = rule.clone();
-    let method = Matcher::of(&route.node).and_then(|it| it.only_method());
+    let method = Matcher::of(&route.node).and_then(|matcher| matcher.only_method());
     any_method.matches.methods.extend(ANY_METHOD.into_iter().chain(method).map(str::to_owned));
     rule.matches
         .paths
@@ -117,6 +121,7 @@ pub(crate) fn is_written_by_filter(filters: &[Filter<'_>], header: &str) -> bool
             _ => false,
         })
     };
+
     !is_credential(filters, header) && filters.iter().any(writes)
 }
 
@@ -135,13 +140,15 @@ fn is_credential(filters: &[Filter<'_>], header: &str) -> bool {
                 .iter()
                 .any(|(_, provider)| has(provider, "from_headers", "name"))
     };
+
     header == "authorization" || filters.iter().filter_map(Filter::config).any(reads)
 }
 
 pub(super) fn is_removed_early(manager: &Manager<'_>, header: &str) -> bool {
     let extensions = manager.node.items(EARLY);
-    let mutations = extensions.iter().flat_map(|it| it.items("typed_config.mutations"));
-    let mut removed: Vec<_> = mutations.filter_map(|it| it.text("remove")).collect();
+    let mutations =
+        extensions.iter().flat_map(|extension| extension.items("typed_config.mutations"));
+    let mut removed: Vec<_> = mutations.filter_map(|mutation| mutation.text("remove")).collect();
     removed.extend(manager.node.texts("route_config.internal_only_headers"));
-    removed.iter().any(|it| it.eq_ignore_ascii_case(header))
+    removed.iter().any(|name| name.eq_ignore_ascii_case(header))
 }

@@ -27,90 +27,127 @@ const CONNECTION: [&str; 7] = [
     "requestedServerName",
 ];
 
-const BEFORE: &str = "a `header_mutation` filter before Latchkey that removes a header and then sets it to \
-                      this value, and a route that uses the header. `latchkey envoy-config --into` generates both";
+const BEFORE: &str = "a `header_mutation` filter before Latchkey that removes a header and then \
+                      sets it to this value, and a route that uses the header. `latchkey \
+                      envoy-config --into` generates both";
+
+const ONLY_FIRST: &str = "this filter only in the first listener, before the Latchkey filter";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         if rule.execute == Execute::Attached {
-            for filter in case.after(rule).filter(|it| changes_bodies(it)) {
-                let what = format!(
-                    "`{}` changes a response before it is stored, and again in each replay",
-                    filter.name()
-                );
-                let instead = "put it before the Latchkey filter";
-                found.add(
-                    Lint::ResponseChangedTwice,
-                    case.place(filter.node.path()),
-                    what,
-                    instead,
-                );
-            }
+            check_filters_after(case, rule, found);
         }
+
         let Some((_, timeout_ms)) = execute_cluster(rule) else { continue };
         for inner in executing(case, rule) {
             for route in case.routes_in(inner, rule) {
-                first_listener(case, inner, &route, found);
-                per_try_timeouts(case, inner, &route, timeout_ms.into(), found);
+                check_formats(case, inner, &route, found);
+                check_conditions(case, inner, &route, found);
+                check_load_balancing(case, inner, &route, found);
+                check_per_try_timeouts(case, inner, &route, timeout_ms.into(), found);
             }
-            filters(case, inner, rule, found);
-            hedged_clusters(case, inner, found);
+            for filter in inner.filters.iter().filter(|filter| filter.name() != RESTORE) {
+                check_filter_inputs(case, inner, filter, found);
+                check_filter_repeats(case, inner, rule, filter, found);
+            }
+            check_hedged_clusters(case, inner, found);
         }
     }
 }
 
-fn first_listener(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found: &mut Findings) {
-    let mut report = |node: &Node<'_>, needed: &str| {
-        let what = format!("the listener `{}` does not know {needed}", inner.listener_name());
-        found.add(Lint::InnerNeedsFirstListener, case.place_in(inner, node.path()), what, BEFORE);
-    };
+fn check_filters_after(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    for filter in case.after(rule).filter(|filter| changes_bodies(filter)) {
+        let what = format!(
+            "`{}` changes a response before it is stored, and again in each replay",
+            filter.name()
+        );
+        let instead = "put it before the Latchkey filter";
+        found.add(Lint::ResponseChangedTwice, case.place(filter.node.path()), what, instead);
+    }
+}
+
+/// Reports that the setting `node` of `inner` needs something that only the client's listener has.
+fn report_unknown(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    node: &Node<'_>,
+    needed: &str,
+    found: &mut Findings,
+) {
+    let what = format!("the listener `{}` does not know {needed}", inner.listener_name());
+    found.add(Lint::InnerNeedsFirstListener, case.place_in(inner, node.path()), what, BEFORE);
+}
+
+/// Checks the format strings in a route's header changes and rewrites.
+fn check_formats(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found: &mut Findings) {
+    // The client's route adds its own value to a response, so a shared route needs none here.
+    let client_routes = case.gateway.all_routes(case.guard.manager).unwrap_or_default();
+    let is_shared = client_routes.iter().any(|other| other.node.path() == route.node.path());
+
     let mut formats: Vec<(Node<'_>, &str)> = Vec::new();
     for level in levels(route) {
         let mut changes = header_changes(&level, Side::Request);
-        // The client's route adds its own value to a response, so a shared route needs none here.
-        if case
-            .gateway
-            .all_routes(case.guard.manager)
-            .iter()
-            .flatten()
-            .all(|it| it.node.path() != route.node.path())
-        {
+        if !is_shared {
             changes.extend(header_changes(&level, Side::Response));
         }
-        formats.extend(changes.into_iter().map(|it| (it.node, it.value)));
+        formats.extend(changes.into_iter().map(|change| (change.node, change.value)));
     }
     for field in ["route.path_rewrite", "route.host_rewrite"] {
-        formats.extend(route.node.at(field).zip(route.node.text(field)));
-    }
-    for (node, format) in formats {
-        if let Some(command) = commands(format).iter().find(|it| is_missing(case, inner, it)) {
-            report(&node, &format!("`{}`", command.text));
+        if let Some(node) = route.node.at(field)
+            && let Some(format) = route.node.text(field)
+        {
+            formats.push((node, format));
         }
     }
+
+    for (node, format) in formats {
+        if let Some(command) =
+            commands(format).iter().find(|command| is_missing(case, inner, command))
+        {
+            report_unknown(case, inner, &node, &format!("`{}`", command.text), found);
+        }
+    }
+}
+
+fn check_conditions(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found: &mut Findings) {
+    let is_set = |source: &Node<'_>| {
+        source.text("filter").or(source.text("key")).is_some_and(|name| sets(inner, name))
+    };
+
     for condition in first_listener_conditions(&route.node) {
-        let mut sources = condition.list().into_iter();
-        let is_set = |it: Node<'_>| {
-            it.text("filter").or(it.text("key")).is_some_and(|name| sets(inner, name))
-        };
+        let sources = condition.list();
         let is_restored =
             has_restore(inner) && condition.path().to_ascii_lowercase().ends_with("metadata");
-        if !is_restored && (condition.list().is_empty() || !sources.all(is_set)) {
-            report(&condition, "what this route matches");
+        if !is_restored && (sources.is_empty() || !sources.iter().all(is_set)) {
+            report_unknown(case, inner, &condition, "what this route matches", found);
         }
     }
+}
+
+fn check_load_balancing(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    route: &Route<'_>,
+    found: &mut Findings,
+) {
     for policy in route.node.items("route.hash_policy") {
         if hashes_by_address(&policy) && !knows_address(case, inner) {
-            report(&policy, "the client's address");
-        } else if let Some(key) = policy.text("filter_state.key").filter(|it| !sets(inner, it)) {
-            report(&policy, &format!("the filter state `{key}`"));
+            report_unknown(case, inner, &policy, "the client's address", found);
+        } else if let Some(key) = policy.text("filter_state.key")
+            && !sets(inner, key)
+        {
+            report_unknown(case, inner, &policy, &format!("the filter state `{key}`"), found);
         }
     }
+
     let mut before = case.guard.before().iter();
-    let chooses = before.any(|it| it.node.value().to_string().contains("envoy.lb"));
-    if chooses && !has_restore(inner) && !sets(inner, "envoy.lb") {
-        let clusters = route.clusters().into_iter().filter_map(|it| case.gateway.cluster(it));
-        for subsets in clusters.filter_map(|it| it.get("lb_subset_config")) {
-            report(&subsets, "the metadata `envoy.lb`, which chooses a subset");
+    let chooses_subset = before.any(|filter| filter.node.value().to_string().contains("envoy.lb"));
+    if chooses_subset && !has_restore(inner) && !sets(inner, "envoy.lb") {
+        let needed = "the metadata `envoy.lb`, which chooses a subset";
+        let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
+        for subsets in clusters.filter_map(|cluster| cluster.get("lb_subset_config")) {
+            report_unknown(case, inner, &subsets, needed, found);
         }
     }
 }
@@ -120,7 +157,8 @@ fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bo
     let argument = command.argument.strip_prefix("DYNAMIC:").unwrap_or(command.argument);
     let name = argument.trim_start_matches(['[', '"']).split([':', '"']).next().unwrap_or_default();
     let has_metadata = || has_restore(inner) || sets(inner, name);
-    let reads = |words: &[&str]| words.iter().any(|it| argument.contains(it));
+    let reads = |words: &[&str]| words.iter().any(|word| argument.contains(word));
+
     match command.name {
         "DYNAMIC_METADATA" => !has_metadata(),
         "METADATA" => command.argument.starts_with("DYNAMIC:") && !has_metadata(),
@@ -136,14 +174,14 @@ fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bo
 }
 
 fn has_restore(inner: &Manager<'_>) -> bool {
-    inner.filters.iter().any(|it| it.name() == RESTORE)
+    inner.filters.iter().any(|filter| filter.name() == RESTORE)
 }
 
 /// Whether a filter of the listener may set this namespace of metadata, or this key of filter state.
 fn sets(inner: &Manager<'_>, name: &str) -> bool {
     let mut writers =
-        inner.filters.iter().filter(|it| !it.mutates_headers() && it.name() != RESTORE);
-    writers.any(|it| it.node.value().to_string().contains(name))
+        inner.filters.iter().filter(|filter| !filter.mutates_headers() && filter.name() != RESTORE);
+    writers.any(|filter| filter.node.value().to_string().contains(name))
 }
 
 /// An internal listener takes the last address in `x-forwarded-for`, which an Envoy at the edge has added.
@@ -156,126 +194,163 @@ fn knows_address(case: &Case<'_>, inner: &Manager<'_>) -> bool {
     is_last || has_restore(inner) || inner.node.get("original_ip_detection_extensions").is_some()
 }
 
-fn per_try_timeouts(
+fn check_per_try_timeouts(
     case: &Case<'_>,
     inner: &Manager<'_>,
     route: &Route<'_>,
     timeout_ms: u64,
     found: &mut Findings,
 ) {
-    let clusters = route.clusters().into_iter().filter_map(|it| case.gateway.cluster(it));
+    let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
     let mut policies: Vec<_> =
-        clusters.filter_map(|it| http_options(it)?.get("retry_policy")).collect();
-    policies.extend(route.inherited("retry_policy").filter(|_| route.forwards()));
+        clusters.filter_map(|cluster| http_options(cluster)?.get("retry_policy")).collect();
+    if let Some(policy) = route.inherited("retry_policy")
+        && route.forwards()
+    {
+        policies.push(policy);
+    }
+
     let mut fields = vec!["per_try_idle_timeout"];
     if !inner.sets("request_mutations", NO_PER_TRY_TIMEOUT) {
         fields.push("per_try_timeout");
     }
+
     for policy in &policies {
         for field in &fields {
-            let Some(limit_ms) =
-                policy.milliseconds(field).filter(|it| (1..timeout_ms).contains(it))
-            else {
+            let Some(limit_ms) = policy.milliseconds(field) else { continue };
+            if !(1..timeout_ms).contains(&limit_ms) {
                 continue;
-            };
+            }
+
             let what = format!(
-                "`{field}` ends an attempt after {limit_ms} ms, before its execute.timeout_ms ({timeout_ms} ms)"
+                "`{field}` ends an attempt after {limit_ms} ms, before its execute.timeout_ms \
+                 ({timeout_ms} ms)"
             );
+
             let instead = format!("no `{field}` for guarded requests");
-            found.add(
-                Lint::RouteTimeoutTooShort,
-                case.place_in(inner, &policy.path_of(field)),
-                what,
-                instead,
-            );
+            let place = case.place_in(inner, &policy.path_of(field));
+            found.add(Lint::RouteTimeoutTooShort, place, what, instead);
         }
     }
 }
 
 /// Finds a cluster that has got a retry policy since `--into` let its route report timeouts.
-fn hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
+fn check_hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
     for route in case.gateway.all_routes(inner).unwrap_or_default() {
         let settings = route.per_filter("latchkey_execute");
         if !settings.is_some_and(|settings| settings.value().to_string().contains(HEDGE)) {
             continue;
         }
+
         let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
         for cluster in clusters.filter(|cluster| has_retry_policy(cluster)) {
-            let what = "with this cluster's `retry_policy`, Envoy can try to hedge, which ends a slow payment's call";
+            let what = "with this cluster's `retry_policy`, Envoy can try to hedge, which ends a \
+                        slow payment's call";
             let instead = format!("run `latchkey envoy-config --into` again. Then {RESTART}");
             found.add(Lint::RouteHedges, case.gateway.place(cluster.path(), None), what, instead);
         }
     }
 }
 
-fn filters(case: &Case<'_>, inner: &Manager<'_>, rule: &Rule, found: &mut Findings) {
-    let listener = inner.listener_name();
-    for filter in inner.filters.iter().filter(|it| it.name() != RESTORE) {
-        let place = || case.place_in(inner, filter.node.path());
-        let text = filter.node.value().to_string();
-        let mutations = filter.config().filter(|_| filter.mutates_headers());
-        let all = mutations.map(|it| commands_within(it.value())).unwrap_or_default();
-        let command = all.iter().find(|it| is_missing(case, inner, it)).map(|it| it.text);
-        let is_alone = inner
-            .filters
-            .iter()
-            .all(|it| it.mutates_headers() || it.is_router() || std::ptr::eq(it, filter));
-        let metadata = ["dynamicMetadata():get", "metadata_context_namespaces"];
-        let mut words = CONNECTION.iter().chain(metadata.iter().filter(|_| is_alone));
-        if let Some(needed) =
-            command.or_else(|| words.find(|it| text.contains(**it)).map(|it| it.trim_matches('"')))
-        {
-            let what = format!(
-                "`{}` needs `{needed}`, which the listener `{listener}` does not know",
-                filter.name()
-            );
-            let instead = "this filter only in the first listener, before the Latchkey filter";
-            found.add(Lint::InnerNeedsFirstListener, place(), what, instead);
-        }
+/// Finds a filter of `inner` that reads what only the client's listener knows.
+fn check_filter_inputs(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    filter: &Filter<'_>,
+    found: &mut Findings,
+) {
+    let Some(needed) = missing_input(case, inner, filter) else { return };
 
-        let may_act = text.contains("httpCall")
-            || ["ExternalProcessor", "Wasm", "DynamicModuleFilter"].contains(&filter.kind);
-        if may_act && !text.to_ascii_lowercase().contains(OUTCOME_HEADER) {
-            let what = format!("`{}` can run five times for one request", filter.name());
-            let instead = "this filter before the Latchkey filter. If it moves money: `Idempotency-Outcome: ambiguous` on a 503";
-            found.add(Lint::InnerFilterRunsAgain, place(), what, instead);
-        }
+    let what = format!(
+        "`{}` needs `{needed}`, which the listener `{}` does not know",
+        filter.name(),
+        inner.listener_name()
+    );
+    let place = case.place_in(inner, filter.node.path());
+    found.add(Lint::InnerNeedsFirstListener, place, what, ONLY_FIRST);
+}
 
-        // The filter's reply passes all filters of the first listener.
-        let is_same = |it: &Filter<'_>| {
-            it.config().map(|it| it.value()) == filter.config().map(|it| it.value())
-        };
-        let is_like = |it: &Filter<'_>| it.kind == filter.kind && changes_responses(it);
-        if changes_responses(filter)
-            && (case.after(rule).any(is_like) || case.guard.before().iter().any(is_same))
-        {
-            let what = format!("`{}` changes each response in both listeners", filter.name());
-            let instead = "this filter only in the first listener, before the Latchkey filter";
-            found.add(Lint::ResponseChangedTwice, place(), what, instead);
+fn missing_input<'a>(case: &Case<'_>, inner: &Manager<'_>, filter: &Filter<'a>) -> Option<&'a str> {
+    if let Some(config) = filter.config()
+        && filter.mutates_headers()
+    {
+        let commands = commands_within(config.value());
+        if let Some(command) = commands.iter().find(|command| is_missing(case, inner, command)) {
+            return Some(command.text);
         }
+    }
+
+    let is_alone = inner
+        .filters
+        .iter()
+        .all(|other| other.mutates_headers() || other.is_router() || std::ptr::eq(other, filter));
+    let metadata: &[&str] =
+        if is_alone { &["dynamicMetadata():get", "metadata_context_namespaces"] } else { &[] };
+
+    let text = filter.node.value().to_string();
+    let word = CONNECTION.iter().chain(metadata).find(|word| text.contains(**word))?;
+    Some(word.trim_matches('"'))
+}
+
+/// Finds a filter of `inner` that does its work more than once for one request.
+fn check_filter_repeats(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    rule: &Rule,
+    filter: &Filter<'_>,
+    found: &mut Findings,
+) {
+    let place = || case.place_in(inner, filter.node.path());
+    let text = filter.node.value().to_string();
+
+    let may_act = text.contains("httpCall")
+        || ["ExternalProcessor", "Wasm", "DynamicModuleFilter"].contains(&filter.kind);
+    if may_act && !text.to_ascii_lowercase().contains(OUTCOME_HEADER) {
+        let what = format!("`{}` can run five times for one request", filter.name());
+        let instead = "this filter before the Latchkey filter. If it moves money: \
+                       `Idempotency-Outcome: ambiguous` on a 503";
+        found.add(Lint::InnerFilterRunsAgain, place(), what, instead);
+    }
+
+    // The filter's reply passes all filters of the first listener.
+    let is_same = |other: &Filter<'_>| {
+        other.config().map(|config| config.value()) == filter.config().map(|config| config.value())
+    };
+    let is_like = |other: &Filter<'_>| other.kind == filter.kind && changes_responses(other);
+    if changes_responses(filter)
+        && (case.after(rule).any(is_like) || case.guard.before().iter().any(is_same))
+    {
+        let what = format!("`{}` changes each response in both listeners", filter.name());
+        found.add(Lint::ResponseChangedTwice, place(), what, ONLY_FIRST);
     }
 }
 
 /// The part of a filter's scripts that handles responses.
 fn response_script(filter: &Filter<'_>) -> String {
+    if filter.kind != "Lua" {
+        return String::new();
+    }
+
     let text = filter.node.value().to_string();
-    let script = text.split_once("envoy_on_response").filter(|_| filter.kind == "Lua");
-    let script = script.map(|(_, rest)| rest).unwrap_or_default();
+    let Some((_, script)) = text.split_once("envoy_on_response") else { return String::new() };
     script.split("envoy_on_request").next().unwrap_or_default().to_owned()
 }
 
 fn changes_bodies(filter: &Filter<'_>) -> bool {
-    let mode = filter.config().and_then(|it| it.text("processing_mode.response_body_mode"));
-    response_script(filter).contains("setBytes") || mode.is_some_and(|it| it != "NONE")
+    let mode = filter.config().and_then(|config| config.text("processing_mode.response_body_mode"));
+    response_script(filter).contains("setBytes") || mode.is_some_and(|mode| mode != "NONE")
 }
 
 /// Whether a second run of the filter changes a response again.
 fn changes_responses(filter: &Filter<'_>) -> bool {
-    let mutations =
-        filter.config().map(|it| it.items("mutations.response_mutations")).unwrap_or_default();
-    let mut additions = mutations.iter().filter_map(|it| it.get("append"));
+    let mutations = filter
+        .config()
+        .map(|config| config.items("mutations.response_mutations"))
+        .unwrap_or_default();
+    let mut additions = mutations.iter().filter_map(|mutation| mutation.get("append"));
     changes_bodies(filter)
         || response_script(filter).contains(":add(")
-        || additions
-            .any(|it| it.text("append_action").is_none_or(|it| it == "APPEND_IF_EXISTS_OR_ADD"))
+        || additions.any(|append| {
+            append.text("append_action").is_none_or(|action| action == "APPEND_IF_EXISTS_OR_ADD")
+        })
 }

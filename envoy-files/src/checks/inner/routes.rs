@@ -14,8 +14,8 @@ use crate::read::{
 };
 use crate::rules::execute_cluster;
 
-const GENERATE: &str = "Or remove the internal listener and its cluster, and let `latchkey envoy-config \
-                        --into` generate them";
+const GENERATE: &str = "Or remove the internal listener and its cluster, and let `latchkey \
+                        envoy-config --into` generate them";
 
 /// Something that a route does to a request.
 struct Effect<'a> {
@@ -27,52 +27,62 @@ struct Effect<'a> {
 }
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    for rule in case.config.rules.iter().filter(|it| execute_cluster(it).is_some()) {
+    for rule in case.config.rules.iter().filter(|rule| execute_cluster(rule).is_some()) {
         // `into/` compares a generated listener with a new one.
-        for inner in executing(case, rule).into_iter().filter(|it| !is_generated(&it.listener)) {
-            let is_of_manifests = inner.filters.iter().any(|it| it.name() == RESTORE);
-            if is_of_manifests && case.gateway.is_dump {
-                unused_routes(case, inner, found);
-            }
-            if case.gateway.route_config(inner).is_none() {
-                continue;
-            }
-            for route in case.routes(rule).iter().filter(|it| it.forwards()) {
-                // Our manifests borrow the routes of one listener, which may have begun to redirect since.
-                let serves = |copy: &Route<'_>| {
-                    !is_of_manifests
-                        || copy.forwards()
-                            && !redirects_more(route, copy)
-                            && !(is_under_control_plane(case, inner)
-                                && misses_requests(rule, route, copy))
-                };
-                let Some(copy) = copy_of(case, inner, rule, route).filter(serves) else {
-                    let what = format!(
-                        "the listener `{}` has no route for these requests",
-                        inner.listener_name()
-                    );
-                    let instead = format!("a copy of this route there. {GENERATE}");
-                    found.add(
-                        Lint::InnerRouteDiffers,
-                        case.place(route.node.path()),
-                        what,
-                        instead,
-                    );
-                    continue;
-                };
-                requests(case, inner, route, &copy, found);
-                responses(case, inner, route, &copy, found);
-            }
+        for inner in
+            executing(case, rule).into_iter().filter(|inner| !is_generated(&inner.listener))
+        {
+            check_listener(case, inner, rule, found);
         }
     }
 }
 
+fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
+    let is_of_manifests = inner.filters.iter().any(|filter| filter.name() == RESTORE);
+    if is_of_manifests && case.gateway.is_dump {
+        check_unused_routes(case, inner, found);
+    }
+    if case.gateway.route_config(inner).is_none() {
+        return;
+    }
+
+    for route in case.routes(rule).iter().filter(|route| route.forwards()) {
+        if let Some(copy) = copy_of(case, inner, rule, route)
+            && (!is_of_manifests || serves_borrowed(case, inner, rule, route, &copy))
+        {
+            compare_requests(case, inner, route, &copy, found);
+            compare_responses(case, inner, route, &copy, found);
+            continue;
+        }
+
+        let what =
+            format!("the listener `{}` has no route for these requests", inner.listener_name());
+        let instead = format!("a copy of this route there. {GENERATE}");
+        found.add(Lint::InnerRouteDiffers, case.place(route.node.path()), what, instead);
+    }
+}
+
+/// Whether `copy` still serves the requests of `route`. Our manifests borrow the routes of one
+/// listener, which may have begun to redirect since.
+fn serves_borrowed(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    rule: &Rule,
+    route: &Route<'_>,
+    copy: &Route<'_>,
+) -> bool {
+    if !copy.forwards() || redirects_more(route, copy) {
+        return false;
+    }
+    !is_under_control_plane(case, inner) || !misses_requests(rule, route, copy)
+}
+
 /// Finds routes that only the internal listener asks for. The control plane no longer sends them.
-fn unused_routes(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
+fn check_unused_routes(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
     const FIELD: &str = "rds.route_config_name";
     let Some(name) = inner.node.text(FIELD) else { return };
-    let mut others = case.gateway.managers.iter().filter(|it| !std::ptr::eq(*it, inner));
-    if others.all(|it| it.node.text(FIELD) != Some(name)) {
+    let mut others = case.gateway.managers.iter().filter(|manager| !std::ptr::eq(*manager, inner));
+    if others.all(|manager| manager.node.text(FIELD) != Some(name)) {
         let what =
             format!("only the listener `{}` uses the routes `{name}`", inner.listener_name());
         let place = case.place_in(inner, &inner.node.path_of(FIELD));
@@ -95,10 +105,11 @@ fn is_under_control_plane(case: &Case<'_>, inner: &Manager<'_>) -> bool {
 fn misses_requests(rule: &Rule, route: &Route<'_>, copy: &Route<'_>) -> bool {
     let domains = copy.host.texts("domains");
     let lacks_domain = !domains.contains(&"*")
-        && route.host.texts("domains").iter().any(|it| !domains.contains(it));
+        && route.host.texts("domains").iter().any(|domain| !domains.contains(domain));
+
     let of_client = route.host.items("routes");
     let is_additional = |other: &Node<'_>| {
-        of_client.iter().all(|it| it.value().get("match") != other.value().get("match"))
+        of_client.iter().all(|own| own.value().get("match") != other.value().get("match"))
             && rule
                 .matches
                 .paths
@@ -106,7 +117,11 @@ fn misses_requests(rule: &Rule, route: &Route<'_>, copy: &Route<'_>) -> bool {
                 .any(|path| overlap(other, rule, Some(path)) != Overlap::None)
     };
     let of_copy = copy.host.items("routes");
-    lacks_domain || of_copy.iter().take_while(|it| it.path() != copy.node.path()).any(is_additional)
+    lacks_domain
+        || of_copy
+            .iter()
+            .take_while(|earlier| earlier.path() != copy.node.path())
+            .any(is_additional)
 }
 
 /// The route of the internal listener that the requests of `route` take.
@@ -117,30 +132,32 @@ fn copy_of<'a>(
     route: &Route<'a>,
 ) -> Option<Route<'a>> {
     let all = case.gateway.all_routes(inner)?;
-    if let Some(shared) = all.into_iter().find(|it| it.node.path() == route.node.path()) {
+    if let Some(shared) = all.into_iter().find(|own| own.node.path() == route.node.path()) {
         return Some(shared);
     }
+
     let example = example(rule, route);
     let candidates = case.gateway.routes(inner, Traffic::beyond(&example, false));
-    let conditions = |it: &Route<'a>| it.node.get("match").map(|it| it.value());
-    let takes_all = |it: &&Route<'a>| {
-        overlap(&it.node, &example, example.matches.paths.first()) == Overlap::All
+    let conditions = |route: &Route<'a>| route.node.get("match").map(|matches| matches.value());
+    let takes_all = |candidate: &&Route<'a>| {
+        overlap(&candidate.node, &example, example.matches.paths.first()) == Overlap::All
     };
-    let same = candidates.iter().find(|it| conditions(it) == conditions(route));
+    let same = candidates.iter().find(|candidate| conditions(candidate) == conditions(route));
     same.or_else(|| candidates.iter().find(takes_all)).or(candidates.first()).cloned()
 }
 
 /// The rule, narrowed to one host and one path of the route.
 fn example(rule: &Rule, route: &Route<'_>) -> Rule {
     let mut example = rule.clone();
-    if let (true, Some(domain)) =
-        (rule.matches.hosts.is_empty(), route.host.texts("domains").first())
+    if let Some(domain) = route.host.texts("domains").first()
+        && rule.matches.hosts.is_empty()
     {
         let host = domain.split(':').next().unwrap_or_default().replace('*', "any");
         example.matches.hosts = vec![Host::new(&host)];
     }
+
     let mut paths = rule.matches.paths.iter();
-    let of_rule = paths.find(|it| overlap(&route.node, rule, Some(it)) != Overlap::None);
+    let of_rule = paths.find(|path| overlap(&route.node, rule, Some(path)) != Overlap::None);
     let text = |field: &str| {
         let text = route.node.text(&format!("match.{field}"))?;
         Some(if rule.matches.ignore_case { text.to_ascii_lowercase() } else { text.to_owned() })
@@ -149,6 +166,7 @@ fn example(rule: &Rule, route: &Route<'_>) -> Rule {
         .or_else(|| Some(text("path_separated_prefix")? + "/"))
         .map(PathMatch::Prefix)
         .or_else(|| text("path").map(PathMatch::Exact));
+
     let is_narrower = |own: &PathMatch| match (of_rule, own) {
         (Some(PathMatch::Prefix(rule)), PathMatch::Prefix(own) | PathMatch::Exact(own)) => {
             own.starts_with(rule)
@@ -161,7 +179,7 @@ fn example(rule: &Rule, route: &Route<'_>) -> Rule {
     example
 }
 
-fn requests(
+fn compare_requests(
     case: &Case<'_>,
     inner: &Manager<'_>,
     route: &Route<'_>,
@@ -169,11 +187,13 @@ fn requests(
     found: &mut Findings,
 ) {
     let listener = inner.listener_name();
-    let (wanted, actual) = (effects(route), effects(copy));
+    let wanted = effects(route);
+    let actual = effects(copy);
     let has = |all: &[Effect<'_>], one: &Effect<'_>| {
-        all.iter().any(|it| it.name == one.name && it.value == one.value)
+        all.iter().any(|effect| effect.name == one.name && effect.value == one.value)
     };
-    for effect in wanted.iter().filter(|it| !has(&actual, it)) {
+
+    for effect in wanted.iter().filter(|effect| !has(&actual, effect)) {
         if effect.is_header && is_mutated(case, inner, &effect.name) {
             continue;
         }
@@ -184,18 +204,19 @@ fn requests(
         let instead = format!("the same setting there. {GENERATE}");
         found.add(Lint::InnerRouteDiffers, case.place(effect.node.path()), what, instead);
     }
+
     let instead = "the same as in the client's route. No change if this is intended";
-    for effect in actual.iter().filter(|it| wanted.iter().all(|other| other.name != it.name)) {
+    for effect in
+        actual.iter().filter(|effect| wanted.iter().all(|other| other.name != effect.name))
+    {
         let what = format!("only the route of the listener `{listener}` has `{}`", effect.name);
-        found.add(
-            Lint::InnerRouteDoesMore,
-            case.place_in(inner, effect.node.path()),
-            what,
-            instead,
-        );
+        let place = case.place_in(inner, effect.node.path());
+        found.add(Lint::InnerRouteDoesMore, place, what, instead);
     }
+
     if copy.forwards() && route.clusters() != copy.clusters() {
-        let (theirs, ours) = (route.clusters().join("`, `"), copy.clusters().join("`, `"));
+        let theirs = route.clusters().join("`, `");
+        let ours = copy.clusters().join("`, `");
         let what =
             format!("guarded requests go to `{ours}`, and the client's route leads to `{theirs}`");
         let lint = if is_under_control_plane(case, inner) {
@@ -223,6 +244,7 @@ fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
                 }
             }
         }
+
         for change in header_changes(&message, Side::Request) {
             if !change.name.starts_with("x-latchkey-") && !change.name.starts_with("x-envoy-") {
                 let value = json!([change.edit as u8, change.value]);
@@ -236,7 +258,8 @@ fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
 /// What `prefix_rewrite` replaces by what. `/v1/` to `/` is the same as `/v1/payments` to `/payments`.
 fn rewrite(route: &Route<'_>) -> Value {
     let matched = ["match.prefix", "match.path", "match.path_separated_prefix"];
-    let mut from = matched.iter().find_map(|it| route.node.text(it)).unwrap_or_default().to_owned();
+    let mut from =
+        matched.iter().find_map(|field| route.node.text(field)).unwrap_or_default().to_owned();
     let mut to = route.node.text("route.prefix_rewrite").unwrap_or_default().to_owned();
     while !from.is_empty() && from.chars().last() == to.chars().last() {
         from.pop();
@@ -245,7 +268,7 @@ fn rewrite(route: &Route<'_>) -> Value {
     json!([from, to])
 }
 
-fn responses(
+fn compare_responses(
     case: &Case<'_>,
     inner: &Manager<'_>,
     route: &Route<'_>,
@@ -256,21 +279,20 @@ fn responses(
     let of_copy = response_changes(copy);
     for change in response_changes(route) {
         let name = &change.name;
-        let inside: Vec<&HeaderChange<'_>> = of_copy.iter().filter(|it| it.name == *name).collect();
-        let added =
-            inside.iter().find(|it| it.edit != Edit::Remove).filter(|_| adds_to_replies(&change));
-        if let Some(added) = added {
+        let inside: Vec<&HeaderChange<'_>> =
+            of_copy.iter().filter(|other| other.name == *name).collect();
+
+        let added = inside.iter().find(|other| other.edit != Edit::Remove);
+        if let Some(added) = added
+            && adds_to_replies(&change)
+        {
             let what = format!(
                 "the client's route and that of the listener `{listener}` both add `{name}`"
             );
             let instead =
                 "a `header_mutation` filter before Latchkey that sets it, and no route that does";
-            found.add(
-                Lint::ResponseChangedTwice,
-                case.place_in(inner, added.node.path()),
-                what,
-                instead,
-            );
+            let place = case.place_in(inner, added.node.path());
+            found.add(Lint::ResponseChangedTwice, place, what, instead);
         } else if change.edit != Edit::Append && inside.is_empty() && !is_mutated(case, inner, name)
         {
             let what = format!("guarded responses keep the `{name}` of the service");
@@ -284,13 +306,13 @@ fn responses(
 
 fn response_changes<'a>(route: &Route<'a>) -> Vec<HeaderChange<'a>> {
     let mut all: Vec<_> =
-        levels(route).iter().flat_map(|it| header_changes(it, Side::Response)).collect();
+        levels(route).iter().flat_map(|level| header_changes(level, Side::Response)).collect();
     // The filter takes care of these.
-    let is_mended = |name: &str| {
+    let is_handled = |name: &str| {
         [ALLOW_ORIGIN, ALLOW_CREDENTIALS, "x-envoy-upstream-service-time"].contains(&name)
             || name.starts_with("x-latchkey-")
     };
-    all.retain(|it| !is_mended(&it.name));
+    all.retain(|change| !is_handled(&change.name));
     all
 }
 

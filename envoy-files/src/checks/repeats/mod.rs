@@ -30,33 +30,49 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     refused_streams::check(case, found);
     for rule in &case.config.rules {
         for manager in executing(case, rule) {
-            let place = |path: &str| case.place_in(manager, path);
-            for route in case.routes_in(manager, rule).iter().filter(|it| it.forwards()) {
-                let mirrors = route.inherited("request_mirror_policies");
-                let mirrors = mirrors.or_else(|| route.config.get("request_mirror_policies"));
-                mirroring(mirrors, &place, found);
-                redirects(route, &place, found);
-                clusters(case, route, found);
-                if !router_gets(SENT_ONCE, &rule.execute, manager, route) {
-                    retries_and_hedges(route, &place, found);
-                    each_cluster(case, route, |options, place| {
-                        retries(options.get("retry_policy"), place, found);
-                    });
-                } else if !router_gets(NO_PER_TRY_TIMEOUT, &rule.execute, manager, route) {
-                    unlimited_hedges(case, route, &place, found);
-                }
+            for route in case.routes_in(manager, rule).iter().filter(|route| route.forwards()) {
+                check_route(case, &rule.execute, manager, route, found);
             }
         }
+
         // A direct execution calls the route's cluster, which can have its own policies.
         if matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. }) {
-            case.routes(rule).iter().for_each(|route| clusters(case, route, found));
+            for route in case.routes(rule) {
+                check_cluster_mirrors(case, &route, found);
+            }
         }
+    }
+}
+
+fn check_route(
+    case: &Case<'_>,
+    execute: &Execute,
+    manager: &Manager<'_>,
+    route: &Route<'_>,
+    found: &mut Findings,
+) {
+    let place = |path: &str| case.place_in(manager, path);
+
+    let mirrors = route
+        .inherited("request_mirror_policies")
+        .or_else(|| route.config.get("request_mirror_policies"));
+    check_mirrors(mirrors, &place, found);
+    check_redirects(route, &place, found);
+    check_cluster_mirrors(case, route, found);
+
+    if !router_gets(SENT_ONCE, execute, manager, route) {
+        check_retries_and_hedges(route, &place, found);
+        each_cluster(case, route, |options, place| {
+            check_retries(options.get("retry_policy"), place, found);
+        });
+    } else if !router_gets(NO_PER_TRY_TIMEOUT, execute, manager, route) {
+        check_unlimited_hedges(case, route, &place, found);
     }
 }
 
 /// The filter does not change observed requests, so Envoy repeats them as it does without Latchkey.
 pub(super) fn check_observed(case: &Case<'_>, found: &mut Findings) {
-    for rule in case.config.rules.iter().filter(|it| it.mode == RuleMode::Observe) {
+    for rule in case.config.rules.iter().filter(|rule| rule.mode == RuleMode::Observe) {
         let mut add = |place: Place, how: &str| {
             let what =
                 format!("Envoy can send a request of the rule `{}` twice ({how})", rule.name);
@@ -64,7 +80,8 @@ pub(super) fn check_observed(case: &Case<'_>, found: &mut Findings) {
                 format!("`retry_on: {}` without hedging, or enforce the rule", UNSENT.join(","));
             found.add(Lint::ObservedRetries, place, what, instead);
         };
-        for route in case.routes(rule).iter().filter(|it| it.forwards()) {
+
+        for route in case.routes(rule).iter().filter(|route| route.forwards()) {
             let mut retries = |policy: Option<Node<'_>>, place: PlaceOf<'_>| {
                 if let Some(policy) = policy.filter(repeats_sent_requests) {
                     add(
@@ -75,8 +92,11 @@ pub(super) fn check_observed(case: &Case<'_>, found: &mut Findings) {
             };
             retries(route.inherited("retry_policy"), &|path| case.place(path));
             each_cluster(case, route, |options, place| retries(options.get("retry_policy"), place));
+
             let hedging = route.inherited("hedge_policy");
-            if let Some(policy) = hedging.filter(|it| it.is_true("hedge_on_per_try_timeout")) {
+            if let Some(policy) =
+                hedging.filter(|policy| policy.is_true("hedge_on_per_try_timeout"))
+            {
                 add(case.place(policy.path()), "hedge_on_per_try_timeout");
             }
         }
@@ -85,7 +105,7 @@ pub(super) fn check_observed(case: &Case<'_>, found: &mut Findings) {
 
 fn conditions<'a>(policy: &Node<'a>) -> Vec<&'a str> {
     let on = policy.text("retry_on").unwrap_or_default();
-    on.split(',').map(str::trim).filter(|it| !it.is_empty()).collect()
+    on.split(',').map(str::trim).filter(|condition| !condition.is_empty()).collect()
 }
 
 fn repeats_sent_requests(policy: &Node<'_>) -> bool {
@@ -110,16 +130,23 @@ fn router_gets(
             .iter()
             .all(|change| change.edit == Edit::Overwrite && change.value == header.1);
     }
+
     // In attached mode, the filter sets the header.
     *execute == Execute::Attached || manager.sets("request_mutations", header)
 }
 
 /// Finds hedging for which Envoy ignores [`SENT_ONCE`].
-fn unlimited_hedges(case: &Case<'_>, route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
+fn check_unlimited_hedges(
+    case: &Case<'_>,
+    route: &Route<'_>,
+    place: PlaceOf<'_>,
+    found: &mut Findings,
+) {
     let Some(hedging) = route.inherited("hedge_policy") else { return };
     let excludes = |policy: Option<Node<'_>>| {
         policy.is_some_and(|policy| policy.get("retriable_request_headers").is_some())
     };
+
     let mut may_exclude = excludes(route.inherited("retry_policy"));
     each_cluster(case, route, |options, _| may_exclude |= excludes(options.get("retry_policy")));
     if may_exclude {
@@ -128,24 +155,24 @@ fn unlimited_hedges(case: &Case<'_>, route: &Route<'_>, place: PlaceOf<'_>, foun
     }
 }
 
-fn clusters(case: &Case<'_>, route: &Route<'_>, found: &mut Findings) {
+fn check_cluster_mirrors(case: &Case<'_>, route: &Route<'_>, found: &mut Findings) {
     each_cluster(case, route, |options, place| {
-        mirroring(options.get("request_mirror_policies"), place, found);
+        check_mirrors(options.get("request_mirror_policies"), place, found);
     });
 }
 
 /// Visits the HTTP options of the route's clusters. Since Envoy 1.37, they can have retry and mirror policies too.
-fn each_cluster(case: &Case<'_>, route: &Route<'_>, mut with: impl FnMut(&Node<'_>, PlaceOf<'_>)) {
+fn each_cluster(case: &Case<'_>, route: &Route<'_>, mut visit: impl FnMut(&Node<'_>, PlaceOf<'_>)) {
     let place = |path: &str| case.gateway.place(path, None);
     for cluster in route.clusters().iter().filter_map(|name| case.gateway.cluster(name)) {
         if let Some(options) = http_options(cluster) {
-            with(&options, &place);
+            visit(&options, &place);
         }
     }
 }
 
-fn retries(policy: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
-    let Some(policy) = policy.filter(|it| !conditions(it).is_empty()) else { return };
+fn check_retries(policy: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
+    let Some(policy) = policy.filter(|policy| !conditions(policy).is_empty()) else { return };
     let what = format!("retry_on: {}", conditions(&policy).join(","));
     if repeats_sent_requests(&policy) {
         found.add(Lint::RouteRetries, place(policy.path()), what, SEND_ONCE);
@@ -154,9 +181,9 @@ fn retries(policy: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
     }
 }
 
-fn mirroring(policies: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
-    let is_empty = |it: &Node<'_>| it.value().as_array().is_some_and(Vec::is_empty);
-    if let Some(policies) = policies.filter(|it| !is_empty(it)) {
+fn check_mirrors(policies: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
+    let is_empty = |list: &Node<'_>| list.value().as_array().is_some_and(Vec::is_empty);
+    if let Some(policies) = policies.filter(|list| !is_empty(list)) {
         let what = "Envoy mirrors guarded requests";
         found.add(Lint::RouteMirrors, place(policies.path()), what, WITHOUT);
     }
@@ -172,8 +199,8 @@ fn added_retry_condition<'a>(route: &Route<'a>) -> Option<Node<'a>> {
         .map(|change| change.node)
 }
 
-fn retries_and_hedges(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
-    retries(route.inherited("retry_policy"), place, found);
+fn check_retries_and_hedges(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
+    check_retries(route.inherited("retry_policy"), place, found);
     if let Some(header) = added_retry_condition(route) {
         let what = "the route adds a header that makes Envoy retry";
         found.add(Lint::RouteRetries, place(header.path()), what, WITHOUT);
@@ -184,7 +211,7 @@ fn retries_and_hedges(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Finding
     }
 }
 
-fn redirects(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
+fn check_redirects(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
     if let Some(policy) = route.node.at("route.internal_redirect_policy") {
         let what = "Envoy follows redirects of guarded requests";
         found.add(Lint::RouteRedirects, place(policy.path()), what, WITHOUT);

@@ -38,6 +38,7 @@ impl<'a> Retries<'a> {
                     .extend(cluster.and_then(|cluster| http_options(cluster)?.get("retry_policy")));
             }
         }
+
         policies.retain(|policy| !conditions(policy).is_empty());
         match policies.iter().find(|policy| repeats_sent_requests(policy)) {
             Some(policy) => Self::Sent(policy.clone()),
@@ -65,9 +66,10 @@ impl<'a> Retries<'a> {
             Self::Sent(_) => "your policy can send a request twice",
             Self::Unknown => "a cluster outside this file may send a request twice",
         };
+
         Some(format!(
-            "Enforcing ends Envoy's retries also for requests without a key, because {why}. To choose, give the rule `{}` \
-             `\"unkeyed_retries\": \"keep\"` or `\"strip\"`.",
+            "Enforcing ends Envoy's retries also for requests without a key, because {why}. To \
+             choose, give the rule `{}` `\"unkeyed_retries\": \"keep\"` or `\"strip\"`.",
             rule.name
         ))
     }
@@ -94,12 +96,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                 "only `retry_on: {}`, or `\"unkeyed_retries\": \"strip\"`",
                 UNSENT.join(",")
             );
-            found.add(
-                Lint::UnkeyedRetries,
-                case.gateway.place(setting.path(), None),
-                what,
-                instead,
-            );
+            let place = case.gateway.place(setting.path(), None);
+            found.add(Lint::UnkeyedRetries, place, what, instead);
         }
     }
 }

@@ -16,39 +16,51 @@ pub(super) fn check<'a>(
     found: &mut Findings,
 ) {
     let mut guards = gateway.guards();
-    guards.retain(|it| may_have_connections(it.manager, statistics));
+    guards.retain(|guard| may_have_connections(guard.manager, statistics));
+
     for guard in &guards {
         let Some(config) = guard.config() else { continue };
         let listener = guard.manager.listener_name();
-        for rule in config.rules.iter().filter(|it| it.mode == RuleMode::Enforce) {
-            let olds = gateway.draining.iter().filter(|it| it.takes_connections_of(guard.manager));
-            for old in olds {
-                let guarding: Vec<_> =
-                    old.filters.iter().filter(|it| enforces(it, rule, &config.rules)).collect();
-                let is_open = |route: &Route<'_>| {
-                    route.forwards() && !guarding.iter().any(|filter| route.runs(filter))
-                };
-                // A route on which the new listener does not run the filter either is no matter of draining.
-                let routes = gateway.routes(old, Traffic::before(rule));
-                if routes.iter().any(|it| it.runs(guard.filter()) && is_open(it)) {
+        for rule in config.rules.iter().filter(|rule| rule.mode == RuleMode::Enforce) {
+            for old in gateway.draining.iter().filter(|old| old.takes_connections_of(guard.manager))
+            {
+                if passes_unguarded(gateway, old, guard.filter(), rule, &config.rules) {
                     let what = format!(
                         "connections from before the last change can pass the rule `{}` unguarded",
                         rule.name
                     );
-                    found.add(
-                        Lint::DrainingUnguarded,
-                        gateway.place(old.listener.path(), Some(listener)),
-                        what,
-                        WAIT,
-                    );
+                    let place = gateway.place(old.listener.path(), Some(listener));
+                    found.add(Lint::DrainingUnguarded, place, what, WAIT);
                 }
             }
-            if statistics.is_some_and(|it| has_hidden_drain(gateway, guard.manager, it)) {
-                let what = "Envoy drains a listener that its dump does not show, and that may lack the filter or have the old rules";
+
+            if statistics
+                .is_some_and(|statistics| has_hidden_drain(gateway, guard.manager, statistics))
+            {
+                let what = "Envoy drains a listener that its dump does not show, and that may lack \
+                            the filter or have the old rules";
                 found.add(Lint::DrainingUnguarded, gateway.place("", None), what, WAIT);
             }
         }
     }
+}
+
+/// Whether the `old` listener forwards requests of `rule` that `new_filter` would guard.
+fn passes_unguarded<'a>(
+    gateway: &Gateway<'a>,
+    old: &Manager<'a>,
+    new_filter: &Filter<'_>,
+    rule: &Rule,
+    new_rules: &[Rule],
+) -> bool {
+    let guarding: Vec<_> =
+        old.filters.iter().filter(|filter| enforces(filter, rule, new_rules)).collect();
+    let is_open =
+        |route: &Route<'_>| route.forwards() && !guarding.iter().any(|filter| route.runs(filter));
+
+    // Draining is not to blame for a route on which the new listener skips the filter too.
+    let routes = gateway.routes(old, Traffic::before(rule));
+    routes.iter().any(|route| route.runs(new_filter) && is_open(route))
 }
 
 /// Whether the filter of an old listener guards the requests of `rule`, which is one of `new_rules`. A filter that has
@@ -59,6 +71,7 @@ fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
     let includes = |outer: &Rule, inner: &Rule| {
         outer.matches == inner.matches || covers(&outer.matches, &inner.matches)
     };
+
     for old in &config.rules {
         let has_same_orders = rule.once_per.is_none() || old.once_per == rule.once_per;
         let is_weaker = old.mode != RuleMode::Enforce
@@ -68,6 +81,7 @@ fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
         if !is_weaker && includes(old, rule) {
             return true;
         }
+
         // The first rule that matches applies. So a weaker rule may take requests of `rule`, unless the new listener
         // gives those requests to an earlier rule too.
         let mut earlier_rules = new_rules.iter().take_while(|earlier| earlier.name != rule.name);
@@ -80,12 +94,14 @@ fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
 
 /// Envoy counts the connections of the old and the new listener together.
 fn may_have_connections(manager: &Manager<'_>, statistics: Option<&Statistics>) -> bool {
-    let count = || {
-        let address = manager.listener.at("address.socket_address")?;
-        let (ip, port) = (address.text("address")?, address.number("port_value")?);
-        statistics?.get(&format!("listener.{ip}_{port}.downstream_cx_active"))
-    };
-    count() != Some(0)
+    active_connections(manager, statistics) != Some(0)
+}
+
+fn active_connections(manager: &Manager<'_>, statistics: Option<&Statistics>) -> Option<u64> {
+    let address = manager.listener.at("address.socket_address")?;
+    let ip = address.text("address")?;
+    let port = address.number("port_value")?;
+    statistics?.get(&format!("listener.{ip}_{port}.downstream_cx_active"))
 }
 
 /// Whether an old version of this manager may drain unseen. A dump has only the oldest draining version of each
@@ -94,7 +110,7 @@ fn has_hidden_drain(gateway: &Gateway<'_>, manager: &Manager<'_>, statistics: &S
     let count = |name: &str| {
         statistics.get(&format!("listener_manager.total_{name}_draining")).unwrap_or_default()
     };
-    let was_replaced = gateway.draining.iter().any(|it| it.takes_connections_of(manager));
+    let was_replaced = gateway.draining.iter().any(|old| old.takes_connections_of(manager));
     let hides_listener = was_replaced && count("listeners") > gateway.draining_listeners as u64;
     hides_listener || count("filter_chains") > 0
 }

@@ -33,22 +33,26 @@ pub(super) fn check<'a>(
     statistics: Option<&Statistics>,
     found: &mut Findings,
 ) {
-    undelivered(gateway, found);
-    rejected_routes(gateway, found);
+    check_undelivered(gateway, found);
+    check_rejected_routes(gateway, found);
+
     let guards = gateway.guards();
     for guard in &guards {
-        rejected_update(gateway, guard, statistics, found);
+        check_rejected_update(gateway, guard, statistics, found);
     }
-    let Some(guard) = guards.iter().find(|it| gateway.may_run(it)) else { return };
+
+    let Some(guard) = guards.iter().find(|guard| gateway.may_run(guard)) else { return };
     let place = gateway.place(guard.filter().node.path(), Some(guard.manager.listener_name()));
-    let Some(statistics) =
-        statistics.filter(|it| it.get(FIRST_EXECUTIONS).is_some() || shows_counters(gateway))
+    let Some(statistics) = statistics
+        .filter(|statistics| statistics.get(FIRST_EXECUTIONS).is_some() || shows_counters(gateway))
     else {
         let what =
             "only Envoy's statistics show whether the filter has loaded and reaches a server";
-        let instead = "pass the address of Envoy's admin endpoint, and let its `stats_matcher` keep `wasmcustom`";
+        let instead = "pass the address of Envoy's admin endpoint, and let its `stats_matcher` \
+                       keep `wasmcustom`";
         return found.add(Lint::NotJudged, place, what, instead);
     };
+
     let has_loaded = statistics.get(FIRST_EXECUTIONS).is_some();
     match statistics.get(STATE_REACHED_AT) {
         None if has_loaded => {
@@ -80,7 +84,7 @@ pub(super) fn check<'a>(
 /// Finds an update that Envoy has rejected, so that the old filter still runs. The dump shows a rejected listener as
 /// such, but shows a rejected filter from `config_discovery` as if it ran. Under Istio, one update has two copies of
 /// the filter, and only the copy that Envoy has tried first shows the new rules.
-fn rejected_update(
+fn check_rejected_update(
     gateway: &Gateway<'_>,
     guard: &Guard<'_>,
     statistics: Option<&Statistics>,
@@ -88,8 +92,9 @@ fn rejected_update(
 ) {
     let listener = guard.manager.listener_name();
     let mut updates = gateway.rejected_updates.iter();
-    let rejected = statistics.and_then(|it| it.get(REJECTED_CONFIGURATION));
-    if updates.any(|it| it.text("failed_configuration.name") == Some(listener))
+    let rejected = statistics.and_then(|statistics| statistics.get(REJECTED_CONFIGURATION));
+
+    if updates.any(|update| update.text("failed_configuration.name") == Some(listener))
         || gateway
             .discovered_configurations()
             .iter()
@@ -98,17 +103,21 @@ fn rejected_update(
         found.add(
             Lint::FilterNotLoaded,
             gateway.place(guard.filter().node.path(), Some(listener)),
-            "Envoy has rejected the last update of this filter or its listener, and keeps the old rules",
-            concat!("see Envoy's log. If a secret's variable is not set, set it. Then ", drain_and_restart!()),
+            "Envoy has rejected the last update of this filter or its listener, and keeps the old \
+             rules",
+            concat!(
+                "see Envoy's log. If a secret's variable is not set, set it. Then ",
+                drain_and_restart!()
+            ),
         );
     }
 }
 
 fn why_not_loaded(gateway: &Gateway<'_>, statistics: &Statistics) -> &'static str {
-    if statistics.get(FETCH_FAILURES).is_some_and(|it| it > 0) {
+    if statistics.get(FETCH_FAILURES).is_some_and(|failures| failures > 0) {
         concat!(
-            "Envoy could not fetch the module, and does not try again. Let it reach the source, which is port 18002 \
-             of Envoy Gateway. Then ",
+            "Envoy could not fetch the module, and does not try again. Let it reach the source, \
+             which is port 18002 of Envoy Gateway. Then ",
             drain_and_restart!()
         )
     } else if gateway.control_plane().is_some() {
@@ -124,18 +133,21 @@ fn why_not_loaded(gateway: &Gateway<'_>, statistics: &Statistics) -> &'static st
 
 /// Whether Envoy would show the filter's counters if they existed.
 fn shows_counters(gateway: &Gateway<'_>) -> bool {
-    let matcher = gateway.bootstrap.as_ref().and_then(|it| it.at("stats_config.stats_matcher"));
-    let keeps = |it: &Node<'_>| {
-        it.text("prefix").is_some_and(|prefix| FIRST_EXECUTIONS.starts_with(prefix))
+    let matcher =
+        gateway.bootstrap.as_ref().and_then(|bootstrap| bootstrap.at("stats_config.stats_matcher"));
+    let keeps = |pattern: &Node<'_>| {
+        pattern.text("prefix").is_some_and(|prefix| FIRST_EXECUTIONS.starts_with(prefix))
     };
-    matcher.is_none_or(|it| it.items("inclusion_list.patterns").iter().any(keeps))
+    matcher.is_none_or(|matcher| matcher.items("inclusion_list.patterns").iter().any(keeps))
 }
 
 /// Finds a filter that a listener names, and that Envoy has not got.
-fn undelivered(gateway: &Gateway<'_>, found: &mut Findings) {
+fn check_undelivered(gateway: &Gateway<'_>, found: &mut Findings) {
     for (manager, filter) in gateway.discovered() {
-        let (name, kind) = (filter.name(), filter.kind);
+        let name = filter.name();
+        let kind = filter.kind;
         let place = gateway.place(filter.node.path(), Some(manager.listener_name()));
+
         if !kind.is_empty() {
             // Istio sends this if it cannot download the image. Only older manifests accept it.
             found.add(
@@ -158,18 +170,21 @@ fn undelivered(gateway: &Gateway<'_>, found: &mut Findings) {
     }
 }
 
-/// Finds the routes for guarded requests that Envoy Gateway answers with 500. Without a filter, any route may be one.
-fn rejected_routes<'a>(gateway: &'a Gateway<'a>, found: &mut Findings) {
+/// Finds the routes for guarded requests that Envoy Gateway fails with 500. Without a filter, any route may be one.
+fn check_rejected_routes<'a>(gateway: &'a Gateway<'a>, found: &mut Findings) {
     let configs = gateway.running_configs();
-    for manager in
-        gateway.managers.iter().filter(|it| it.listener.get("internal_listener").is_none())
+    for manager in gateway
+        .managers
+        .iter()
+        .filter(|manager| manager.listener.get("internal_listener").is_none())
     {
-        let rules = configs.iter().flat_map(|it| &it.rules);
+        let rules = configs.iter().flat_map(|config| &config.rules);
         let routes: Vec<Route<'a>> = if configs.is_empty() {
             gateway.all_routes(manager).unwrap_or_default()
         } else {
             rules.flat_map(|rule| gateway.routes(manager, Traffic::before(rule))).collect()
         };
+
         for route in routes {
             let Some(resource) = route.rejected_resource() else { continue };
             let what =
@@ -184,8 +199,9 @@ fn rejected_routes<'a>(gateway: &'a Gateway<'a>, found: &mut Findings) {
 pub(super) const fn without_filter(control_plane: ControlPlane) -> &'static str {
     match control_plane {
         ControlPlane::EnvoyGateway => {
-            "apply stage 2, and wait until it has reached this Envoy. If it is applied, `kubectl describe \
-             envoyextensionpolicy --all-namespaces` says whether another policy overrides it"
+            "apply stage 2, and wait until it has reached this Envoy. If it is applied, `kubectl \
+             describe envoyextensionpolicy --all-namespaces` says whether another policy overrides \
+             it"
         }
         ControlPlane::Istio => "apply stage 2, and wait until it has reached this Envoy",
     }

@@ -11,8 +11,8 @@ use crate::lint::Severity;
 use crate::read::{ControlPlane, Gateway};
 use crate::source::Statistics;
 
-/// What today's manifests mend. The usual advice is about files, which a control plane's user does not have.
-const MENDED_BY_MANIFESTS: [Lint; 8] = [
+/// What today's manifests fix. The usual advice is about files, which a control plane's user does not have.
+const FIXED_BY_MANIFESTS: [Lint; 8] = [
     Lint::BufferTooSmall,
     Lint::BufferTooSmallToStore,
     Lint::FailurePolicyNotReload,
@@ -26,12 +26,14 @@ const MENDED_BY_MANIFESTS: [Lint; 8] = [
 const PRINT_AGAIN: &str =
     "print both stages again with `latchkey envoy-config --for` and `--envoy`, and apply them";
 
-const CHANGE_MODE: &str = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`. Then apply stage 1, wait \
-    for any new pods, and apply stage 2. See docs/platforms.md#change-the-mode";
+const CHANGE_MODE: &str = "give the rule `\"execute\": { \"cluster\": \"latchkey_execute\" }`. \
+                           Then apply stage 1, wait for any new pods, and apply stage 2. See \
+                           docs/platforms.md#change-the-mode";
 
-pub(crate) const HIDDEN_SERVER: &str = "install the servers. If they run, Istio hides them from this pod: add their namespace to the \
-    `egress` of the pod's Sidecar, as in `latchkey/*`. With PILOT_FILTER_GATEWAY_CLUSTER_CONFIG, add a VirtualService \
-    that names them. See docs/platforms.md#let-the-pod-see-the-servers";
+pub(crate) const HIDDEN_SERVER: &str = "install the servers. If they run, Istio hides them from \
+    this pod: add their namespace to the `egress` of the pod's Sidecar, as in `latchkey/*`. With \
+    PILOT_FILTER_GATEWAY_CLUSTER_CONFIG, add a VirtualService that names them. See \
+    docs/platforms.md#let-the-pod-see-the-servers";
 
 pub(crate) fn check<'a>(
     gateway: &'a Gateway<'a>,
@@ -41,15 +43,17 @@ pub(crate) fn check<'a>(
     if !gateway.is_dump {
         return;
     }
+
     let errors = found.count(Severity::Error);
     loading::check(gateway, statistics, found);
     draining::check(gateway, statistics, found);
     if found.count(Severity::Error) > errors {
         found.routes.doubt();
     }
+
     let Some(control_plane) = gateway.control_plane() else { return };
     new_routes::check(gateway, found);
-    found.advise(&MENDED_BY_MANIFESTS, PRINT_AGAIN);
+    found.advise(&FIXED_BY_MANIFESTS, PRINT_AGAIN);
     found.advise(
         &[Lint::ClusterUpdateCuts, Lint::DirectSkipsRoute, Lint::DirectWithoutAddress],
         CHANGE_MODE,
@@ -57,6 +61,7 @@ pub(crate) fn check<'a>(
     if gateway.guards().is_empty() && gateway.discovered().is_empty() {
         found.advise(&[Lint::FilterNotFound], loading::without_filter(control_plane));
     }
+
     match control_plane {
         ControlPlane::Istio => {
             found.advise(

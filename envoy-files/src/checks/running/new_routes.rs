@@ -5,29 +5,37 @@ use latchkey_core::config::{PathMatch, RuleMode};
 
 use super::PRINT_AGAIN;
 use crate::checks::{Findings, Lint};
-use crate::read::{Filter, Gateway, SIDECAR_LISTENER, Traffic};
+use crate::read::{Gateway, SIDECAR_LISTENER, Traffic};
 
 pub(super) fn check<'a>(gateway: &'a Gateway<'a>, found: &mut Findings) {
     // The routes of a sidecar's other listeners lead to other pods.
-    if gateway.managers.iter().any(|it| it.listener_name() == SIDECAR_LISTENER) {
+    if gateway.managers.iter().any(|manager| manager.listener_name() == SIDECAR_LISTENER) {
         return;
     }
+
     let guards = gateway.guards();
-    let configs: Vec<_> =
-        guards.iter().filter(|it| gateway.may_run(it)).filter_map(|it| it.config()).collect();
-    for rule in configs.iter().flat_map(|it| &it.rules).filter(|it| it.mode == RuleMode::Enforce) {
+    let configs: Vec<_> = guards
+        .iter()
+        .filter(|guard| gateway.may_run(guard))
+        .filter_map(|guard| guard.config())
+        .collect();
+    for rule in configs
+        .iter()
+        .flat_map(|config| &config.rules)
+        .filter(|rule| rule.mode == RuleMode::Enforce)
+    {
         // A rule for all paths may leave the choice to `--route` or `--target`.
         let is_for_all = rule
             .matches
             .paths
             .iter()
-            .any(|it| matches!(it, PathMatch::Prefix(path) if path == "/"));
+            .any(|path| matches!(path, PathMatch::Prefix(prefix) if prefix == "/"));
         let lint = if is_for_all { Lint::FilterOffOnRoute } else { Lint::RouteWithoutFilter };
+
         for manager in gateway.managers_of_control_plane() {
-            let is_ours =
-                |it: &&Filter<'_>| it.our_plugin().is_some() || it.is_ours_without_plugin();
             for route in gateway.routes(manager, Traffic::before(rule)) {
-                let has_filter = manager.filters.iter().filter(is_ours).any(|it| route.runs(it));
+                let has_filter =
+                    manager.filters.iter().any(|filter| filter.is_latchkey() && route.runs(filter));
                 if route.forwards_in(manager) && !has_filter {
                     let what = format!(
                         "this route takes requests of the rule `{}`, and does not run the filter",
