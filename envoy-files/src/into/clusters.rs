@@ -45,12 +45,13 @@ pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan
 
 /// If the service closed a connection just as a payment is sent, its outcome would be unknown.
 fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
-    let has_older = OLDER_OPTIONS.iter().any(|it| cluster.get(it).is_some());
+    let has_older = OLDER_OPTIONS.iter().any(|field| cluster.get(field).is_some());
     let options = http_options(cluster).or_else(|| has_older.then(|| cluster.clone()));
     let is_newer = protocol(cluster, 2).or_else(|| protocol(cluster, 3)).is_some();
-    if is_newer || options.as_ref().is_some_and(|it| it.at(IDLE_TIMEOUT).is_some()) {
+    if is_newer || options.as_ref().is_some_and(|options| options.at(IDLE_TIMEOUT).is_some()) {
         return;
     }
+
     match options {
         Some(options) => plan.change(Change::set(options.path_of(IDLE_TIMEOUT), IDLE)),
         None => set_new_option(
@@ -72,12 +73,15 @@ pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan:
     if gateway.clusters().iter().find_map(earlier).is_none() {
         return;
     }
+
     let Ok(removed) = removal::remove(source, None) else { return };
     let own = Gateway::new(&source.file().name, &removed.source.yaml);
     for cluster in gateway.clusters() {
         let name = cluster.text("name").unwrap_or_default();
         let is_ours = own.cluster(name).is_some_and(|own| earlier(own).is_none());
-        if let Some(path) = earlier(cluster).filter(|_| is_ours) {
+        if let Some(path) = earlier(cluster)
+            && is_ours
+        {
             plan.change(Change::set(path, IDLE));
             plan.adjusted.insert(IDLE_SETTING);
             plan.gains.insert("an idle timeout below gunicorn's keep-alive timeout");
@@ -121,11 +125,13 @@ fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
             },
         },
     ]);
+
     match http_options(cluster) {
         Some(options) if !options.items("http_filters").is_empty() => return,
         Some(options) => plan.change(Change::set(options.path_of("http_filters"), filters)),
         None => set_new_option(cluster, "http_filters", filters, plan),
     }
+
     let name = cluster.text("name").unwrap_or_default();
     plan.explain(format!("The cluster `{name}` now removes `x-envoy-internal`."));
 }
@@ -136,14 +142,16 @@ pub(super) fn remove_unused_filters(gateway: &Gateway<'_>, plan: &mut Plan) {
         return;
     }
     for cluster in gateway.clusters() {
-        let is_direct = plan.direct_clusters.iter().any(|it| cluster.text("name") == Some(it));
-        let Some(list) = http_options(cluster).and_then(|it| it.get("http_filters")) else {
+        let is_direct = plan.direct_clusters.iter().any(|name| cluster.text("name") == Some(name));
+        let Some(list) = http_options(cluster).and_then(|options| options.get("http_filters"))
+        else {
             continue;
         };
+
         let filters = list.list();
-        if let Some(ours) =
-            filters.iter().find(|it| it.text("name") == Some(NOT_INTERNAL) && !is_direct)
-        {
+        let ours =
+            filters.iter().find(|filter| filter.text("name") == Some(NOT_INTERNAL) && !is_direct);
+        if let Some(ours) = ours {
             // Without other filters, Envoy needs no `upstream_codec` either.
             plan.change(Change::remove(if filters.len() == 2 { list.path() } else { ours.path() }));
         }
@@ -160,6 +168,7 @@ fn set_new_option(cluster: &Node<'_>, field: &str, value: Value, plan: &mut Plan
         })
     });
     options[field] = value;
+
     // Envoy demands both for this type of cluster, but supplies them only while the cluster has no options.
     let kind =
         cluster.text("cluster_type.typed_config.@type").or(cluster.text("cluster_type.name"));

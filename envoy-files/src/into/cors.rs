@@ -9,30 +9,35 @@ use crate::edit::Change;
 use crate::node::Node;
 
 pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &mut Plan) {
-    let Some(filter) = target.manager.filters.iter().find(|it| it.kind == "Cors") else { return };
+    let Some(filter) = target.manager.filters.iter().find(|filter| filter.kind == "Cors") else {
+        return;
+    };
     let keys: Vec<&str> =
-        rule.keys().filter_map(|it| it.headers.first()).map(String::as_str).collect();
+        rule.keys().filter_map(|key| key.headers.first()).map(String::as_str).collect();
     let exposed: Vec<&str> = EXPOSE.1.split(',').map(str::trim).collect();
+
     for route in &reach.routes {
         // Envoy takes each field from the most specific policy that has it.
         let levels = [&route.node, &route.host, &route.config].into_iter();
-        let configs = levels.flat_map(|it| it.entries("typed_per_filter_config"));
+        let configs = levels.flat_map(|level| level.entries("typed_per_filter_config"));
         let mut policies: Vec<Node<'_>> =
-            configs.filter(|(name, _)| *name == filter.name()).map(|(_, it)| it).collect();
-        policies.retain(|it| it.kind() == Some("CorsPolicy"));
+            configs.filter(|(name, _)| *name == filter.name()).map(|(_, config)| config).collect();
+        policies.retain(|policy| policy.kind() == Some("CorsPolicy"));
         if policies.is_empty() {
             policies.extend(
                 [route.node.at("route.cors"), route.host.get("cors")].into_iter().flatten(),
             );
         }
-        let with = |field: &str| {
-            policies.iter().find(|it| it.text(field).is_some_and(|it| !it.is_empty()))
+
+        let policy_with = |field: &str| {
+            policies.iter().find(|policy| policy.text(field).is_some_and(|list| !list.is_empty()))
         };
-        if let Some(policy) = with("allow_headers").or(policies.first()) {
+
+        if let Some(policy) = policy_with("allow_headers").or(policies.first()) {
             extend(policy, "allow_headers", &keys, plan);
         }
         // Without a list in the policy, the filter's own list counts.
-        if let Some(policy) = with("expose_headers") {
+        if let Some(policy) = policy_with("expose_headers") {
             extend(policy, "expose_headers", &exposed, plan);
         }
     }
@@ -40,12 +45,16 @@ pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &m
 
 fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], plan: &mut Plan) {
     let path = policy.path_of(field);
-    let planned = plan.take(&path).and_then(|it| it.as_str().map(str::to_owned));
+    let planned = plan.take(&path).and_then(|value| value.as_str().map(str::to_owned));
     let old = policy.text(field).unwrap_or_default();
     let mut list = planned.unwrap_or_else(|| old.to_owned());
     let separator = if list.contains(", ") { ", " } else { "," };
     for header in headers {
-        if !list.split(',').map(str::trim).any(|it| it == "*" || it.eq_ignore_ascii_case(header)) {
+        if !list
+            .split(',')
+            .map(str::trim)
+            .any(|name| name == "*" || name.eq_ignore_ascii_case(header))
+        {
             list = if list.is_empty() {
                 (*header).to_owned()
             } else {
@@ -53,6 +62,7 @@ fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], plan: &mut P
             };
         }
     }
+
     if list != old {
         plan.change(Change::set(path, list));
         plan.adjusted.insert(field);

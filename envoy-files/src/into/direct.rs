@@ -59,6 +59,7 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
     if skips_setting {
         return true;
     }
+
     // Envoy marks a direct call with `x-envoy-internal`. Only its cluster can remove that mark, and
     // then removes it from all requests: also those of internal clients, and the calls of other filters.
     let needs_mark = target.gateway.managers.iter().any(|manager| {
@@ -78,8 +79,8 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
 
 /// Whether the user has asked for direct calls. In Envoy's file, `direct` without `mode` may be an earlier run's choice.
 pub(super) fn is_chosen(target: &Target<'_>, rule: &Rule, request: &IntoRequest) -> bool {
-    let at = target.config.rules.iter().position(|other| other.name == rule.name);
-    let execute = &target.rules.json()["rules"][at.unwrap_or_default()]["execute"];
+    let index = target.config.rules.iter().position(|other| other.name == rule.name);
+    let execute = &target.rules.json()["rules"][index.unwrap_or_default()]["execute"];
     let is_from_config = request.rules.is_some() && !request.is_from_flags;
     execute["direct"] == true && (is_from_config || execute["mode"] == "detached")
 }
@@ -89,7 +90,7 @@ fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
     let settings = filter.node.value().to_string().replace('\\', "").replace('\'', "\"");
     ["cluster\":", "cluster_name\":", "clusterName\":", "httpCall("]
         .iter()
-        .any(|it| settings.contains(&format!("{it}\"{cluster}\"")))
+        .any(|start| settings.contains(&format!("{start}\"{cluster}\"")))
 }
 
 fn has_manager_setting(target: &Target<'_>) -> bool {

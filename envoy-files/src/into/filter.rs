@@ -34,28 +34,26 @@ pub(super) fn place(
     let all = &target.manager.filters;
     let Some(list) = target.manager.node.get("http_filters") else { return Ok(()) };
     let router = all.len().saturating_sub(1);
-    let end = filters::first_translator(target.manager).filter(|_| is_attached).unwrap_or(router);
-    let existing = all.iter().position(|it| it.our_plugin().is_some());
-    // An attached filter works in any place, so one that the user has placed stays.
-    let is_last = |at: &usize| all[at + 1..].iter().all(|it| it.is_carrier() || it.is_router());
-    // We only move a filter whose fields are spelled as ours are.
-    let is_foreign = |at: &usize| all[*at].node.value().pointer(PLUGIN).is_none();
-    let stays = existing.filter(|at| is_attached || is_last(at) || is_foreign(at));
-    let (before, after) = stays.map_or((end, end), |at| (at, at + 1));
+    let end = match filters::first_translator(target.manager) {
+        Some(translator) if is_attached => translator,
+        Some(_) | None => router,
+    };
+    let stays = kept_index(all, is_attached);
+    let (before, after) = stays.map_or((end, end), |index| (index, index + 1));
 
     // Without CORS before Latchkey, browsers could not read replays.
-    for cors in all[end..].iter().filter(|it| it.kind == "Cors" && stays.is_none()) {
+    for cors in all[end..].iter().filter(|filter| filter.kind == "Cors" && stays.is_none()) {
         plan.change(Change::remove(cors.node.path()));
         plan.change(Change::insert(list.path(), end, cors.node.value().clone()));
         plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
     }
+
     let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
     helpers.extend(carriers.before.clone());
-    let old: Vec<usize> = (0..all.len())
-        .filter(|at| [ROUTE_REFRESHER, CARRIER_BEFORE].contains(&all[*at].name()))
-        .collect();
-    let first = stays.and_then(|at| at.checked_sub(helpers.len()));
-    put_helpers(list.path(), all, &old, &helpers, (before, first), plan);
+    let old = indexes_of(all, &[ROUTE_REFRESHER, CARRIER_BEFORE]);
+    let first = stays.and_then(|index| index.checked_sub(helpers.len()));
+    put_helpers(list.path(), all, &old, &helpers, Position { before, first }, plan);
+
     match (target.guard, stays) {
         (Some(guard), Some(_)) => update(guard, rules, request, plan)?,
         (Some(guard), None) => {
@@ -66,10 +64,29 @@ pub(super) fn place(
         }
         (None, _) => insert(list.path(), end, new_filter(target), rules, request, plan)?,
     }
-    let old: Vec<usize> = (0..all.len()).filter(|at| all[*at].name() == CARRIER_AFTER).collect();
-    let first = stays.map(|at| at + 1);
-    put_helpers(list.path(), all, &old, carriers.after.as_slice(), (after, first), plan);
+
+    let old = indexes_of(all, &[CARRIER_AFTER]);
+    let position = Position { before: after, first: stays.map(|index| index + 1) };
+    put_helpers(list.path(), all, &old, carriers.after.as_slice(), position, plan);
     Ok(())
+}
+
+/// The index of the existing Latchkey filter, if it can stay there.
+fn kept_index(all: &[Filter<'_>], is_attached: bool) -> Option<usize> {
+    let index = all.iter().position(|filter| filter.our_plugin().is_some())?;
+    // An attached filter works in any place, so one that the user has placed stays.
+    if is_attached {
+        return Some(index);
+    }
+
+    let is_last = all[index + 1..].iter().all(|filter| filter.is_carrier() || filter.is_router());
+    // We only move a filter whose fields are spelled as ours are.
+    let is_foreign = all[index].node.value().pointer(PLUGIN).is_none();
+    (is_last || is_foreign).then_some(index)
+}
+
+fn indexes_of(all: &[Filter<'_>], names: &[&str]) -> Vec<usize> {
+    (0..all.len()).filter(|index| names.contains(&all[*index].name())).collect()
 }
 
 /// A filter that only makes Envoy choose the route again, if one of the user's may have discarded it.
@@ -80,30 +97,40 @@ pub(super) fn place(
 fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
     let kind =
         "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation";
-    let is_needed = filters::of_user(manager).any(|it| filters::may_discard_route(manager, it));
+    let is_needed =
+        filters::of_user(manager).any(|filter| filters::may_discard_route(manager, filter));
     is_needed.then(|| json!({ "name": ROUTE_REFRESHER, "typed_config": { "@type": kind } }))
 }
 
-/// Replaces our filters at the indexes `old` by the `wanted` ones. If they already begin at the index
-/// `first`, they stay there. Otherwise they go `before` that index.
+/// Where a group of our helper filters belongs in `http_filters`.
+#[derive(Clone, Copy)]
+struct Position {
+    /// The index before which new filters go.
+    before: usize,
+    /// If the old filters already begin at this index, they stay there.
+    first: Option<usize>,
+}
+
+/// Replaces our filters at the indexes `old` by the `wanted` ones.
 fn put_helpers(
     list: &str,
     all: &[Filter<'_>],
     old: &[usize],
     wanted: &[Value],
-    (before, first): (usize, Option<usize>),
+    Position { before, first }: Position,
     plan: &mut Plan,
 ) {
     let is_in_place =
         first.is_some_and(|first| old.iter().copied().eq(first..first + wanted.len()));
     if is_in_place {
-        for (at, filter) in old.iter().zip(wanted) {
-            plan.change(Change::set(all[*at].node.path(), filter.clone()));
+        for (index, filter) in old.iter().zip(wanted) {
+            plan.change(Change::set(all[*index].node.path(), filter.clone()));
         }
         return;
     }
-    for at in old {
-        plan.change(Change::remove(all[*at].node.path()));
+
+    for index in old {
+        plan.change(Change::remove(all[*index].node.path()));
     }
     for filter in wanted {
         let purpose = match filter["name"].as_str() {
@@ -128,6 +155,7 @@ pub(super) fn update(
     if guard.filter().our_rules() != Some(rules.json()) {
         plan.change(Change::set(plugin.path_of("configuration"), configuration(rules)));
     }
+
     let passed = plugin.texts(VARIABLES_FIELD);
     let set = plugin.entries("vm_config.environment_variables.key_values");
     for name in variables(&config) {
@@ -135,11 +163,14 @@ pub(super) fn update(
             plan.change(Change::append(plugin.path_of(VARIABLES_FIELD), name.into()));
         }
     }
+
     let old_file = plugin.text(FILE_FIELD);
-    if let (Some(file), Some(_)) = (&request.filter, old_file) {
+    if let Some(file) = &request.filter
+        && old_file.is_some()
+    {
         plan.change(Change::set(plugin.path_of(FILE_FIELD), file.as_str()));
     }
-    note(&config, rules, request.filter.as_deref().or(old_file), plan);
+    record_filter(&config, rules, request.filter.as_deref().or(old_file), plan);
     Ok(())
 }
 
@@ -153,7 +184,7 @@ fn insert(
 ) -> Result<(), InputError> {
     let config = rules.config()?;
     let mut file = None;
-    if let Some(plugin) = filter.pointer_mut(PLUGIN).filter(|it| it.is_object()) {
+    if let Some(plugin) = filter.pointer_mut(PLUGIN).filter(|plugin| plugin.is_object()) {
         plugin["configuration"] = configuration(rules);
         if let Some(passed) = plugin.pointer_mut("/vm_config/environment_variables/host_env_keys") {
             *passed = variables(&config).into_iter().collect();
@@ -165,13 +196,14 @@ fn insert(
             file = name.as_str().map(str::to_owned);
         }
     }
-    note(&config, rules, file.as_deref(), plan);
+
+    record_filter(&config, rules, file.as_deref(), plan);
     plan.change(Change::insert(list, before, filter).with_comment(COMMENT));
     Ok(())
 }
 
 /// Records what the rest of the plan and the command need to know about a filter.
-fn note(config: &Config, rules: &Document, file: Option<&str>, plan: &mut Plan) {
+fn record_filter(config: &Config, rules: &Document, file: Option<&str>, plan: &mut Plan) {
     plan.first_filter.get_or_insert_with(|| (rules.clone(), file.unwrap_or(FILE).to_owned()));
     if !plan.state_clusters.contains(&config.state.cluster) {
         plan.state_clusters.push(config.state.cluster.clone());
@@ -181,7 +213,7 @@ fn note(config: &Config, rules: &Document, file: Option<&str>, plan: &mut Plan) 
 /// A filter without its rules. It has the same VM as the file's other Latchkey filters.
 fn new_filter(target: &Target<'_>) -> Value {
     let guards = target.gateway.guards();
-    let file = guards.iter().find_map(|it| it.plugin.text(FILE_FIELD)).unwrap_or(FILE);
+    let file = guards.iter().find_map(|guard| guard.plugin.text(FILE_FIELD)).unwrap_or(FILE);
     json!({
         "name": "latchkey",
         "typed_config": {
@@ -209,6 +241,6 @@ fn configuration(rules: &Document) -> Value {
 
 /// The environment variables that the filter reads.
 fn variables(config: &Config) -> BTreeSet<&str> {
-    let secrets = config.secrets.iter().map(|it| it.env.as_str());
+    let secrets = config.secrets.iter().map(|secret| secret.env.as_str());
     secrets.chain(config.state.token_env.as_deref()).collect()
 }

@@ -56,14 +56,15 @@ const ROUTER_STATE: [&str; 3] = ["envoy.network.", "envoy.upstream.", "envoy.rou
 /// The package of a filter's type, as `cors` in `envoy.extensions.filters.http.cors.v3.Cors`.
 fn package<'a>(filter: &Filter<'a>) -> &'a str {
     let config = filter.node.get("typed_config");
-    let url = config.and_then(|it| it.text("type_url").or(it.value().get("@type")?.as_str()));
+    let url =
+        config.and_then(|config| config.text("type_url").or(config.value().get("@type")?.as_str()));
     let name = url.unwrap_or(filter.name()).split_once("filters.http.");
     name.and_then(|(_, rest)| rest.split('.').next()).unwrap_or_default()
 }
 
 /// The user's own filters.
 pub(super) fn of_user<'a>(manager: &'a Manager<'a>) -> impl Iterator<Item = &'a Filter<'a>> {
-    manager.filters.iter().filter(|it| it.our_plugin().is_none() && !it.is_carrier())
+    manager.filters.iter().filter(|filter| filter.is_from_user())
 }
 
 fn is_passive(filter: &Filter<'_>) -> bool {
@@ -81,7 +82,7 @@ pub(super) fn is_known(filter: &Filter<'_>) -> bool {
 
 /// Whether a filter may change the header, or write the namespace of metadata, with this name in lower case.
 pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
-    of_user(manager).filter(|it| !is_passive(it)).any(|filter| {
+    of_user(manager).filter(|filter| !is_passive(filter)).any(|filter| {
         !is_declarative(filter)
             || IMPLIED.contains(&name)
             || manager.settings(filter).to_ascii_lowercase().contains(name)
@@ -91,8 +92,9 @@ pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
 /// Whether a filter may make Envoy forget the route that it has chosen. Lua does so with every change of a header.
 pub(super) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
     let settings = manager.settings(filter).replace('_', "").to_ascii_lowercase();
-    let only_if_told = is_passive(filter) || is_declarative(filter) || filter.kind == "ExtAuthz";
-    !only_if_told || settings.contains("\"clearroutecache\":true")
+    let only_if_configured =
+        is_passive(filter) || is_declarative(filter) || filter.kind == "ExtAuthz";
+    !only_if_configured || settings.contains("\"clearroutecache\":true")
 }
 
 /// What a filter does that only works with the router of its own listener.
@@ -100,9 +102,10 @@ pub(super) fn needs_router(manager: &Manager<'_>, filter: &Filter<'_>) -> Option
     if let Some((_, what)) = WITH_ROUTER.iter().find(|(name, _)| *name == package(filter)) {
         return Some(what);
     }
+
     let settings = manager.settings(filter);
     let mut names = ROUTER_STATE.iter().chain(&["shared_with_upstream", "sharedWithUpstream"]);
-    let sets_state = !is_passive(filter) && names.any(|it| settings.contains(it));
+    let sets_state = !is_passive(filter) && names.any(|name| settings.contains(name));
     sets_state.then_some("sets filter state for the connection to the service")
 }
 
@@ -115,15 +118,17 @@ fn translates(filter: &Filter<'_>) -> bool {
 /// gRPC does not count if authentication follows it, because Latchkey has to come after that.
 pub(super) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
     let all = &manager.filters;
-    let is_authenticated = |at: usize| !all[at..].iter().any(is_authentication);
-    (0..all.len())
-        .find(|at| translates(&all[*at]) || (all[*at].is_grpc_bridge() && is_authenticated(*at)))
+    let is_authenticated = |index: usize| !all[index..].iter().any(is_authentication);
+    (0..all.len()).find(|index| {
+        translates(&all[*index]) || (all[*index].is_grpc_bridge() && is_authenticated(*index))
+    })
 }
 
 /// Whether the routes see other paths than clients send.
 pub(super) fn changes_paths(manager: &Manager<'_>) -> bool {
-    let changes =
-        |it: &Filter<'_>| package(it) == "grpc_json_transcoder" || manager.rewrites_path(it);
+    let changes = |filter: &Filter<'_>| {
+        package(filter) == "grpc_json_transcoder" || manager.rewrites_path(filter)
+    };
     manager.filters.iter().any(changes)
 }
 
@@ -136,6 +141,6 @@ pub(super) fn has_unknown_routes(manager: &Manager<'_>) -> bool {
 pub(super) fn unknown_routes<'a>(manager: &Manager<'a>) -> Option<Node<'a>> {
     let dynamic = ["rds", "scoped_routes", "route_config.vhds"];
     let hosts = manager.node.items("route_config.virtual_hosts");
-    let tree = || hosts.iter().find_map(|it| it.get("matcher"));
-    dynamic.iter().find_map(|it| manager.node.at(it)).or_else(tree)
+    let tree = || hosts.iter().find_map(|host| host.get("matcher"));
+    dynamic.iter().find_map(|field| manager.node.at(field)).or_else(tree)
 }

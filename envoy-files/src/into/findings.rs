@@ -34,36 +34,36 @@ pub(crate) fn check<'a>(
         // A plan forgets which values were unreadable so far.
         let copy = source.clone();
         if let Err(IntoError::Refused(refusals)) = fit(&copy, &copy, &request) {
-            add(&refusals, false, found);
+            add_refusals(&refusals, false, found);
         }
     }
+
     let has_rules_file = rules.is_some();
     for guard in &guards {
         let embedded =
             guard.embedded().map(|(_, text)| Document { name: source.file().name.clone(), text });
         let Some(rules) = rules.cloned().or(embedded) else { continue };
         let Ok(config) = rules.config() else { continue };
-        let is_after_switch = config.rules.iter().all(|it| it.mode == RuleMode::Observe);
+        let is_after_switch = config.rules.iter().all(|rule| rule.mode == RuleMode::Observe);
         let mut plan = Plan::default();
-        existing(
-            &Target {
-                gateway,
-                manager: guard.manager,
-                guard: Some(guard),
-                rules,
-                config,
-                has_rules_file,
-            },
-            &mut plan,
-        );
-        add(&plan.refusals, is_after_switch, found);
+        let target = Target {
+            gateway,
+            manager: guard.manager,
+            guard: Some(guard),
+            rules,
+            config,
+            has_rules_file,
+        };
+        check_existing(&target, &mut plan);
+        add_refusals(&plan.refusals, is_after_switch, found);
     }
+
     // Errors come first, and `--into` would refuse most of them.
     if !guards.is_empty()
         && !gateway.is_dump
         && found.all().iter().all(|finding| finding.lint.severity() != Severity::Error)
     {
-        gains(&source.clone(), found);
+        note_gains(&source.clone(), found);
     }
 }
 
@@ -100,7 +100,7 @@ fn apply_command(source: &Source, rules: &Document) -> String {
 }
 
 /// Notes a timeout that outlier detection ignores. If that timeout equals its route's, only the
-/// user's own `rules` show that it was chosen, so [`gains`] misses it.
+/// user's own `rules` show that it was chosen, so [`note_gains`] misses it.
 pub(crate) fn note_chosen_timeouts(source: &Source, rules: &Document, found: &mut Findings) {
     let source = source.clone();
     let gateway = Gateway::new(&source.file().name, &source.yaml);
@@ -114,7 +114,7 @@ pub(crate) fn note_chosen_timeouts(source: &Source, rules: &Document, found: &mu
 }
 
 /// Notes what another run of `--into` would improve.
-fn gains(source: &Source, found: &mut Findings) {
+fn note_gains(source: &Source, found: &mut Findings) {
     let gateway = Gateway::new(&source.file().name, &source.yaml);
     let Ok(plan) = listeners::plan(&gateway, source, &IntoRequest::default(), None) else { return };
     if plan.refusals.all().is_empty() && !plan.gains.is_empty() {
@@ -124,38 +124,50 @@ fn gains(source: &Source, found: &mut Findings) {
 }
 
 /// Adds the refusals for which no other check has an error at the same place.
-fn add(refusals: &Findings, is_after_switch: bool, found: &mut Findings) {
-    let errors = found.all().iter().filter(|it| it.lint.severity() == Severity::Error);
-    let known: Vec<String> =
-        errors.filter(|it| !it.place.path.is_empty()).map(|it| it.place.path.clone()).collect();
-    for refusal in refusals.all().iter().filter(|it| !known.contains(&it.place.path)) {
+fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings) {
+    let errors = found.all().iter().filter(|finding| finding.lint.severity() == Severity::Error);
+    let known: Vec<String> = errors
+        .filter(|finding| !finding.place.path.is_empty())
+        .map(|finding| finding.place.path.clone())
+        .collect();
+    for refusal in refusals.all().iter().filter(|refusal| !known.contains(&refusal.place.path)) {
         found.push(Finding { is_after_switch, ..refusal.clone() });
     }
 }
 
 /// Finds the obstacles for the detached rules of a filter that is already in the file.
-fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
-    stale_route(target, plan);
+fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
+    check_stale_route(target, plan);
     if manager::is_hand_written(target)
-        || target.gateway.bootstrap.as_ref().is_none_or(|it| !it.path().is_empty())
+        || target.gateway.bootstrap.as_ref().is_none_or(|bootstrap| !bootstrap.path().is_empty())
     {
         return None;
     }
-    let (mut name, mut reaches) = (None, Vec::new());
-    for rule in target.config.rules.iter().filter(|it| it.execute != Execute::Attached) {
+
+    let mut name = None;
+    let mut reaches = Vec::new();
+    for rule in target.config.rules.iter().filter(|rule| rule.execute != Execute::Attached) {
         let reach = Reach::of(target, rule);
-        obstacles::of_reach(target, &reach).into_iter().for_each(|it| it.refuse(target, plan));
+        for obstacle in obstacles::of_reach(target, &reach) {
+            obstacle.refuse(target, plan);
+        }
         if let Some((cluster, _)) = execute_cluster(rule) {
             name = Some(cluster);
             reaches.push(reach);
         }
     }
+
     let reaches: Vec<_> = reaches.iter().collect();
     let mut wanted = Listener::build(target, name?, &reaches, Monitoring::ByRoutes).ok()?;
-    wanted.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
+    for obstacle in wanted.obstacles.drain(..) {
+        obstacle.refuse(target, plan);
+    }
+
     let path = outdated(target, &wanted)?;
+
     // A listener that only lacks the monitoring is safe, and gets a note.
     outdated(target, &Listener::build(target, name?, &reaches, Monitoring::Off).ok()?)?;
+
     let what = format!(
         "the listener `{}` no longer follows the routes of {}",
         wanted.name,
@@ -166,21 +178,25 @@ fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
 }
 
 /// Finds a filter after which Envoy may choose another route than the one that Latchkey reads.
-fn stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
-    let (manager, guard) = (target.manager, target.guard?);
+fn check_stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
+    let manager = target.manager;
+    let guard = target.guard?;
     // Nearly every later filter makes Envoy choose again.
-    let last = guard.before().iter().rfind(|it| it.name() != CARRIER_BEFORE)?;
+    let last = guard.before().iter().rfind(|filter| filter.name() != CARRIER_BEFORE)?;
     let routes = target.gateway.all_routes(manager)?;
+
     let has_conditions = |route: &Route<'_>| {
         let mut headers = route.node.items("match.headers").into_iter();
-        headers.any(|it| it.text("name") != Some(":method"))
+        headers.any(|header| header.text("name") != Some(":method"))
             || !first_listener_conditions(&route.node).is_empty()
     };
+
     let can_change =
         routes.len() > 1 && (routes.iter().any(has_conditions) || manager.rewrites_path(last));
     let reads_route = target.config.rules.iter().any(is_direct)
-        || routes.iter().any(|it| it.node.text(RULE).is_some())
-        || guard.before().iter().any(|it| it.name() == CARRIER_BEFORE);
+        || routes.iter().any(|route| route.node.text(RULE).is_some())
+        || guard.before().iter().any(|filter| filter.name() == CARRIER_BEFORE);
+
     if can_change && reads_route && filters::may_discard_route(manager, last) {
         let what = format!(
             "`{}` can change the route, and Latchkey would still use the earlier one",
@@ -194,19 +210,19 @@ fn stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
 /// The path at which the generated parts differ from those that the user's routes would give now.
 fn outdated(target: &Target<'_>, wanted: &Listener) -> Option<String> {
     let Inner::Managers(managers) = target.gateway.inner(&wanted.name) else { return None };
-    let actual = managers.first().filter(|it| inner::is_generated(&it.listener))?;
+    let actual = managers.first().filter(|manager| inner::is_generated(&manager.listener))?;
     let mut listener = wanted.value.clone();
     ejection::allow_longer_times(&mut listener, actual.listener.value());
 
     let routes = &listener["filter_chains"][0]["filters"][0]["typed_config"]["route_config"];
     let of_routes = difference(&actual.node.get("route_config")?, routes);
     let carrier = |name: &str, wanted: &Option<Value>| {
-        let actual = target.manager.filters.iter().find(|it| it.name() == name);
-        let differs = actual.map(|it| it.node.value()) != wanted.as_ref();
+        let actual = target.manager.filters.iter().find(|filter| filter.name() == name);
+        let differs = actual.map(|filter| filter.node.value()) != wanted.as_ref();
         differs.then(|| target.manager.node.path_of("http_filters"))
     };
     of_routes
-        .or_else(|| wanted.changes.first().map(|it| it.path.clone()))
+        .or_else(|| wanted.changes.first().map(|change| change.path.clone()))
         .or_else(|| carrier(CARRIER_BEFORE, &wanted.carriers.before))
         .or_else(|| carrier(CARRIER_AFTER, &wanted.carriers.after))
 }
@@ -222,7 +238,7 @@ fn difference(actual: &Node<'_>, wanted: &Value) -> Option<String> {
             None => Some(actual.path_of(name)),
         }),
         Value::Array(items) => {
-            actual.list().iter().zip(items).find_map(|(it, wanted)| difference(it, wanted))
+            actual.list().iter().zip(items).find_map(|(item, wanted)| difference(item, wanted))
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
     };

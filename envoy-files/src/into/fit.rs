@@ -21,14 +21,15 @@ const STOP_GUARDING: &str = ". If you mean to stop guarding them, add `--stop-gu
 pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError> {
     let source = Source::new(envoy, &request.resources)?;
     let (mut fitted, new) = fit(&source, &source, request)?;
+
     // A run that asks for nothing shows what the user has already been told.
     let nothing = IntoRequest { listener: request.listener.clone(), ..IntoRequest::default() };
-    if let Ok((told, refreshed)) = fit(&source, &source, &nothing) {
-        let known: Vec<_> = told.findings.all().iter().map(identity).collect();
+    if let Ok((unchanged, refreshed)) = fit(&source, &source, &nothing) {
+        let known: Vec<_> = unchanged.findings.all().iter().map(identity).collect();
         let is_known = |finding: &Finding| known.as_slice().contains(&identity(finding));
         fitted.unchanged_findings = fitted.findings.take(is_known).len();
         if refreshed.has_same_text(&source) && !new.has_same_text(&source) {
-            fitted.reasons.retain(|reason| !told.reasons.contains(reason));
+            fitted.reasons.retain(|reason| !unchanged.reasons.contains(reason));
         }
     }
 
@@ -56,9 +57,10 @@ pub(super) fn fit(
     request: &IntoRequest,
 ) -> Result<(Fitted, Source), IntoError> {
     let (fitted, new) = fit_with(old, source, request, None)?;
-    if fitted.findings.all().iter().all(|it| it.lint != Lint::ListeningFillsCluster) {
+    if fitted.findings.all().iter().all(|finding| finding.lint != Lint::ListeningFillsCluster) {
         return Ok((fitted, new));
     }
+
     // Only the new file shows which clusters the calls pass, so we plan again with their limits.
     let new_gateway = Gateway::new(&new.file().name, &new.yaml);
     let listening_max = checks::listening_max_that_fits(&new_gateway, new.file())?;
@@ -77,24 +79,29 @@ fn fit_with(
     let plan = listeners::plan(&gateway, source, request, listening_max);
     gateway.ensure_readable()?;
     let plan = plan?;
-    let Some((rules, filter)) = plan.first_filter.filter(|_| plan.refusals.all().is_empty()) else {
-        return Err(IntoError::Refused(plan.refusals));
+
+    let (rules, filter) = match plan.first_filter {
+        Some(first) if plan.refusals.all().is_empty() => first,
+        Some(_) | None => return Err(IntoError::Refused(plan.refusals)),
     };
+
     let new = removal::with_record(old, source.changed(&plan.changes)?)?;
-    let mut findings = judge(source, &new)?;
+    let mut findings = check_result(source, &new)?;
     let dropped = take_dropped(&mut findings, request);
 
     // The errors of a rule that only observes count too, because it is meant to enforce one day.
     let mut refusals = Findings::default();
-    for finding in findings.all().iter().filter(|it| it.lint.severity() == Severity::Error) {
-        let (lint, what) = (finding.lint, &finding.what);
+    for finding in
+        findings.all().iter().filter(|finding| finding.lint.severity() == Severity::Error)
+    {
         let place = place_before(&gateway, request, &finding.place);
         let way_out = if has_lost_rule(finding) { STOP_GUARDING } else { plan.other_way_out };
-        refusals.add(lint, place, what, format!("{}{way_out}", finding.instead));
+        refusals.add(finding.lint, place, &finding.what, format!("{}{way_out}", finding.instead));
     }
     if !refusals.all().is_empty() {
         return Err(IntoError::Refused(refusals));
     }
+
     let mut reasons = plan.reasons;
     if !plan.adjusted.is_empty() {
         reasons.push(format!("Also set: `{}`.", Vec::from_iter(plan.adjusted).join("`, `")));
@@ -104,34 +111,34 @@ fn fit_with(
         reasons.push(reason.to_owned());
     }
     reasons.extend(differences::between(&gateway, &Gateway::new(&new.file().name, &new.yaml)));
-    let (text, resources) = (new.file().text.clone(), new.files[1..].to_vec());
-    Ok((
-        Fitted {
-            text,
-            resources,
-            reasons,
-            rules,
-            filter,
-            findings,
-            unchanged_findings: 0,
-            dropped,
-        },
-        new,
-    ))
+
+    let fitted = Fitted {
+        text: new.file().text.clone(),
+        resources: new.files[1..].to_vec(),
+        reasons,
+        rules,
+        filter,
+        findings,
+        unchanged_findings: 0,
+        dropped,
+    };
+    Ok((fitted, new))
 }
 
 /// What `latchkey check --against` finds in `new`.
-fn judge(old: &Source, new: &Source) -> Result<Findings, IntoError> {
+fn check_result(old: &Source, new: &Source) -> Result<Findings, IntoError> {
     new.yaml.unreadable.take();
     let gateway = Gateway::new(&new.file().name, &new.yaml);
     let mut findings = Findings::default();
     checks::check(&gateway, new.file(), None, Network::default(), &mut findings)?;
     let versions = change::Version::all_in(&gateway, new.file(), None)?;
     coverage::check(&gateway, &versions, &mut findings);
+
     let had_latchkey = !Gateway::new(&old.file().name, &old.yaml).guards().is_empty();
     if had_latchkey && !new.has_same_text(old) {
         change::compare(None, Some(new), change::Old::Envoy(old), &mut findings)?;
     }
+
     gateway.report_unreadable(&mut findings);
     findings.sort();
     Ok(findings)
@@ -144,11 +151,14 @@ fn take_dropped(findings: &mut Findings, request: &IntoRequest) -> Vec<String> {
             || (request.stops_guarding() && has_lost_rule(finding))
             || (request.observe && finding.lint == Lint::UnguardedNow)
     };
+
     let mut warnings = Vec::new();
     for finding in findings.take(is_accepted) {
         let Finding { lint, what, instead, keys, .. } = &finding;
-        let keys = keys.as_ref().filter(|_| has_lost_rule(&finding));
-        let keys = keys.map(|keys| format!(" This concerns the keys {keys}.")).unwrap_or_default();
+        let keys = match keys {
+            Some(keys) if has_lost_rule(&finding) => format!(" This concerns the keys {keys}."),
+            Some(_) | None => String::new(),
+        };
         let warning = format!("warning[{}]: {what}.{keys} To prevent that, {instead}.", lint.id());
         if !warnings.contains(&warning) {
             warnings.push(warning);

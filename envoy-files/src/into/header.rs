@@ -24,26 +24,35 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let chain = &target.manager.chain;
     let mut headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
     headers.retain(|header| !is_written_by_filter(&target.manager.filters, header));
+
     let entries = chain.entries(SET_BY).into_iter();
     let earlier: Map<_, _> =
-        entries.map(|(name, it)| (name.to_ascii_lowercase(), it.value().clone())).collect();
+        entries.map(|(name, proxy)| (name.to_ascii_lowercase(), proxy.value().clone())).collect();
     let mut declared = earlier.clone();
     declared.retain(|name, _| headers.contains(&name.as_str()));
+
     if let Some(proxy) = proxy {
-        let new = headers.iter().find(|it| declared.get(**it).is_none_or(|old| old != proxy));
-        if let Some(header) = new.filter(|_| plan.has_several_chains) {
+        let new =
+            headers.iter().find(|header| declared.get(**header).is_none_or(|old| old != proxy));
+        if let Some(header) = new
+            && plan.has_several_chains
+        {
             return refuse_several_chains(target, header, plan);
         }
-        declared.extend(headers.iter().map(|&it| (it.to_owned(), proxy.into())));
+        declared.extend(headers.iter().map(|&header| (header.to_owned(), proxy.into())));
     }
+
     if declared == earlier {
         return;
     }
+
     let comment = "Latchkey added this. Only that proxy may connect to this listener.";
-    plan.change(match declared.is_empty() {
-        true => Change::remove(chain.path_of(SET_BY)),
-        false => Change::set(chain.path_of(SET_BY), declared).with_comment(comment),
-    });
+    let path = chain.path_of(SET_BY);
+    if declared.is_empty() {
+        plan.change(Change::remove(path));
+    } else {
+        plan.change(Change::set(path, declared).with_comment(comment));
+    }
 }
 
 /// Clients may reach one of the chains without the proxy.
@@ -59,14 +68,17 @@ fn refuse_several_chains(target: &Target<'_>, header: &str, plan: &mut Plan) {
 
 /// Envoy removes the header before any filter runs, so no route can turn the removal off.
 fn remove_early(target: &Target<'_>, plan: &mut Plan) {
-    let (gateway, manager) = (target.gateway, target.manager);
+    let gateway = target.gateway;
+    let manager = target.manager;
     let mut headers: Vec<&str> = Vec::new();
     for rule in &target.config.rules {
-        let is_exposed = |it: &&str| should_remove(gateway, manager, &manager.filters, rule, it);
+        let is_exposed =
+            |header: &&str| should_remove(gateway, manager, &manager.filters, rule, header);
         headers.extend(client_headers(rule).filter(is_exposed));
     }
     headers.sort_unstable();
     headers.dedup();
+
     for header in headers {
         let removal = json!({
             "name": format!("{HEADER_REMOVAL}{header}"),

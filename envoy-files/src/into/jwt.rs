@@ -24,21 +24,24 @@ pub(super) fn plan(
 ) -> Option<String> {
     let filters = target.manager.filters.iter();
     let providers: Vec<(&str, Node<'_>)> =
-        filters.flat_map(|it| jwt::providers(it, rule, &reach.routes)).collect();
+        filters.flat_map(|filter| jwt::providers(filter, rule, &reach.routes)).collect();
     if let ClientName::Header(header) = &rule.client.name {
         refuse_shared_header(target, header, &providers, plan);
     }
+
     let ClientName::JwtClaim { payload, claim } = &rule.client.name else { return None };
-    let named = providers.iter().find_map(|(_, it)| it.text(FIELD));
+    let named = providers.iter().find_map(|(_, node)| node.text(FIELD));
     let is_chosen = written["client"].get("jwt_payload").is_some()
-        || providers.iter().any(|(_, it)| it.text(FIELD) == Some(payload));
-    let name = named.filter(|_| !is_chosen).unwrap_or(payload);
+        || providers.iter().any(|(_, node)| node.text(FIELD) == Some(payload));
+    let name = if is_chosen { payload } else { named.unwrap_or(payload) };
+
     // The user has decided which tokens name clients.
     if is_chosen && named.is_some() && target.guard.is_some() {
         return None;
     }
-    for (provider, node) in providers.iter().filter(|(_, it)| it.text(FIELD) != Some(name)) {
-        let other_issuer = providers.iter().find(|(_, it)| issuer(it) != issuer(node));
+
+    for (provider, node) in providers.iter().filter(|(_, node)| node.text(FIELD) != Some(name)) {
+        let other_issuer = providers.iter().find(|(_, other)| issuer(other) != issuer(node));
         let (what, instead) = match (node.text(FIELD), other_issuer) {
             (Some(other), _) => (
                 format!(
@@ -50,12 +53,12 @@ pub(super) fn plan(
             ),
             (None, Some((other, _))) => (
                 format!(
-                    "the providers `{provider}` and `{other}` of jwt_authn may each have a client with \
-                     the same `{claim}`, and these would get each other's responses"
+                    "the providers `{provider}` and `{other}` of jwt_authn may each have a client \
+                     with the same `{claim}`, and these would get each other's responses"
                 ),
                 format!(
-                    "a rule with its own paths and `client.realm` for each issuer. If no two clients \
-                     share a `{claim}`, write `{FIELD}: {name}` into each provider"
+                    "a rule with its own paths and `client.realm` for each issuer. If no two \
+                     clients share a `{claim}`, write `{FIELD}: {name}` into each provider"
                 ),
             ),
             (None, None) => {
@@ -83,12 +86,18 @@ fn refuse_shared_header(
     if target.guard.is_some() || target.manager.chain.text(SAME_CLIENTS).is_some() {
         return;
     }
-    let is_header =
-        |it: &Node<'_>| it.text("header_name").is_some_and(|it| it.eq_ignore_ascii_case(header));
-    let mut writers =
-        providers.iter().filter(|(_, it)| it.items("claim_to_headers").iter().any(is_header));
+
+    let is_header = |claim: &Node<'_>| {
+        claim.text("header_name").is_some_and(|name| name.eq_ignore_ascii_case(header))
+    };
+    let mut writers = providers
+        .iter()
+        .filter(|(_, provider)| provider.items("claim_to_headers").iter().any(is_header));
     let Some((first, node)) = writers.next() else { return };
-    let Some((other, _)) = writers.find(|(_, it)| issuer(it) != issuer(node)) else { return };
+    let Some((other, _)) = writers.find(|(_, provider)| issuer(provider) != issuer(node)) else {
+        return;
+    };
+
     let what = format!(
         "the providers `{first}` and `{other}` of jwt_authn may each have a client with the same \
          `{header}`, and these would get each other's responses"
@@ -102,6 +111,6 @@ fn refuse_shared_header(
 fn issuer<'a>(provider: &Node<'a>) -> Option<&'a Value> {
     ["issuer", "remote_jwks", "local_jwks"]
         .iter()
-        .find_map(|it| provider.get(it))
-        .map(|it| it.value())
+        .find_map(|field| provider.get(field))
+        .map(|node| node.value())
 }

@@ -22,7 +22,7 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
     let buffers =
         [(&manager.listener, BUFFER, Some(BUFFER_DEFAULT_BYTES)), (&manager.node, WINDOW, None)];
     for (node, field, default) in buffers {
-        if node.number(field).or(default).is_some_and(|it| it <= held_bytes) {
+        if node.number(field).or(default).is_some_and(|bytes| bytes <= held_bytes) {
             plan.change(Change::set(node.path_of(field), 2 * held_bytes));
             plan.adjusted.insert(field);
         }
@@ -34,13 +34,14 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
     {
         raise(&manager.node, field, wait_ms, plan);
     }
-    for route in reaches.iter().flat_map(|it| &it.routes) {
+    for route in reaches.iter().flat_map(|reach| &reach.routes) {
         for field in ["route.idle_timeout", "route.max_stream_duration.max_stream_duration"] {
             raise(&route.node, field, wait_ms, plan);
         }
     }
+
     // If the filter fails, only this timeout ends the requests that it holds. So we write the default down.
-    let is_bounded = manager.node.milliseconds("request_timeout").is_some_and(|it| it != 0);
+    let is_bounded = manager.node.milliseconds("request_timeout").is_some_and(|ms| ms != 0);
     if manager.node.get(STREAM_IDLE).is_none() && (!is_bounded || wait_ms >= STREAM_IDLE_DEFAULT_MS)
     {
         let timeout = seconds(STREAM_IDLE_DEFAULT_MS.max(wait_ms + MARGIN_MS));
@@ -58,6 +59,7 @@ pub(super) fn lower_listening(
     if is_written || u64::from(target.config.limits.listening_max) <= listening_max {
         return Ok(());
     }
+
     let change = Change::set("limits.listening_max", listening_max);
     target.rules = rules::changed(&target.rules, &[change])?;
     target.config = target.rules.config()?;
@@ -76,7 +78,7 @@ fn held_bytes(rule: &Rule) -> u64 {
 }
 
 fn raise(node: &Node<'_>, field: &'static str, wait_ms: u64, plan: &mut Plan) {
-    if node.milliseconds(field).is_some_and(|it| it != 0 && it <= wait_ms) {
+    if node.milliseconds(field).is_some_and(|ms| ms != 0 && ms <= wait_ms) {
         plan.change(Change::set(node.path_of(field), seconds(wait_ms + MARGIN_MS)));
         plan.adjusted.insert(field);
     }

@@ -22,25 +22,32 @@ pub(super) fn plan<'a>(
     if !is_editable(gateway, source, &mut plan)? {
         return Ok(plan);
     }
+
     let mut targets = targets(gateway, &guards, source.file(), request, &mut plan)?;
     if let Some(listening_max) = listening_max {
         for target in &mut targets {
             limits::lower_listening(target, listening_max, &mut plan)?;
         }
     }
+
     plan.has_several_chains = targets.len() > 1;
-    let listener = |it: &Target<'_>| it.manager.listener.path().to_owned();
-    if targets.iter().any(|it| listener(it) != listener(&targets[0])) {
+    let listener = |target: &Target<'_>| target.manager.listener.path().to_owned();
+    if targets.iter().any(|target| listener(target) != listener(&targets[0])) {
         plan.other_way_out = ". If this listener gets no payments, name another with `--listener`";
     }
+
     // These filters stay as they are, and keep the internal listeners that they call.
-    let is_target = |it: &Guard<'_>| targets.iter().any(|to| std::ptr::eq(to.manager, it.manager));
-    let others = guards.iter().filter(|it| !is_target(it));
+    let is_target = |guard: &Guard<'_>| {
+        targets.iter().any(|target| std::ptr::eq(target.manager, guard.manager))
+    };
+    let others = guards.iter().filter(|guard| !is_target(guard));
     plan.has_other_filters = others.clone().next().is_some();
     let kept: Vec<String> = others.flat_map(rules::execute_clusters).collect();
+
     for target in &targets {
         manager::plan(target, request, &kept, &mut plan)?;
     }
+
     clusters::remove_unused_filters(gateway, &mut plan);
     clusters::update_idle_timeouts(gateway, source, &mut plan);
     clusters::delay_health_checks(gateway, &mut plan);
@@ -55,11 +62,12 @@ pub(super) fn ensure_bootstrap(source: &Source) -> Result<(), InputError> {
     let reason = match source.kind() {
         Kind::Bootstrap => return Ok(()),
         Kind::Resources => format!(
-            "this is a file for discovery, but Latchkey's cluster belongs in the file that Envoy starts \
-             with. Pass both: `--into envoy.yaml --resources {name}`"
+            "this is a file for discovery, but Latchkey's cluster belongs in the file that Envoy \
+             starts with. Pass both: `--into envoy.yaml --resources {name}`"
         ),
         Kind::Dump => {
-            "this is Envoy's `/config_dump`, which no Envoy loads. Pass the file that Envoy starts with"
+            "this is Envoy's `/config_dump`, which no Envoy loads. Pass the file that Envoy starts \
+             with"
                 .to_owned()
         }
     };
@@ -72,16 +80,21 @@ fn is_editable(
     plan: &mut Plan,
 ) -> Result<bool, InputError> {
     ensure_bootstrap(source)?;
-    let has_lds =
-        gateway.bootstrap.iter().any(|it| it.at("dynamic_resources.lds_config").is_some());
+
+    let has_lds = gateway
+        .bootstrap
+        .iter()
+        .any(|bootstrap| bootstrap.at("dynamic_resources.lds_config").is_some());
     let lacks_listeners = has_lds && !source.has_resource("Listener");
     if !gateway.managers.is_empty() {
         if lacks_listeners {
-            let reason = "Listeners that come by LDS do not get Latchkey. If they are in a file, name it with `--resources`.";
+            let reason = "Listeners that come by LDS do not get Latchkey. If they are in a file, \
+                          name it with `--resources`.";
             plan.explain(reason.to_owned());
         }
         return Ok(true);
     }
+
     let (path, what, instead) = if lacks_listeners {
         let what = "the listeners are not in this file, but come from elsewhere (LDS)";
         ("dynamic_resources", what, obstacles::DYNAMIC)
@@ -93,6 +106,7 @@ fn is_editable(
             "the file of the Envoy that handles your HTTP requests",
         )
     };
+
     let place = gateway.place(path, None);
     plan.refuse(
         Lint::CannotBeAdded,
@@ -111,12 +125,15 @@ fn targets<'a>(
     plan: &mut Plan,
 ) -> Result<Vec<Target<'a>>, InputError> {
     let candidates = candidates(gateway, guards, envoy, request)?;
-    let is_candidate = |it: &&Guard<'_>| candidates.iter().any(|to| std::ptr::eq(*to, it.manager));
+    let is_candidate = |guard: &&Guard<'_>| {
+        candidates.iter().any(|candidate| std::ptr::eq(*candidate, guard.manager))
+    };
     rules::ensure_removable(guards.iter().filter(is_candidate), envoy, request)?;
+
     let mut targets = Vec::new();
     let mut unreached = None;
     for manager in candidates {
-        let guard = guards.iter().find(|it| std::ptr::eq(it.manager, manager));
+        let guard = guards.iter().find(|guard| std::ptr::eq(guard.manager, manager));
         let rules = rules::for_manager(guard, guards, envoy, request)?;
         let has_rules_file = request.rules.is_some() && !request.is_from_flags;
         let target =
@@ -127,7 +144,10 @@ fn targets<'a>(
             unreached.get_or_insert(target);
         }
     }
-    if let (None, Some(target)) = (targets.first(), unreached) {
+
+    if targets.is_empty()
+        && let Some(target) = unreached
+    {
         refuse_unreached(&target, plan);
     }
     Ok(targets)
@@ -148,11 +168,12 @@ fn candidates<'a>(
     envoy: &Document,
     request: &IntoRequest,
 ) -> Result<Vec<&'a Manager<'a>>, InputError> {
-    let own = gateway.managers.iter().filter(|it| !is_generated(&it.listener));
+    let own = gateway.managers.iter().filter(|manager| !is_generated(&manager.listener));
     if let Some(name) = &request.listener {
-        let named: Vec<_> = own.clone().filter(|it| it.listener_name() == name).collect();
+        let named: Vec<_> = own.clone().filter(|manager| manager.listener_name() == name).collect();
         if named.is_empty() {
-            let mut names: Vec<_> = own.map(|it| format!("`{}`", it.listener_name())).collect();
+            let mut names: Vec<_> =
+                own.map(|manager| format!("`{}`", manager.listener_name())).collect();
             names.dedup();
             let reason =
                 format!("no HTTP listener is named `{name}`. Choose from {}", names.join(", "));
@@ -160,15 +181,18 @@ fn candidates<'a>(
         }
         return Ok(named);
     }
+
     // A user who has added Latchkey to some listeners has left out the others on purpose.
-    let has_latchkey =
-        |it: &Manager<'_>| guards.iter().any(|of| of.manager.listener.path() == it.listener.path());
+    let has_latchkey = |manager: &Manager<'_>| {
+        guards.iter().any(|guard| guard.manager.listener.path() == manager.listener.path())
+    };
     if !guards.is_empty() {
-        return Ok(own.filter(|it| has_latchkey(it)).collect());
+        return Ok(own.filter(|manager| has_latchkey(manager)).collect());
     }
+
     // Requests reach an internal listener through another one, which gets Latchkey.
     let (internal, outer): (Vec<_>, Vec<_>) =
-        own.partition(|it| it.listener.get("internal_listener").is_some());
+        own.partition(|manager| manager.listener.get("internal_listener").is_some());
     Ok(if outer.is_empty() { internal } else { outer })
 }
 

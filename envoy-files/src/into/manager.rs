@@ -37,24 +37,31 @@ pub(super) fn plan(
     let written = target.rules.json();
     let mut changes = request.mode().map(|mode| rules::in_mode(&written, mode)).unwrap_or_default();
     if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
-        rules::shared_orders(&target.config).for_each(|reason| plan.explain(reason));
+        for reason in rules::shared_orders(&target.config) {
+            plan.explain(reason);
+        }
     }
     obstacles::widenings(target, request, plan);
+
     if !request.attached && is_hand_written(target) {
-        return keep(target, changes, request, plan);
+        return plan_rules_only(target, changes, request, plan);
     }
     if !obstacles::knows_requests(target, plan) {
         return Ok(());
     }
+
     let all = &target.config.rules;
     let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
     let modes = choose_all(target, &reaches, request)?;
     let listener = listener(target, &modes, &reaches, kept, plan)?;
-    let name = listener.as_ref().map(|it| it.name.clone()).unwrap_or_default();
+    let name = listener.as_ref().map(|listener| listener.name.clone()).unwrap_or_default();
 
-    for (at, rule) in all.iter().enumerate() {
-        let (mode, reach) = (&modes[at], &reaches[at]);
-        let mut execute = execute(mode, &name, &written["rules"][at]["execute"]);
+    for (index, rule) in all.iter().enumerate() {
+        let mode = &modes[index];
+        let reach = &reaches[index];
+        let written_rule = &written["rules"][index];
+
+        let mut execute = execute(mode, &name, &written_rule["execute"]);
         if is_direct(rule) && inner::is_monitored(target, reach) {
             if *mode != Mode::Direct {
                 plan.gains.insert(inner::GAIN);
@@ -62,53 +69,77 @@ pub(super) fn plan(
                 // Record the user's choice for later runs.
                 execute["mode"] = "detached".into();
             } else {
-                plan.explain(format!(
-                    "The rule `{}` stays direct, so Envoy's logs and counters miss its calls. To change that, \
-                     give it `\"execute\": {{ \"cluster\": \"latchkey_execute\" }}`. Then {RESTART}.",
-                    rule.name
-                ));
+                explain_unmonitored(rule, plan);
             }
         }
-        if *mode == Mode::Attached && !rule.key.is_session {
+
+        if *mode != Mode::Attached {
+            for obstacle in obstacles::of_reach(target, reach) {
+                obstacle.refuse(target, plan);
+            }
+            fit_timeout(target, rule, reach, &mut execute, plan);
+        } else if !rule.key.is_session {
             plan.explain("In attached mode, a client that hangs up leaves a stuck key.".to_owned());
         }
-        if *mode != Mode::Attached {
-            obstacles::of_reach(target, reach).into_iter().for_each(|it| it.refuse(target, plan));
-            fit_timeout(target, rule, reach, &mut execute, plan);
-        }
-        changes.push(Change::set(format!("rules[{at}].execute"), execute));
-        if let Some(payload) = jwt::plan(target, rule, reach, &written["rules"][at], plan) {
-            changes.push(Change::set(format!("rules[{at}].client.jwt_payload"), payload));
+        changes.push(Change::set(format!("rules[{index}].execute"), execute));
+
+        if let Some(payload) = jwt::plan(target, rule, reach, written_rule, plan) {
+            changes.push(Change::set(format!("rules[{index}].client.jwt_payload"), payload));
         }
         cors::plan(target, rule, reach, plan);
         clusters::plan(target, reach, *mode == Mode::Direct, plan);
     }
-    for unknown in filters::of_user(target.manager).filter(|it| !filters::is_known(it)) {
-        plan.explain(format!(
-            "Latchkey does not know the filter `{}` in {}. It runs once for each request, as before. \
-             If it changes paths or chooses hosts, test a guarded request before you deploy.",
-            unknown.name(),
-            target.line(unknown.node.path())
-        ));
-    }
+    explain_unknown_filters(target, plan);
 
     let rules = final_rules(target, changes, plan)?;
     let config = rules.config()?;
     limits::plan(target, &config, &reaches, plan);
     replies::plan(target, plan);
     header::plan(target, request, plan);
-    let is_attached = modes.iter().all(|it| *it == Mode::Attached);
-    let carriers = listener.as_ref().map(|it| it.carriers.clone()).unwrap_or_default();
+
+    let is_attached = modes.iter().all(|mode| *mode == Mode::Attached);
+    let carriers = listener.as_ref().map(|listener| listener.carriers.clone()).unwrap_or_default();
     filter::place(target, &rules, request, is_attached, &carriers, plan)?;
-    if let Some(mut listener) = listener {
-        listener.changes.drain(..).for_each(|it| plan.change(it));
-        listener.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
-        if plan.inner.iter().all(|it| it.name != name) {
-            let Listener { value, cluster, .. } = listener;
-            plan.inner.push(InternalListener { name, value, cluster });
-        }
+
+    if let Some(listener) = listener {
+        add_listener(target, listener, plan);
     }
     Ok(())
+}
+
+fn explain_unmonitored(rule: &Rule, plan: &mut Plan) {
+    plan.explain(format!(
+        "The rule `{}` stays direct, so Envoy's logs and counters miss its calls. To change that, \
+         give it `\"execute\": {{ \"cluster\": \"latchkey_execute\" }}`. Then {RESTART}.",
+        rule.name
+    ));
+}
+
+fn explain_unknown_filters(target: &Target<'_>, plan: &mut Plan) {
+    for unknown in filters::of_user(target.manager).filter(|filter| !filters::is_known(filter)) {
+        plan.explain(format!(
+            "Latchkey does not know the filter `{}` in {}. It runs once for each request, as \
+             before. If it changes paths or chooses hosts, test a guarded request before you \
+             deploy.",
+            unknown.name(),
+            target.line(unknown.node.path())
+        ));
+    }
+}
+
+/// Adds a generated listener to the plan, unless another manager already shares it.
+fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
+    let Listener { name, value, cluster, changes, obstacles, .. } = listener;
+    for change in changes {
+        plan.change(change);
+    }
+    for obstacle in obstacles {
+        obstacle.refuse(target, plan);
+    }
+
+    if plan.inner.iter().all(|planned| planned.name != name) {
+        plan.inner.push(InternalListener { name, value, cluster });
+    }
 }
 
 /// The rules after `changes`, with the retries that they leave to us.
@@ -118,16 +149,17 @@ fn final_rules(
     plan: &mut Plan,
 ) -> Result<Document, InputError> {
     let written = target.rules.json();
-    for (at, rule) in target.config.rules.iter().enumerate() {
+    for (index, rule) in target.config.rules.iter().enumerate() {
         let routes = Reach::of(target, rule).routes;
-        let retries = Retries::at_stake(target.gateway, &routes, rule, &written["rules"][at]);
+        let retries = Retries::at_stake(target.gateway, &routes, rule, &written["rules"][index]);
         if let Retries::Unsent = retries {
-            changes.push(Change::set(format!("rules[{at}].unkeyed_retries"), "keep"));
+            changes.push(Change::set(format!("rules[{index}].unkeyed_retries"), "keep"));
             plan.gains.insert("safe retries for requests without a key");
         } else if let Some(choice) = retries.choice_for(rule) {
             plan.explain(choice);
         }
     }
+
     let changed = rules::changed(&target.rules, &changes)?;
     let rules = with_waits(&target.config, &changed)?;
     if rules.text != changed.text {
@@ -140,7 +172,7 @@ fn final_rules(
 /// Whether the user has built something around the filter that we would not.
 pub(super) fn is_hand_written(target: &Target<'_>) -> bool {
     let Some(guard) = target.guard else { return own_cluster(target).is_some() };
-    let ours = target.manager.filters.iter().filter(|it| it.our_plugin().is_some());
+    let ours = target.manager.filters.iter().filter(|filter| filter.our_plugin().is_some());
     own_cluster(target).is_some()
         || ours.count() > 1
         || guard.filter().kind != "Wasm"
@@ -153,42 +185,43 @@ fn own_cluster(target: &Target<'_>) -> Option<String> {
     let requested = target.config.rules.iter().filter_map(execute_cluster);
     let mut names: Vec<String> = requested.map(|(name, _)| name.to_owned()).collect();
     names.extend(target.guard.into_iter().flat_map(rules::execute_clusters));
-    let is_own =
-        |name: &String| target.gateway.cluster(name).is_some_and(|it| !inner::is_generated(it));
+    let is_own = |name: &String| {
+        target.gateway.cluster(name).is_some_and(|cluster| !inner::is_generated(cluster))
+    };
     names.into_iter().find(is_own)
 }
 
 /// Changes only the filter's configuration. `latchkey check` then judges the rest.
-fn keep(
+fn plan_rules_only(
     target: &Target<'_>,
     mut changes: Vec<Change>,
     request: &IntoRequest,
     plan: &mut Plan,
 ) -> Result<(), InputError> {
-    for (at, _) in target.config.rules.iter().enumerate().filter(|(_, it)| it.has_default_execute) {
+    let rules = target.config.rules.iter().enumerate();
+    for (index, _) in rules.filter(|(_, rule)| rule.has_default_execute) {
         if let Some(cluster) = own_cluster(target) {
-            changes.push(Change::set(format!("rules[{at}].execute.cluster"), cluster));
+            changes.push(Change::set(format!("rules[{index}].execute.cluster"), cluster));
         } else if request.rules.is_some() && !obstacles::knows_requests(target, plan) {
             return Ok(());
         }
     }
+
     plan.explain(format!(
         "You have set up Latchkey by hand in {}, so its filters and routes stay as they are.",
         target.listener()
     ));
     plan.has_other_filters = true;
     header::plan(target, request, plan);
+
     let rules = final_rules(target, changes, plan)?;
     let config = rules.config()?;
     // Envoy must not cut off a wait that we have raised.
-    if config
-        .rules
-        .iter()
-        .zip(&target.config.rules)
-        .any(|(new, old)| new.on_conflict.wait_ms > old.on_conflict.wait_ms)
-    {
+    let mut new_and_old = config.rules.iter().zip(&target.config.rules);
+    if new_and_old.any(|(new, old)| new.on_conflict.wait_ms > old.on_conflict.wait_ms) {
         limits::plan(target, &config, &[], plan);
     }
+
     match target.guard {
         Some(guard) => filter::update(guard, &rules, request, plan),
         None => filter::place(target, &rules, request, false, &inner::Carriers::default(), plan),
@@ -204,9 +237,10 @@ fn choose_all(
     let rules = target.config.rules.iter().zip(reaches);
     let mut modes: Vec<Mode> =
         rules.map(|(rule, reach)| choose(target, rule, reach, request)).collect();
-    if generate(target, "", &modes, reaches)?.is_some_and(|it| it.carries_requests()) {
+
+    if generate(target, "", &modes, reaches)?.is_some_and(|listener| listener.carries_requests()) {
         // A direct call would show the service the headers that carry values to the listener.
-        for mode in modes.iter_mut().filter(|it| **it == Mode::Direct) {
+        for mode in modes.iter_mut().filter(|mode| **mode == Mode::Direct) {
             *mode = Mode::Inner;
         }
     }
@@ -222,10 +256,10 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     let mut clusters = reach.routes.iter().flat_map(Route::clusters);
     let may_be_cut =
         clusters.any(|name| target.gateway.can_replace(name)) && !target.was_direct(rule);
-    let is_blind = inner::is_monitored(target, reach)
+    let loses_monitoring = inner::is_monitored(target, reach)
         && !direct::is_chosen(target, rule, request)
         && !target.reloads_direct(rule);
-    if direct::needs_listener(target, reach) || may_be_cut || is_blind {
+    if direct::needs_listener(target, reach) || may_be_cut || loses_monitoring {
         Mode::Inner
     } else {
         Mode::Direct
@@ -245,11 +279,12 @@ fn listener(
         let listener = generate(target, &other.name, modes, reaches)?;
         if listener
             .as_ref()
-            .is_some_and(|it| it.value == other.value && it.cluster == other.cluster)
+            .is_some_and(|own| own.value == other.value && own.cluster == other.cluster)
         {
             return Ok(listener);
         }
     }
+
     generate(target, &inner::name(target, kept, plan), modes, reaches)
 }
 
@@ -274,6 +309,7 @@ fn execute(mode: &Mode, listener: &str, written: &Value) -> Value {
         Mode::Direct => json!({ "direct": true }),
         Mode::Inner => json!({ "cluster": listener }),
     };
+
     for field in ["mode", "timeout_ms", "listen_ms"] {
         if let Some(value) = written.get(field) {
             execute[field] = value.clone();
@@ -292,13 +328,17 @@ fn fit_timeout(
 ) {
     let written_ms = execute["timeout_ms"].as_u64();
     let rule_ms = written_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS.into());
-    let timeouts =
-        reach.routes.iter().filter_map(|it| Some((it.node.milliseconds("route.timeout")?, it)));
-    // A timeout of 0 is none.
+
+    let timeouts = reach
+        .routes
+        .iter()
+        .filter_map(|route| Some((route.node.milliseconds("route.timeout")?, route)));
+    // A timeout of 0 means no timeout.
     let longest = timeouts.max_by_key(|(ms, _)| if *ms == 0 { rule_ms + 1 } else { *ms });
     let Some((route_ms, route)) = longest.filter(|(ms, _)| *ms == 0 || *ms > rule_ms) else {
         return;
     };
+
     if route_ms == 0 {
         plan.explain(format!(
             "The route in {} has no timeout, but the rule `{}` needs one, and waits {rule_ms} ms. \

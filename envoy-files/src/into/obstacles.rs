@@ -17,13 +17,13 @@ use crate::node::Node;
 use crate::read::{RULE, Route, http_options, lb_endpoints};
 
 /// The way out of most obstacles.
-pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that Envoy's own router \
-    sends each request. A client that hangs up then leaves a stuck key";
+pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that \
+    Envoy's own router sends each request. A client that hangs up then leaves a stuck key";
 
 /// The way out for listeners and routes that are not in the file.
-pub(super) const DYNAMIC: &str = "listeners with their routes, in `static_resources` or in a file for LDS. \
-    For Envoy Gateway or Istio, use `latchkey envoy-config --for`. With another control plane, add the \
-    parts that `latchkey envoy-config` prints there";
+pub(super) const DYNAMIC: &str = "listeners with their routes, in `static_resources` or in a file \
+    for LDS. For Envoy Gateway or Istio, use `latchkey envoy-config --for`. With another control \
+    plane, add the parts that `latchkey envoy-config` prints there";
 
 const OWN_ROUTE: &str = "a separate route for guarded requests, without this setting";
 
@@ -38,8 +38,12 @@ pub(super) struct Obstacle {
 impl Obstacle {
     /// A setting that needs the client's own stream.
     pub(super) fn new(node: &Node<'_>, what: impl Into<String>) -> Self {
-        let (path, instead) = (node.path().to_owned(), ATTACHED.to_owned());
-        Self { lint: Lint::ExecutionDiffers, path, what: what.into(), instead }
+        Self {
+            lint: Lint::ExecutionDiffers,
+            path: node.path().to_owned(),
+            what: what.into(),
+            instead: ATTACHED.to_owned(),
+        }
     }
 
     fn on_route(node: &Node<'_>, what: impl Into<String>) -> Self {
@@ -70,12 +74,13 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
         plan.refuse(Lint::CannotBeAdded, target.place(field.path()), &what, DYNAMIC);
         return false;
     }
-    if !manager.filters.last().is_some_and(|it| it.is_router()) {
+
+    if !manager.filters.last().is_some_and(|filter| filter.is_router()) {
         let place = target.place(&manager.node.path_of("http_filters"));
         let lacks_type = manager
             .filters
             .last()
-            .is_some_and(|it| it.kind.is_empty() && it.name().ends_with("router"));
+            .is_some_and(|filter| filter.kind.is_empty() && filter.name().ends_with("router"));
         let (what, instead) = if lacks_type {
             (
                 "the router has no type",
@@ -90,32 +95,44 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
         plan.refuse(Lint::CannotBeAdded, place, what, instead);
         return false;
     }
+
     // A user who already has Latchkey after such a script has seen that its rules match.
-    let script = manager.filters.iter().find(|it| manager.rewrites_path(it));
-    let Some(script) = script.filter(|_| target.guard.is_none()) else { return true };
-    let is_named =
-        |rule: &Rule| Reach::of(target, rule).routes.iter().any(|it| it.node.text(RULE).is_some());
-    let Some(rule) = target.config.rules.iter().find(|it| !is_named(it)) else { return true };
+    let script = manager.filters.iter().find(|filter| manager.rewrites_path(filter));
+    let Some(script) = script else { return true };
+    if target.guard.is_some() {
+        return true;
+    }
+
+    let is_named = |rule: &Rule| {
+        Reach::of(target, rule).routes.iter().any(|route| route.node.text(RULE).is_some())
+    };
+    let Some(rule) = target.config.rules.iter().find(|rule| !is_named(rule)) else { return true };
+
     let what = format!(
-        "the script of `{}` writes `:path` or `:method`. If it changes more than the query, the rule `{}` may never match",
+        "the script of `{}` writes `:path` or `:method`. If it changes more than the query, the \
+         rule `{}` may never match",
         script.name(),
         rule.name
     );
     let instead = format!(
-        "the rule's `paths` as they are after the script. Confirm them with a route for \
-         only these paths, which has `metadata: {{ filter_metadata: {{ latchkey: {{ rule: {} }} }} }}`. \
-         The rule guards all paths of such a route",
+        "the rule's `paths` as they are after the script. Confirm them with a route for only these \
+         paths, which has `metadata: {{ filter_metadata: {{ latchkey: {{ rule: {} }} }} }}`. The \
+         rule guards all paths of such a route",
         rule.name
     );
     plan.refuse(Lint::CannotBeAdded, target.place(script.node.path()), &what, &instead);
     false
 }
 
-/// Tells the user about routes that give a rule more than its paths. Who adds Latchkey for some paths
-/// wants no others guarded, so that is refused.
+/// Tells the user about routes that give a rule more than its paths. A user who adds Latchkey for
+/// some paths wants no others guarded, so that is refused.
 pub(super) fn widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
     let changes_paths = request.rules.is_some() || !request.removed_paths.is_empty();
-    for rule in target.config.rules.iter().filter(|_| changes_paths) {
+    if !changes_paths {
+        return;
+    }
+
+    for rule in &target.config.rules {
         for Widening { path, what } in Widening::all(target.gateway, target.manager, rule) {
             if target.guard.is_none() && request.is_from_flags {
                 plan.refuse(Lint::CannotBeAdded, target.place(&path), &what, Widening::INSTEAD);
@@ -131,11 +148,14 @@ pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> 
     let manager = target.manager;
     let mut all = Vec::new();
     for filter in filters::of_user(manager) {
-        let runs = reach.routes.is_empty() || reach.routes.iter().any(|it| it.runs(filter));
-        if let Some(what) = filters::needs_router(manager, filter).filter(|_| runs) {
+        let runs = reach.routes.is_empty() || reach.routes.iter().any(|route| route.runs(filter));
+        if let Some(what) = filters::needs_router(manager, filter)
+            && runs
+        {
             all.push(Obstacle::new(&filter.node, format!("the filter `{}` {what}", filter.name())));
         }
     }
+
     if let Some(case) =
         manager.node.at("http_protocol_options.header_key_format.stateful_formatter")
     {
@@ -143,8 +163,11 @@ pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> 
             "`stateful_formatter` keeps the case of header names, which Latchkey's call loses";
         all.push(Obstacle::new(&case, what));
     }
-    let router = manager.filters.last().and_then(|it| it.config());
-    all.extend(router.and_then(|it| first_listener_command(&it.get("upstream_http_filters")?)));
+
+    let router = manager.filters.last().and_then(|filter| filter.config());
+    all.extend(
+        router.and_then(|config| first_listener_command(&config.get("upstream_http_filters")?)),
+    );
     all.extend(reach.routes.iter().flat_map(|route| of_route(target, route)));
     all
 }
@@ -157,23 +180,28 @@ pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> 
             all.extend(of_field(route, level.role(&name), &name, &field));
         }
     }
+
     for level in levels(route) {
         for side in [Side::Request, Side::Response] {
             for change in header_changes(&level, side) {
-                if commands(change.value).iter().any(|it| it.source() == Source::Both) {
+                if commands(change.value).iter().any(|command| command.source() == Source::Both) {
                     let what = format!("the expression for `{}` looks at the service", change.name);
                     all.push(Obstacle::on_route(&change.node, what));
                 }
             }
         }
     }
-    all.extend(route.node.get("direct_response").and_then(|it| first_listener_command(&it)));
+
+    all.extend(
+        route.node.get("direct_response").and_then(|response| first_listener_command(&response)),
+    );
     all.extend(route.node.items("route.hash_policy").iter().filter_map(hash_by_state));
     let trusts_some = target.manager.node.get("internal_address_config").is_some();
     if trusts_some && route.host.text("require_tls") == Some("EXTERNAL_ONLY") {
         let what = "`require_tls: EXTERNAL_ONLY` depends on the client's address";
-        all.extend(route.host.get("require_tls").map(|it| Obstacle::new(&it, what)));
+        all.extend(route.host.get("require_tls").map(|setting| Obstacle::new(&setting, what)));
     }
+
     for cluster in target.gateway.clusters_of(route) {
         all.extend(of_cluster(target, cluster));
     }
@@ -212,10 +240,12 @@ fn of_cluster(target: &Target<'_>, cluster: &Node<'_>) -> Vec<Obstacle> {
     let mut all = Vec::new();
     let mut add = |field: &str, what: &str| {
         let what = format!("the cluster `{name}` {what}");
-        all.extend(cluster.get(field).map(|it| Obstacle::new(&it, what)));
+        all.extend(cluster.get(field).map(|setting| Obstacle::new(&setting, what)));
     };
-    let text =
-        |field: &str| cluster.get(field).map(|it| it.value().to_string()).unwrap_or_default();
+    let text = |field: &str| {
+        cluster.get(field).map(|setting| setting.value().to_string()).unwrap_or_default()
+    };
+
     if text("type").contains("ORIGINAL_DST") {
         add(
             "type",
@@ -239,8 +269,11 @@ fn of_cluster(target: &Target<'_>, cluster: &Node<'_>) -> Vec<Obstacle> {
     if filters::may_change(target.manager, SUBSETS) && has_typed_subsets(cluster) {
         add("lb_subset_config", "has subsets whose values are not strings (`lb_subset_config`)");
     }
+
     if let Some(options) = http_options(cluster) {
-        all.extend(options.get("http_filters").and_then(|it| first_listener_command(&it)));
+        all.extend(
+            options.get("http_filters").and_then(|filters| first_listener_command(&filters)),
+        );
         all.extend(options.items("hash_policy").iter().filter_map(hash_by_state));
     }
     all
@@ -251,18 +284,18 @@ pub(super) const SUBSETS: &str = "envoy.lb";
 
 /// A header carries a subset's value as a string, which equals no number and no boolean.
 fn has_typed_subsets(cluster: &Node<'_>) -> bool {
-    let namespaces = lb_endpoints(cluster).filter_map(|it| it.at("metadata.filter_metadata"));
-    let mut values = namespaces.filter_map(|it| it.value().get(SUBSETS)?.as_object());
-    values.any(|it| !it.values().all(Value::is_string))
+    let namespaces = lb_endpoints(cluster).filter_map(|host| host.at("metadata.filter_metadata"));
+    let mut values = namespaces.filter_map(|metadata| metadata.value().get(SUBSETS)?.as_object());
+    values.any(|subset| !subset.values().all(Value::is_string))
 }
 
 fn hash_by_state(policy: &Node<'_>) -> Option<Obstacle> {
     let what = "`hash_policy` reads `filter_state`, which only the first listener has";
-    policy.get("filter_state").map(|it| Obstacle::on_route(&it, what))
+    policy.get("filter_state").map(|state| Obstacle::on_route(&state, what))
 }
 
 fn first_listener_command(node: &Node<'_>) -> Option<Obstacle> {
     let all = commands_within(node.value());
-    let command = all.iter().find(|it| it.needs_first_listener())?;
+    let command = all.iter().find(|command| command.needs_first_listener())?;
     Some(Obstacle::new(node, format!("only the first listener knows `{}`", command.text)))
 }

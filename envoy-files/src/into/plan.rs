@@ -98,7 +98,9 @@ impl Target<'_> {
 impl Plan {
     /// Adds a change, unless the same field is already set. Rules and listeners share clusters and routes.
     pub(super) fn change(&mut self, change: Change) {
-        let is_same = |it: &Change| it.path == change.path && matches!(it.action, Action::Set(_));
+        let is_same = |planned: &Change| {
+            planned.path == change.path && matches!(planned.action, Action::Set(_))
+        };
         if !self.changes.iter().any(is_same) {
             self.changes.push(change);
         }
@@ -106,8 +108,8 @@ impl Plan {
 
     /// Takes back the value that a change has set, to add something to it.
     pub(super) fn take(&mut self, path: &str) -> Option<Value> {
-        let at = self.changes.iter().position(|it| it.path == path)?;
-        match self.changes.remove(at).action {
+        let index = self.changes.iter().position(|change| change.path == path)?;
+        match self.changes.remove(index).action {
             Action::Set(value) => Some(value),
             Action::Insert { .. } | Action::Remove => None,
         }

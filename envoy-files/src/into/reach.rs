@@ -18,15 +18,18 @@ pub(super) struct Reach<'a> {
 
 impl<'a> Reach<'a> {
     pub(super) fn of(target: &Target<'a>, rule: &Rule) -> Self {
-        let (gateway, manager) = (target.gateway, target.manager);
-        let runs = |route: &Route<'_>| target.guard.is_none_or(|it| route.runs(it.filter()));
+        let gateway = target.gateway;
+        let manager = target.manager;
+        let runs = |route: &Route<'_>| target.guard.is_none_or(|guard| route.runs(guard.filter()));
         let mut routes = gateway.routes(manager, Traffic::before(rule));
         routes.retain(runs);
+
         let mut any_method = rule.clone();
         any_method.matches.methods = ANY_METHOD.map(str::to_owned).to_vec();
-        let (mut fallbacks, mut others) = (Vec::new(), Vec::new());
+        let mut fallbacks = Vec::new();
+        let mut others = Vec::new();
         for route in gateway.all_routes(manager).unwrap_or_default() {
-            let is_near = routes.iter().any(|it| it.host.path() == route.host.path());
+            let is_near = routes.iter().any(|own| own.host.path() == route.host.path());
             let is_free = route.node.text(RULE).is_none() && runs(&route);
             if !is_near || !is_free || rule.matches.paths.is_empty() || has(&routes, &route) {
                 continue;
@@ -48,5 +51,5 @@ impl<'a> Reach<'a> {
 }
 
 pub(super) fn has(routes: &[Route<'_>], route: &Route<'_>) -> bool {
-    routes.iter().any(|it| it.node.path() == route.node.path())
+    routes.iter().any(|other| other.node.path() == route.node.path())
 }

@@ -25,6 +25,7 @@ pub fn remove(
     let gateway = Gateway::new(&envoy.name, &old.yaml);
     let guards = gateway.guards();
     gateway.ensure_readable()?;
+
     if let Some((_, filter)) = gateway.discovered().first() {
         let reason = format!(
             "`{}` is configured elsewhere (config_discovery). Remove it by hand",
@@ -33,14 +34,16 @@ pub fn remove(
         let line = gateway.place(filter.node.path(), None).line;
         return Err(InputError { line, ..InputError::whole(&envoy.name, reason) }.into());
     }
-    let mut names: Vec<&str> = guards.iter().map(|it| it.manager.listener_name()).collect();
+
+    let mut names: Vec<&str> = guards.iter().map(|guard| guard.manager.listener_name()).collect();
     names.dedup();
-    if let Some(name) = listener.filter(|it| !names.contains(it)) {
+    if let Some(name) = listener.filter(|name| !names.contains(name)) {
         let known = if names.is_empty() { "no listener".to_owned() } else { quoted(&names) };
         let reason = format!("no listener `{name}` has Latchkey. It is in {known}");
         return Err(InputError::whole(&envoy.name, reason).into());
     }
-    let listener = listener.filter(|_| names.len() > 1);
+
+    let listener = if names.len() > 1 { listener } else { None };
     let Removal { source: new, has_record, left } = removal::remove(&old, listener)?;
     if guards.is_empty() && !has_record {
         let reasons = vec!["This configuration has no Latchkey filter.".to_owned()];
@@ -53,33 +56,39 @@ pub fn remove(
         reasons
             .push(format!("Because of your later edits, these changes were not undone: {names}."));
     }
+
     if listener.is_some() {
         // The other filters decide which of the shared parts are still needed.
         let (rest, _) = fit(&old, &new, &IntoRequest::default())?;
         return Ok(Removed { text: rest.text, resources: rest.resources, reasons });
     }
+
     reasons.extend(new.files.iter().filter_map(leftovers));
     Ok(Removed { text: new.file().text.clone(), resources: new.files[1..].to_vec(), reasons })
 }
 
 fn consequences(old: &Source, new: &Source) -> Vec<String> {
     let mut reasons = vec![
-        "Once Envoy runs without Latchkey, every retry runs again, also that of a finished payment. Before you \
-         deploy, follow docs/removing.md."
+        "Once Envoy runs without Latchkey, every retry runs again, also that of a finished \
+         payment. Before you deploy, follow docs/removing.md."
             .to_owned(),
     ];
-    let [before, after] = [old, new].map(|it| it.yaml.value.to_string().to_ascii_lowercase());
-    let has = |words: [&str; 2]| words.iter().any(|it| after.contains(it));
+    let [before, after] =
+        [old, new].map(|source| source.yaml.value.to_string().to_ascii_lowercase());
+    let has = |words: [&str; 2]| words.iter().any(|word| after.contains(word));
     if has(["retry_policy", "retrypolicy"]) || has(["hedge_policy", "hedgepolicy"]) {
         reasons.push(
-            "Your retry policies apply to payments again. Take them off those routes, or Envoy itself can pay twice."
+            "Your retry policies apply to payments again. Take them off those routes, or Envoy \
+             itself can pay twice."
                 .to_owned(),
         );
     }
+
     let is_gone = |word: &str| before.contains(word) && !after.contains(word);
     if is_gone("idempotency-key") && after.contains("cors") {
-        let reason = "Your CORS policy may no longer allow `idempotency-key`. If web pages still send that header, \
-                      add it to `allow_headers`, or browsers block their requests.";
+        let reason = "Your CORS policy may no longer allow `idempotency-key`. If web pages still \
+                      send that header, add it to `allow_headers`, or browsers block their \
+                      requests.";
         reasons.push(reason.to_owned());
     }
     if is_gone(HEADER_REMOVAL) {
@@ -92,19 +101,23 @@ fn consequences(old: &Source, new: &Source) -> Vec<String> {
 
 /// Says where a file still names Latchkey, such as in an access log or a listener that the user wrote.
 fn leftovers(file: &Document) -> Option<String> {
-    let names_it = |line: &str| {
+    let names_latchkey = |line: &str| {
         !line.trim_start().starts_with('#') && line.to_ascii_lowercase().contains("latchkey")
     };
-    let lines = file.text.lines().enumerate().filter(|(_, line)| names_it(line));
-    let lines: Vec<String> = lines.take(LINES_MAX).map(|(at, _)| (at + 1).to_string()).collect();
-    (!lines.is_empty()).then(|| {
-        let (name, lines) = (&file.name, lines.join(", "));
-        format!(
-            "The new {name} still names Latchkey in lines that `--into` did not write: {lines}."
-        )
-    })
+    let lines = file.text.lines().enumerate().filter(|(_, line)| names_latchkey(line));
+    let numbers: Vec<String> =
+        lines.take(LINES_MAX).map(|(index, _)| (index + 1).to_string()).collect();
+    if numbers.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "The new {} still names Latchkey in lines that `--into` did not write: {}.",
+        file.name,
+        numbers.join(", ")
+    ))
 }
 
 fn quoted(names: &[impl AsRef<str>]) -> String {
-    names.iter().map(|it| format!("`{}`", it.as_ref())).collect::<Vec<_>>().join(", ")
+    names.iter().map(|name| format!("`{}`", name.as_ref())).collect::<Vec<_>>().join(", ")
 }

@@ -23,7 +23,8 @@ const EXTENSIONS: &str = "bootstrap_extensions";
 /// Where `latchkey serve` listens for gateways by default.
 const STATE_PORT: u16 = 7070;
 
-const LISTENER_COMMENT: &str = "Latchkey generated this from your routes. If they change, run `latchkey envoy-config --into` again.";
+const LISTENER_COMMENT: &str = "Latchkey generated this from your routes. If they change, run \
+                                `latchkey envoy-config --into` again.";
 
 /// `kept` has the internal listeners of the filters that stay as they are.
 pub(super) fn plan(
@@ -34,11 +35,13 @@ pub(super) fn plan(
 ) -> Result<(), InputError> {
     let Some(bootstrap) = &gateway.bootstrap else { return Ok(()) };
     for name in plan.state_clusters.clone() {
-        state(gateway, &name, request, plan)?;
+        plan_state_cluster(gateway, &name, request, plan)?;
     }
+
     if request.state_tls.is_some() {
         name_node(bootstrap, plan);
     }
+
     let listeners = std::mem::take(&mut plan.inner);
     for listener in &listeners {
         put(bootstrap, LISTENERS, &listener.value, LISTENER_COMMENT, plan);
@@ -46,35 +49,33 @@ pub(super) fn plan(
         put(bootstrap, CLUSTERS, &listener.cluster, comment, plan);
     }
 
-    let is_unused = |it: &Node<'_>| {
-        let name = it.text("name").unwrap_or_default();
-        let is_used =
-            listeners.iter().any(|it| it.name == name) || kept.iter().any(|it| it == name);
-        inner::is_generated(it) && !is_used
+    let is_unused = |resource: &Node<'_>| {
+        let name = resource.text("name").unwrap_or_default();
+        let is_used = listeners.iter().any(|listener| listener.name == name)
+            || kept.iter().any(|kept| kept == name);
+        inner::is_generated(resource) && !is_used
     };
     let (unused, others): (Vec<_>, Vec<_>) =
         bootstrap.items(LISTENERS).into_iter().partition(is_unused);
     for listener in &unused {
         plan.change(Change::remove(listener.path()));
     }
-    for cluster in bootstrap.items(CLUSTERS).iter().filter(|it| is_unused(it)) {
+    for cluster in bootstrap.items(CLUSTERS).iter().filter(|cluster| is_unused(cluster)) {
         plan.change(Change::remove(cluster.path()));
     }
 
     let extensions = bootstrap.items(EXTENSIONS);
-    let extension = extensions.iter().find(|it| it.typed_config_of("InternalListener").is_some());
-    let has_others =
-        gateway.may_have_more() || others.iter().any(|it| it.get("internal_listener").is_some());
+    let extension =
+        extensions.iter().find(|extension| extension.typed_config_of("InternalListener").is_some());
+    let has_others = gateway.may_have_more()
+        || others.iter().any(|listener| listener.get("internal_listener").is_some());
     match extension {
         None if !listeners.is_empty() => {
             plan.change(Change::append(EXTENSIONS, parts::execute_extension()?));
         }
         Some(extension) if listeners.is_empty() && !unused.is_empty() && !has_others => {
-            plan.change(Change::remove(if extensions.len() == 1 {
-                EXTENSIONS
-            } else {
-                extension.path()
-            }));
+            let path = if extensions.len() == 1 { EXTENSIONS } else { extension.path() };
+            plan.change(Change::remove(path));
         }
         Some(_) | None => {}
     }
@@ -105,39 +106,51 @@ fn put(bootstrap: &Node<'_>, list: &str, item: &Value, comment: &str, plan: &mut
     });
 }
 
-fn state(
+fn plan_state_cluster(
     gateway: &Gateway<'_>,
     name: &str,
     request: &IntoRequest,
     plan: &mut Plan,
 ) -> Result<(), InputError> {
+    match gateway.cluster(name) {
+        Some(old) => update_state_cluster(gateway, name, old, request, plan),
+        // The filter has worked so far, so its cluster comes from a control plane.
+        None if gateway.may_have_more() && !gateway.guards().is_empty() => Ok(()),
+        None => add_state_cluster(name, request, plan),
+    }
+}
+
+fn add_state_cluster(name: &str, request: &IntoRequest, plan: &mut Plan) -> Result<(), InputError> {
     let usual = Endpoint { host: "127.0.0.1".to_owned(), port: STATE_PORT };
+    let endpoint = request.state.as_ref().unwrap_or(&usual);
     let tls = request.state_tls.as_deref();
-    let Some(old) = gateway.cluster(name) else {
-        if gateway.may_have_more() && !gateway.guards().is_empty() {
-            // The filter has worked so far, so its cluster comes from a control plane.
-            return Ok(());
-        }
-        let endpoint = request.state.as_ref().unwrap_or(&usual);
-        let cluster = parts::state_cluster(name, endpoint, &request.more_servers, tls)?;
-        plan.change(
-            Change::append(CLUSTERS, cluster).with_comment(
-                "Latchkey keeps its keys here: the state endpoint of `latchkey serve`.",
-            ),
-        );
-        plan.explain(format!(
-            "Envoy calls the server at {}.",
-            addresses(endpoint, &request.more_servers)
-        ));
-        return Ok(());
-    };
-    let mut routes = gateway.managers.iter().filter_map(|it| gateway.all_routes(it)).flatten();
-    if gateway.guards().is_empty() && routes.any(|it| it.clusters().contains(&name)) {
+    let cluster = parts::state_cluster(name, endpoint, &request.more_servers, tls)?;
+
+    let comment = "Latchkey keeps its keys here: the state endpoint of `latchkey serve`.";
+    plan.change(Change::append(CLUSTERS, cluster).with_comment(comment));
+    plan.explain(format!(
+        "Envoy calls the server at {}.",
+        addresses(endpoint, &request.more_servers)
+    ));
+    Ok(())
+}
+
+fn update_state_cluster(
+    gateway: &Gateway<'_>,
+    name: &str,
+    old: &Node<'_>,
+    request: &IntoRequest,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let mut routes =
+        gateway.managers.iter().filter_map(|manager| gateway.all_routes(manager)).flatten();
+    if gateway.guards().is_empty() && routes.any(|route| route.clusters().contains(&name)) {
         let what = format!("your routes already use a cluster `{name}`");
         let instead = "another name in `state.cluster` of rules.json";
         plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
         return Ok(());
     }
+
     let old_servers = endpoints(old);
     let old_endpoint = old_servers.first().cloned();
     if gateway.guards().is_empty() && !is_meant(old_endpoint.as_ref(), request) {
@@ -148,6 +161,7 @@ fn state(
         plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
         return Ok(());
     }
+
     let Some(endpoint) = request.state.as_ref().or(old_endpoint.as_ref()) else { return Ok(()) };
     // A command that names only the first server keeps those that the user has added.
     let more = match old_servers.split_first() {
@@ -155,20 +169,32 @@ fn state(
         Some(_) | None => &request.more_servers,
     };
     if request.state.is_some() && more.len() > request.more_servers.len() {
-        plan.explain(format!("The cluster `{name}` still leads to {}. To keep only its first server, delete the others in the file.", addresses(endpoint, more)));
+        plan.explain(format!(
+            "The cluster `{name}` still leads to {}. To keep only its first server, delete the \
+             others in the file.",
+            addresses(endpoint, more)
+        ));
     }
+
+    let tls = request.state_tls.as_deref();
     let new = parts::state_cluster(name, endpoint, more, tls)?;
     if old_servers.split_first() != Some((endpoint, more)) {
         plan.explain(format!("The cluster `{name}` now leads to {}.", addresses(endpoint, more)));
         if tls.is_none() && old.get("transport_socket").is_some() {
-            plan.explain("Its TLS still accepts only the old servers' names. To add the new ones, repeat --state-tls.".to_owned());
+            plan.explain(
+                "Its TLS still accepts only the old servers' names. To add the new ones, repeat \
+                 --state-tls."
+                    .to_owned(),
+            );
         }
         for field in ["type", "load_assignment"] {
             plan.change(Change::set(old.path_of(field), new[field].clone()));
         }
     }
-    if let Some(family) =
-        new.get(FAMILY).filter(|_| request.state.is_some() && old.get(FAMILY).is_none())
+
+    if let Some(family) = new.get(FAMILY)
+        && request.state.is_some()
+        && old.get(FAMILY).is_none()
     {
         plan.change(Change::set(old.path_of(FAMILY), family.clone()));
     }
@@ -182,7 +208,9 @@ fn state(
 fn is_meant(endpoint: Option<&Endpoint>, request: &IntoRequest) -> bool {
     let written = request.rules.as_ref().map(Document::json).unwrap_or_default();
     written["state"].get("cluster").is_some()
-        || endpoint.is_some_and(|it| it.port == STATE_PORT || request.state.as_ref() == Some(it))
+        || endpoint.is_some_and(|endpoint| {
+            endpoint.port == STATE_PORT || request.state.as_ref() == Some(endpoint)
+        })
 }
 
 fn addresses(first: &Endpoint, more: &[Endpoint]) -> String {

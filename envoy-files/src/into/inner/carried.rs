@@ -48,10 +48,11 @@ impl Carried {
     /// Returns a format string that gives the same text in the internal listener.
     pub(super) fn format(&mut self, format: &str) -> String {
         replace_commands(format, |command| {
-            (command.source() == Source::FirstListener).then(|| {
-                let header = self.add(command.text.to_owned(), Purpose::Format);
-                format!("%FILTER_STATE({header}:PLAIN)%")
-            })
+            if command.source() != Source::FirstListener {
+                return None;
+            }
+            let header = self.add(command.text.to_owned(), Purpose::Format);
+            Some(format!("%FILTER_STATE({header}:PLAIN)%"))
         })
     }
 
@@ -60,7 +61,7 @@ impl Carried {
         self.add("%ROUTE_NAME%".to_owned(), Purpose::Route)
     }
 
-    /// Returns the header with the weighted cluster that the first listener drew.
+    /// Returns the header with the weighted cluster that the first listener chose at random.
     pub(super) fn cluster(&mut self) -> String {
         self.add("%UPSTREAM_CLUSTER_RAW%".to_owned(), Purpose::Route)
     }
@@ -80,32 +81,40 @@ impl Carried {
 
     fn add(&mut self, command: String, purpose: Purpose) -> String {
         let value = (command, purpose);
-        let at = self.values.iter().position(|it| *it == value).unwrap_or_else(|| {
-            self.values.push(value);
-            self.values.len() - 1
-        });
-        header_name(at)
+        if let Some(index) = self.values.iter().position(|known| *known == value) {
+            return header_name(index);
+        }
+
+        self.values.push(value);
+        header_name(self.values.len() - 1)
     }
 
     fn removals(&self) -> Vec<Value> {
-        (0..self.values.len()).map(|at| json!({ "remove": header_name(at) })).collect()
+        (0..self.values.len()).map(|index| json!({ "remove": header_name(index) })).collect()
     }
 
     /// Makes the internal listener's connection manager use the values, and remove their headers.
     pub(super) fn restore(&self, manager: &mut Value) {
-        let (mut states, mut subsets, mut mutations) = (Vec::new(), Vec::new(), Vec::new());
-        for (at, (_, purpose)) in self.values.iter().enumerate() {
-            let header = header_name(at);
+        let mut states = Vec::new();
+        let mut subsets = Vec::new();
+        let mut mutations = Vec::new();
+        for (index, (_, purpose)) in self.values.iter().enumerate() {
+            let header = header_name(index);
             let value = format!("%REQ({header})%");
             match purpose {
                 Purpose::Format => states.push(json!({
                     "object_key": header,
                     "factory_key": "envoy.string",
                     "skip_if_empty": true,
-                    "format_string": { "omit_empty_values": true, "text_format_source": { "inline_string": value } },
+                    "format_string": {
+                        "omit_empty_values": true,
+                        "text_format_source": { "inline_string": value },
+                    },
                 })),
                 Purpose::Route => {}
-                Purpose::Address => manager["original_ip_detection_extensions"] = address_detection(&header),
+                Purpose::Address => {
+                    manager["original_ip_detection_extensions"] = address_detection(&header)
+                }
                 Purpose::Header(name) => mutations.push(overwrite(name, &value)),
                 Purpose::Subset(key) => subsets.push(json!({
                     "header": header,
@@ -113,17 +122,26 @@ impl Carried {
                 })),
             }
         }
+
         mutations.extend(self.removals());
+
         let mut filters = Vec::new();
         if !states.is_empty() {
-            let config = json!({ "@type": format!("{FILTERS}.set_filter_state.v3.Config"), "on_request_headers": states });
+            let config = json!({
+                "@type": format!("{FILTERS}.set_filter_state.v3.Config"),
+                "on_request_headers": states,
+            });
             filters.push(json!({ "name": "latchkey_carried_state", "typed_config": config }));
         }
         if !subsets.is_empty() {
-            let config = json!({ "@type": format!("{FILTERS}.header_to_metadata.v3.Config"), "request_rules": subsets });
+            let config = json!({
+                "@type": format!("{FILTERS}.header_to_metadata.v3.Config"),
+                "request_rules": subsets,
+            });
             filters.push(json!({ "name": "latchkey_carried_subsets", "typed_config": config }));
         }
         filters.extend(header_mutation("latchkey_carried_headers", mutations, Vec::new()));
+
         if let Some(all) = manager["http_filters"].as_array_mut() {
             all.splice(..0, filters);
         }
@@ -134,8 +152,8 @@ impl Carriers {
     pub(super) fn new(carried: &Carried, responses: &Responses) -> Self {
         // Envoy skips an empty value, so an overwrite alone would leave the client's header.
         let mut requests = carried.removals();
-        for (at, (command, _)) in carried.values.iter().enumerate() {
-            requests.push(overwrite(&header_name(at), command));
+        for (index, (command, _)) in carried.values.iter().enumerate() {
+            requests.push(overwrite(&header_name(index), command));
         }
         Self {
             before: header_mutation(CARRIER_BEFORE, requests, responses.restorations()),
@@ -145,8 +163,8 @@ impl Carriers {
 }
 
 /// The filter's call drops all headers that begin with `x-latchkey-`.
-fn header_name(at: usize) -> String {
-    format!("latchkey-carried-{}", at + 1)
+fn header_name(index: usize) -> String {
+    format!("latchkey-carried-{}", index + 1)
 }
 
 fn address_detection(header: &str) -> Value {

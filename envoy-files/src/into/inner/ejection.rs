@@ -66,7 +66,7 @@ impl<'a> Ejection<'a> {
         ejection
     }
 
-    /// Lets the `copy` of a route report a timeout, and still wait for the answer.
+    /// Lets the `copy` of a route report a timeout, and still wait for the response.
     ///
     /// With hedging, a per-try timeout ends no request, and without a retry policy Envoy sends no
     /// second one. On all other routes, the listener turns this timeout off.
@@ -126,8 +126,10 @@ fn longer_times(listener: &Value, other: &Value) -> Vec<String> {
     for (host_index, host) in hosts.enumerate() {
         for route_index in 0..Node::root(host).items("routes").len() {
             let pointer = format!("{HOSTS}/{host_index}/routes/{route_index}{TIME}");
-            let times = time_at(listener, &pointer).zip(time_at(other, &pointer));
-            if times.is_some_and(|(own_ms, other_ms)| own_ms > other_ms) {
+            if let Some(own_ms) = time_at(listener, &pointer)
+                && let Some(other_ms) = time_at(other, &pointer)
+                && own_ms > other_ms
+            {
                 pointers.push(pointer);
             }
         }
@@ -147,7 +149,9 @@ pub(in crate::into) fn waits_longer(new: &Value, old: &Value) -> bool {
 /// Gives the `wanted` listener each longer time of the `actual` one, which a rule may have caused.
 pub(in crate::into) fn allow_longer_times(wanted: &mut Value, actual: &Value) {
     for pointer in longer_times(actual, wanted) {
-        if let Some((time, longer)) = wanted.pointer_mut(&pointer).zip(actual.pointer(&pointer)) {
+        if let Some(time) = wanted.pointer_mut(&pointer)
+            && let Some(longer) = actual.pointer(&pointer)
+        {
             time.clone_from(longer);
         }
     }

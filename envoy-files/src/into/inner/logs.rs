@@ -11,10 +11,12 @@ use crate::node::{Node, lower_camel};
 use crate::read::Manager;
 
 /// What Envoy writes if a log has no format.
-const DEFAULT_FORMAT: &str = "[%START_TIME%] \"%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL%\" \
-    %RESPONSE_CODE% %RESPONSE_FLAGS% %BYTES_RECEIVED% %BYTES_SENT% %DURATION% \
-    %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \"%REQ(X-FORWARDED-FOR)%\" \"%REQ(USER-AGENT)%\" \
-    \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \"%UPSTREAM_HOST%\"\n";
+const DEFAULT_FORMAT: &str = "[%START_TIME%] \"%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% \
+                              %PROTOCOL%\" %RESPONSE_CODE% %RESPONSE_FLAGS% %BYTES_RECEIVED% \
+                              %BYTES_SENT% %DURATION% %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \
+                              \"%REQ(X-FORWARDED-FOR)%\" \"%REQ(USER-AGENT)%\" \
+                              \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \
+                              \"%UPSTREAM_HOST%\"\n";
 
 /// The fields that only the line of a call has.
 const ADDED: [(&str, &str); 2] =
@@ -47,6 +49,7 @@ fn copy(log: &Value) -> Option<Value> {
     let kind = log.get("typed_config")?.kind()?;
     let config = log.typed_config()?;
     let settings = field(&mut copy, config.path())?;
+
     let format =
         FORMATS.into_iter().find(|path| config.at(path).is_some_and(|format| format.value() != ""));
     let has_default_format =
@@ -57,12 +60,14 @@ fn copy(log: &Value) -> Option<Value> {
         settings.as_object_mut()?.remove("format");
         *field(settings, FORMATS[0])? = DEFAULT_FORMAT.into();
     }
+
     let filter = log.get("filter").map(|filter| filter.value().to_string()).unwrap_or_default();
     if !commands_within(settings).iter().any(needs_router)
         && !filter.to_lowercase().contains("flag")
     {
         return None;
     }
+
     if kind == "OpenTelemetryAccessLogConfig" {
         mask(settings, false);
         let attributes = field(settings, "attributes.values")?;
@@ -111,44 +116,43 @@ fn mentions(command: &Command<'_>, words: &[&str]) -> bool {
 
 /// What the line of a call has in place of a command. Numbers stay numbers, for the log's parser.
 fn replacement(command: &Command<'_>) -> Option<&'static str> {
+    const ABOUT_CALL: [&str; 7] = [
+        "%start_time",
+        "%emit_time",
+        "%duration",
+        "%protocol",
+        "%route_name",
+        "%trace_id",
+        "%stream_id",
+    ];
+    const NUMBERS: [&str; 7] = [
+        "%response_code%",
+        ":status",
+        "bytes",
+        "connection_id%",
+        "_duration%",
+        "local_port%",
+        "remote_port%",
+    ];
+
+    if mentions(command, &[":method"]) {
+        return Some("LATCHKEY");
+    }
+    if needs_router(command) {
+        return None;
+    }
+    if mentions(command, &NUMBERS) {
+        return Some("0");
+    }
+
     let is_about_call = match command.source() {
         Source::Process => true,
         Source::Request => !mentions(command, &["path"]),
         Source::Execution => !mentions(command, &["grpc_status"]),
         Source::Both => mentions(command, &["xds.cluster"]),
-        Source::FirstListener => mentions(
-            command,
-            &[
-                "%start_time",
-                "%emit_time",
-                "%duration",
-                "%protocol",
-                "%route_name",
-                "%trace_id",
-                "%stream_id",
-            ],
-        ),
+        Source::FirstListener => mentions(command, &ABOUT_CALL),
     };
-    if mentions(command, &[":method"]) {
-        Some("LATCHKEY")
-    } else if needs_router(command) {
-        None
-    } else if mentions(
-        command,
-        &[
-            "%response_code%",
-            ":status",
-            "bytes",
-            "connection_id%",
-            "_duration%",
-            "local_port%",
-            "remote_port%",
-        ],
-    ) {
-        Some("0")
-    } else {
-        (!is_about_call).then_some(EMPTY)
-    }
+    if is_about_call { None } else { Some(EMPTY) }
 }
 
 fn mask(format: &mut Value, is_json: bool) {

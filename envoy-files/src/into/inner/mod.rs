@@ -63,18 +63,26 @@ pub(super) struct Listener {
 pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String {
     let gateway = target.gateway;
     let is_planned = |name: &str| {
-        kept.iter().any(|it| it == name) || plan.inner.iter().any(|it| it.name == name)
+        kept.iter().any(|other| other == name)
+            || plan.inner.iter().any(|listener| listener.name == name)
     };
+
     let mut own = target.guard.into_iter().flat_map(rules::execute_clusters);
     if let Some(name) =
-        own.find(|it| !is_planned(it) && gateway.cluster(it).is_some_and(is_generated))
+        own.find(|name| !is_planned(name) && gateway.cluster(name).is_some_and(is_generated))
     {
         return name;
     }
-    let listeners = gateway.bootstrap.iter().flat_map(|it| it.items("static_resources.listeners"));
-    let mut listeners: Vec<&str> = listeners.filter_map(|it| it.text("name")).collect();
+
+    let listeners = gateway
+        .bootstrap
+        .iter()
+        .flat_map(|bootstrap| bootstrap.items("static_resources.listeners"));
+    let mut listeners: Vec<&str> = listeners.filter_map(|listener| listener.text("name")).collect();
     listeners.extend(gateway.managers.iter().map(Manager::listener_name));
-    let (mut name, mut number) = (EXECUTE_CLUSTER.to_owned(), 1);
+
+    let mut name = EXECUTE_CLUSTER.to_owned();
+    let mut number = 1;
     while is_planned(&name)
         || gateway.cluster(&name).is_some()
         || listeners.contains(&name.as_str())
@@ -102,14 +110,13 @@ impl Listener {
         reaches: &[&Reach<'_>],
         level: Monitoring,
     ) -> Result<Self, InputError> {
-        let certain: Vec<Route<'_>> = reaches.iter().flat_map(|it| it.routes.clone()).collect();
-        let fallbacks = reaches.iter().flat_map(|it| it.fallbacks.clone());
+        let certain: Vec<Route<'_>> =
+            reaches.iter().flat_map(|reach| reach.routes.clone()).collect();
+        let fallbacks = reaches.iter().flat_map(|reach| reach.fallbacks.clone());
         // An odd spelling of a path is no reason to refuse the file. Such a request gets an error.
-        let (usable, blocked): (Vec<_>, Vec<_>) =
-            fallbacks.filter(|it| !has(&certain, it)).partition(|it| {
-                obstacles::of_route(target, it).is_empty()
-                    && Responses::of([it], &[]).obstacles.is_empty()
-            });
+        let (usable, blocked): (Vec<_>, Vec<_>) = fallbacks
+            .filter(|route| !has(&certain, route))
+            .partition(|route| can_copy(target, route));
         let copied: Vec<Route<'_>> = [certain.clone(), usable].concat();
         let responses = Responses::of(&copied, &certain);
 
@@ -117,11 +124,13 @@ impl Listener {
         let mut routes = Routes::new(target, &responses, &mut carried, level);
         let mut route_config = routes.copy(name, &copied, &blocked);
         let Routes { changes, mut obstacles, ejection, .. } = routes;
+
         let clusters: Vec<&Node<'_>> = copied
             .iter()
             .flat_map(Route::clusters)
-            .filter_map(|it| target.gateway.cluster(it))
+            .filter_map(|name| target.gateway.cluster(name))
             .collect();
+
         let hash_policies = hash_policies(&copied, &clusters);
         if hash_policies.iter().any(hashes_by_address) {
             carried.address();
@@ -136,7 +145,7 @@ impl Listener {
             && may_carry
             && !target.manager.node.items_if_list("access_log").is_empty()
         {
-            monitoring::follow_draws(&mut route_config, &mut carried);
+            monitoring::follow_chosen_clusters(&mut route_config, &mut carried);
         }
 
         let mut value = parts::execute_listener()?;
@@ -169,6 +178,11 @@ impl Listener {
     }
 }
 
+fn can_copy(target: &Target<'_>, route: &Route<'_>) -> bool {
+    obstacles::of_route(target, route).is_empty()
+        && Responses::of([route], &[]).obstacles.is_empty()
+}
+
 /// The metadata by which [`is_generated`] recognises a listener or a cluster.
 fn generated() -> Value {
     json!({ "filter_metadata": { "latchkey": { "generated": true } } })
@@ -193,16 +207,21 @@ fn vary_addresses(cluster: &mut Value) {
 }
 
 fn carry_subsets(target: &Target<'_>, clusters: &[&Node<'_>], carried: &mut Carried) {
-    if filters::may_change(target.manager, SUBSETS) {
-        for cluster in clusters {
-            let policies = cluster.items("load_balancing_policy.policies");
-            let mut configs: Vec<_> = policies
-                .iter()
-                .filter_map(|it| it.get("typed_extension_config")?.typed_config())
-                .collect();
-            configs.extend(cluster.get("lb_subset_config"));
-            for selector in configs.iter().flat_map(|it| it.items("subset_selectors")) {
-                selector.texts("keys").into_iter().for_each(|key| carried.subset(key));
+    if !filters::may_change(target.manager, SUBSETS) {
+        return;
+    }
+
+    for cluster in clusters {
+        let policies = cluster.items("load_balancing_policy.policies");
+        let mut configs: Vec<_> = policies
+            .iter()
+            .filter_map(|policy| policy.get("typed_extension_config")?.typed_config())
+            .collect();
+        configs.extend(cluster.get("lb_subset_config"));
+
+        for selector in configs.iter().flat_map(|config| config.items("subset_selectors")) {
+            for key in selector.texts("keys") {
+                carried.subset(key);
             }
         }
     }
@@ -212,15 +231,18 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
     let outer = &target.manager.node;
     // The first listener has made one, if the user wants that.
     manager["generate_request_id"] = false.into();
+
     for field in MANAGER {
         if let Some(setting) = outer.get(field) {
             manager[field] = setting.value().clone();
         }
     }
+
     let logs = logs::copies(target.manager);
     if !logs.is_empty() {
         manager["access_log"] = logs.into();
     }
+
     if let Some(kb) = outer.number("max_request_headers_kb") {
         raise(&mut manager["max_request_headers_kb"], kb.saturating_mul(2).min(HEADERS_MAX_KB));
     }
@@ -230,8 +252,9 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
             count.saturating_mul(2),
         );
     }
-    let outer_router = target.manager.filters.last().and_then(|it| it.config());
-    let router = manager["http_filters"].as_array_mut().and_then(|it| it.last_mut());
+
+    let outer_router = target.manager.filters.last().and_then(|filter| filter.config());
+    let router = manager["http_filters"].as_array_mut().and_then(|filters| filters.last_mut());
     let (Some(outer_router), Some(router)) = (outer_router, router) else { return };
     for (name, setting) in outer_router.fields() {
         if !NOT_FOR_CALLS.contains(&name.as_str()) {
@@ -243,7 +266,8 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
 /// Lets through every response that the services' clusters let through, with the listener's own headers.
 fn follow_limits(services: &[&Node<'_>], cluster: &mut Value) {
     let options = cluster["typed_extension_protocol_options"].as_object_mut();
-    let Some(options) = options.and_then(|it| it.values_mut().next()) else { return };
+    let Some(options) = options.and_then(|options| options.values_mut().next()) else { return };
+
     for service in services {
         let own = http_options(service).unwrap_or_else(|| (*service).clone());
         for (field, default) in RESPONSE_LIMITS {

@@ -50,8 +50,8 @@ pub(super) fn failure_ms(target: &Target<'_>, route: &Route<'_>) -> Option<u64> 
 /// The outlier detection to which the route can report timeouts.
 fn outlier_detection<'a>(target: &Target<'a>, route: &Route<'_>) -> Option<Node<'a>> {
     let clusters = target.gateway.clusters_of(route);
-    let detection = clusters.iter().find_map(|cluster| cluster.get("outlier_detection"));
-    detection.filter(|_| may_hedge(target.gateway, route))
+    let detection = clusters.iter().find_map(|cluster| cluster.get("outlier_detection"))?;
+    may_hedge(target.gateway, route).then_some(detection)
 }
 
 /// The time after which the user's route counts a host as failed.
@@ -68,7 +68,11 @@ fn timeout_ms(route: &Route<'_>) -> Option<u64> {
 pub(super) fn forbid_second_tries(manager: &mut Value) {
     let hedges = manager["route_config"].to_string().contains(HEDGE);
     let router = manager["http_filters"].as_array_mut().and_then(|filters| filters.last_mut());
-    let Some(router) = router.filter(|_| hedges) else { return };
+    let Some(router) = router else { return };
+    if !hedges {
+        return;
+    }
+
     let filters = &mut router["typed_config"]["upstream_http_filters"];
     let mut all = filters.as_array().cloned().unwrap_or_default();
     if all.is_empty() {
@@ -76,6 +80,7 @@ pub(super) fn forbid_second_tries(manager: &mut Value) {
             "@type": "type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec",
         } }));
     }
+
     let guard = json!({ "name": "latchkey_one_try", "typed_config": {
         "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
         "default_source_code": { "inline_string": ONE_TRY },
@@ -84,8 +89,8 @@ pub(super) fn forbid_second_tries(manager: &mut Value) {
     *filters = all.into();
 }
 
-/// Makes the copied routes call the weighted cluster that the first listener has drawn, and names in its log.
-pub(super) fn follow_draws(route_config: &mut Value, carried: &mut Carried) {
+/// Makes the copied routes call the weighted cluster that the first listener has chosen and logs.
+pub(super) fn follow_chosen_clusters(route_config: &mut Value, carried: &mut Carried) {
     let hosts =
         route_config.get_mut("virtual_hosts").and_then(Value::as_array_mut).into_iter().flatten();
     for routes in hosts.filter_map(|host| host.get_mut("routes")?.as_array_mut()) {
@@ -102,17 +107,23 @@ fn routes_by_cluster(copy: &Value, carried: &mut Carried) -> Option<Vec<Value>> 
         clusters.iter().map(|cluster| cluster["name"].as_str()).collect::<Option<_>>()?;
     names.sort_unstable();
     names.dedup();
+
+    if names.len() < 2 {
+        return Some(Vec::new());
+    }
+
     let mut routes = Vec::new();
-    for name in names.iter().filter(|_| names.len() > 1) {
+    for name in &names {
         // Subsets of one cluster share its name.
-        let mut drawn = clusters.clone();
-        drawn.retain(|cluster| cluster["name"] == *name);
+        let mut chosen = clusters.clone();
+        chosen.retain(|cluster| cluster["name"] == *name);
         // The runtime can raise a weight of 0, but Envoy rejects a route without weight.
-        if drawn.iter().all(|cluster| Node::root(cluster).number("weight").unwrap_or(0) == 0) {
-            drawn[0]["weight"] = 1.into();
+        if chosen.iter().all(|cluster| Node::root(cluster).number("weight").unwrap_or(0) == 0) {
+            chosen[0]["weight"] = 1.into();
         }
+
         let mut route = copy.clone();
-        route["route"]["weighted_clusters"] = json!({ "clusters": drawn });
+        route["route"]["weighted_clusters"] = json!({ "clusters": chosen });
         let mut conditions = copy["match"]["headers"].as_array().cloned().unwrap_or_default();
         conditions.push(json!({ "name": carried.cluster(), "string_match": { "exact": name } }));
         route["match"].as_object_mut()?.insert("headers".to_owned(), conditions.into());

@@ -7,7 +7,10 @@ const KIND: &str =
 
 /// A mutation that replaces a header, unless the value is empty.
 pub(super) fn overwrite(name: &str, value: &str) -> Value {
-    json!({ "append": { "header": { "key": name, "value": value }, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD" } })
+    json!({ "append": {
+        "header": { "key": name, "value": value },
+        "append_action": "OVERWRITE_IF_EXISTS_OR_ADD",
+    } })
 }
 
 /// A filter with these mutations, if there are any.
@@ -20,6 +23,9 @@ pub(super) fn header_mutation(
     let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
     let mutations: serde_json::Map<String, Value> =
         lists.map(|(field, list)| (field.to_owned(), list.into())).collect();
-    (!mutations.is_empty())
-        .then(|| json!({ "name": name, "typed_config": { "@type": KIND, "mutations": mutations } }))
+    if mutations.is_empty() {
+        return None;
+    }
+
+    Some(json!({ "name": name, "typed_config": { "@type": KIND, "mutations": mutations } }))
 }

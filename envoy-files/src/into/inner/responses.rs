@@ -1,7 +1,7 @@
 //! `envoy-config --into`: divides a route's changes to response headers between the client's listener and the internal
 //! listener, through which the filter calls the upstream.
 //!
-//! The filter answers with a local reply. Envoy applies the client's route to that reply while it is
+//! The filter responds with a local reply. Envoy applies the client's route to that reply while it is
 //! still empty, and the filter then adds the service's headers. So the client's route still adds its
 //! headers, but removes and overwrites nothing. The internal listener removes these headers instead.
 //!
@@ -45,44 +45,52 @@ impl Responses {
         let mut responses = Self::default();
         let routes: Vec<&Route<'_>> = routes.into_iter().collect();
         for route in &routes {
-            let weighted = route.node.items("route.weighted_clusters.clusters");
-            for (at, level) in levels(route).iter().enumerate() {
-                for change in header_changes(level, Side::Response) {
-                    // Each listener draws its own weighted cluster. And Envoy applies no route to the
-                    // filter's reply if that route answers by itself.
-                    let is_drawn = at < weighted.len() && change.edit != Edit::Remove;
-                    let is_skipped = !route.forwards() && has(certain, route);
-                    // A replay draws its route again.
-                    let is_by_chance = at == weighted.len()
-                        && change.name != "set-cookie"
-                        && has_fraction(&route.host);
-                    let lacks_it = |other: &&Route<'_>| {
-                        other.host.path() == route.host.path() && !adds(&other.node, &change.name)
-                    };
-                    if is_by_chance
-                        && change.edit != Edit::Remove
-                        && stored(&change.name, false)
-                        && routes.iter().any(lacks_it)
-                    {
-                        responses.by_chance.insert(change.name.clone());
-                    }
-                    if is_drawn && !weighted.iter().all(|it| adds(it, &change.name)) {
-                        let what = format!(
-                            "only some of the weighted clusters add `{}` to responses",
-                            change.name
-                        );
-                        responses.obstacles.push(Obstacle::new(&change.node, what));
-                    } else if is_drawn
-                        || is_skipped
-                        || is_by_chance
-                        || depends_on_execution(route, &change)
-                    {
-                        responses.decide(&change);
-                    }
+            responses.add_route(route, &routes, certain);
+        }
+        responses
+    }
+
+    /// Finds the headers of `route`, which is one of `all`, that the internal listener must decide.
+    fn add_route(&mut self, route: &Route<'_>, all: &[&Route<'_>], certain: &[Route<'_>]) {
+        let weighted = route.node.items("route.weighted_clusters.clusters");
+        // The levels begin with the weighted clusters, and the route itself follows them.
+        for (index, level) in levels(route).iter().enumerate() {
+            for change in header_changes(level, Side::Response) {
+                let name = &change.name;
+                let is_addition = change.edit != Edit::Remove;
+
+                // Each listener chooses its own weighted cluster.
+                let is_of_cluster = index < weighted.len() && is_addition;
+                // Envoy applies no route to the filter's reply if that route responds directly.
+                let is_skipped = !route.forwards() && has(certain, route);
+                // With `runtime_fraction`, a replay can take another route.
+                let is_by_chance =
+                    index == weighted.len() && name != "set-cookie" && has_fraction(&route.host);
+
+                let lacks_header = |other: &&Route<'_>| {
+                    other.host.path() == route.host.path() && !adds(&other.node, name)
+                };
+                if is_by_chance
+                    && is_addition
+                    && stored(name, false)
+                    && all.iter().any(lacks_header)
+                {
+                    self.by_chance.insert(name.clone());
+                }
+
+                if is_of_cluster && !weighted.iter().all(|cluster| adds(cluster, name)) {
+                    let what =
+                        format!("only some of the weighted clusters add `{name}` to responses");
+                    self.obstacles.push(Obstacle::new(&change.node, what));
+                } else if is_of_cluster
+                    || is_skipped
+                    || is_by_chance
+                    || depends_on_execution(route, &change)
+                {
+                    self.decide(&change);
                 }
             }
         }
-        responses
     }
 
     fn decide(&mut self, change: &HeaderChange<'_>) {
@@ -91,7 +99,8 @@ impl Responses {
         }
         // The copy joins all lines with commas, which cookies do not survive.
         if change.name == "set-cookie" {
-            let what = "this `set-cookie` in `response_headers_to_add` depends on the service or its cluster";
+            let what = "this `set-cookie` in `response_headers_to_add` depends on the service or \
+                        its cluster";
             self.obstacles.push(Obstacle::new(&change.node, what));
         }
         self.decided.insert(change.name.clone());
@@ -114,6 +123,7 @@ impl Responses {
         if !self.by_chance.is_empty() {
             mutations.push(overwrite(MARK, "true"));
         }
+
         if let Some(all) = manager["http_filters"].as_array_mut() {
             all.splice(..0, header_mutation("latchkey_decided_headers", Vec::new(), mutations));
         }
@@ -148,13 +158,13 @@ fn copy_name(header: &str) -> String {
 }
 
 fn has_fraction(host: &Node<'_>) -> bool {
-    host.items("routes").iter().any(|it| it.at("match.runtime_fraction").is_some())
+    host.items("routes").iter().any(|route| route.at("match.runtime_fraction").is_some())
 }
 
 fn adds(level: &Node<'_>, header: &str) -> bool {
     header_changes(level, Side::Response)
         .iter()
-        .any(|it| it.name == header && it.edit != Edit::Remove)
+        .any(|change| change.name == header && change.edit != Edit::Remove)
 }
 
 fn depends_on_execution(route: &Route<'_>, change: &HeaderChange<'_>) -> bool {
@@ -162,12 +172,13 @@ fn depends_on_execution(route: &Route<'_>, change: &HeaderChange<'_>) -> bool {
     let is_changed = |argument: &str| {
         let argument = argument.to_ascii_lowercase();
         let mut changes =
-            levels(route).into_iter().flat_map(|it| header_changes(&it, Side::Request));
+            levels(route).into_iter().flat_map(|level| header_changes(&level, Side::Request));
         argument.is_empty()
             || argument.contains(':')
             || argument.contains("x-envoy-original-")
-            || changes.any(|it| argument.split('?').any(|name| name == it.name))
+            || changes.any(|change| argument.split('?').any(|name| name == change.name))
     };
+
     // The filter restores the service's content type after the route has run.
     change.edit == Edit::Conditional
         || change.name == "content-type"

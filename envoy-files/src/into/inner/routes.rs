@@ -56,11 +56,13 @@ impl<'r, 'a> Routes<'r, 'a> {
         carried: &'r mut Carried,
         level: Monitoring,
     ) -> Self {
-        let router = target.manager.filters.last().and_then(|it| it.config());
-        let mut filters = router.map(|it| it.items("upstream_http_filters")).unwrap_or_default();
+        let router = target.manager.filters.last().and_then(|filter| filter.config());
+        let mut filters =
+            router.map(|config| config.items("upstream_http_filters")).unwrap_or_default();
         let options = target.gateway.clusters().iter().filter_map(http_options);
-        filters.extend(options.flat_map(|it| it.items("http_filters")));
-        let upstream_filters = filters.iter().filter_map(|it| it.text("name")).collect();
+        filters.extend(options.flat_map(|options| options.items("http_filters")));
+        let upstream_filters = filters.iter().filter_map(|filter| filter.text("name")).collect();
+
         let ejection = match level {
             Monitoring::ByRules => Ejection::by_rules(target),
             Monitoring::ByRoutes | Monitoring::Off => Ejection::default(),
@@ -87,18 +89,21 @@ impl<'r, 'a> Routes<'r, 'a> {
         let Some(config) = self.target.gateway.route_config(self.target.manager) else {
             return json!({});
         };
+
         let hosts = config.items("virtual_hosts");
-        let is_used = |host: &Node<'_>| copied.iter().any(|it| it.host.path() == host.path());
+        let is_used = |host: &Node<'_>| copied.iter().any(|route| route.host.path() == host.path());
         let has_wildcard =
-            |host: &Node<'_>| host.texts("domains").iter().any(|it| it.contains('*'));
+            |host: &Node<'_>| host.texts("domains").iter().any(|domain| domain.contains('*'));
         // Without the other hosts, a wildcard would get their requests.
-        let keeps_others = hosts.iter().any(|it| is_used(it) && has_wildcard(it));
+        let keeps_others = hosts.iter().any(|host| is_used(host) && has_wildcard(host));
+
         let mut copies = Vec::new();
         for host in &hosts {
             if is_used(host) {
                 let mut copy = self.message(Level::Host, host);
                 copy["routes"] = self.routes(&config, host, copied, blocked).into();
-                if let Some(counters) = host.get("virtual_clusters").filter(|_| self.has_monitoring)
+                if let Some(counters) = host.get("virtual_clusters")
+                    && self.has_monitoring
                 {
                     copy["virtual_clusters"] = counters.value().clone();
                 }
@@ -107,6 +112,7 @@ impl<'r, 'a> Routes<'r, 'a> {
                 copies.push(json!({ "name": host.text("name"), "domains": host.texts("domains") }));
             }
         }
+
         let mut copy = self.message(Level::Config, &config);
         copy["name"] = name.into();
         copy["virtual_hosts"] = copies.into();
@@ -125,7 +131,8 @@ impl<'r, 'a> Routes<'r, 'a> {
         blocked: &[Route<'_>],
     ) -> Vec<Value> {
         let mut copies = Vec::new();
-        let (mut has_gap, mut follows_gap) = (false, false);
+        let mut has_gap = false;
+        let mut follows_gap = false;
         for node in host.items("routes") {
             let route = Route { config: config.clone(), host: host.clone(), node };
             let mut copy = if has(copied, &route) {
@@ -143,6 +150,7 @@ impl<'r, 'a> Routes<'r, 'a> {
             }
             copies.push(copy);
         }
+
         // The filter guards `/public/../v1/payments`. The first listener has authorised it as `/public`,
         // so it must not take a later route here, only because that of `/public` is left out.
         if follows_gap {
@@ -159,17 +167,21 @@ impl<'r, 'a> Routes<'r, 'a> {
     fn route(&mut self, route: &Node<'_>) -> Value {
         let mut copy = self.message(Level::Route, route);
         // The first listener may give the route a name later on, which must not change its copy.
-        if route.text("name").is_some_and(|it| it.starts_with(GIVEN_ROUTE_NAME)) {
-            copy.as_object_mut().map(|it| it.remove("name"));
+        let has_given_name =
+            route.text("name").is_some_and(|name| name.starts_with(GIVEN_ROUTE_NAME));
+        if has_given_name && let Some(fields) = copy.as_object_mut() {
+            fields.remove("name");
         }
+
         let Some(action) = route.get("route") else { return copy };
         copy["route"] = self.message(Level::Action, &action);
         if let Some(weighted) = action.get("weighted_clusters") {
             let settings =
-                weighted.fields().into_iter().map(|(name, it)| (name, it.value().clone()));
+                weighted.fields().into_iter().map(|(name, field)| (name, field.value().clone()));
             let mut settings: Map<String, Value> = settings.collect();
             let clusters = weighted.items("clusters");
-            let clusters = clusters.iter().map(|it| self.message(Level::WeightedCluster, it));
+            let clusters =
+                clusters.iter().map(|cluster| self.message(Level::WeightedCluster, cluster));
             settings.insert("clusters".to_owned(), clusters.collect());
             copy["route"]["weighted_clusters"] = settings.into();
         }
@@ -183,45 +195,63 @@ impl<'r, 'a> Routes<'r, 'a> {
             if !matches!(level.role(&name), Role::Describes | Role::Changes) {
                 continue;
             }
-            let value = match field.value().as_str().filter(|_| FORMATS.contains(&name.as_str())) {
-                Some(format) => self.carried.format(format).into(),
-                None => field.value().clone(),
+            let value = match field.value().as_str() {
+                Some(format) if FORMATS.contains(&name.as_str()) => {
+                    self.carried.format(format).into()
+                }
+                Some(_) | None => field.value().clone(),
             };
             copy.insert(name, value);
         }
+
         for side in [Side::Request, Side::Response] {
-            let (mut removed, mut added) = (Vec::new(), Vec::new());
-            for change in header_changes(message, side) {
-                let is_whole = side == Side::Request || self.responses.decides(&change.name);
-                match change.edit {
-                    _ if side == Side::Request && is_control(&change.name) => {}
-                    Edit::Remove => removed.push(change.name),
-                    _ if is_whole => added.push(self.addition(&change)),
-                    // The client's route adds the new value.
-                    Edit::Overwrite => removed.push(change.name),
-                    Edit::Append | Edit::Conditional => {}
-                }
-            }
-            if !removed.is_empty() {
-                copy.insert(side.to_remove().to_owned(), removed.into());
-            }
-            if !added.is_empty() {
-                copy.insert(side.to_add().to_owned(), added.into());
-            }
+            self.copy_header_changes(message, side, &mut copy);
         }
+
         let configs = message.entries("typed_per_filter_config").into_iter();
         let configs = configs.filter(|(name, _)| self.upstream_filters.contains(name));
         let configs: Map<String, Value> =
-            configs.map(|(name, it)| (name.to_owned(), it.value().clone())).collect();
+            configs.map(|(name, config)| (name.to_owned(), config.value().clone())).collect();
         if !configs.is_empty() {
             copy.insert("typed_per_filter_config".to_owned(), configs.into());
         }
         copy.into()
     }
 
+    fn copy_header_changes(
+        &mut self,
+        message: &Node<'_>,
+        side: Side,
+        copy: &mut Map<String, Value>,
+    ) {
+        let mut removed = Vec::new();
+        let mut added = Vec::new();
+        for change in header_changes(message, side) {
+            if side == Side::Request && is_control(&change.name) {
+                continue;
+            }
+
+            let is_whole = side == Side::Request || self.responses.decides(&change.name);
+            match change.edit {
+                Edit::Remove => removed.push(change.name),
+                _ if is_whole => added.push(self.addition(&change)),
+                // The client's route adds the new value.
+                Edit::Overwrite => removed.push(change.name),
+                Edit::Append | Edit::Conditional => {}
+            }
+        }
+
+        if !removed.is_empty() {
+            copy.insert(side.to_remove().to_owned(), removed.into());
+        }
+        if !added.is_empty() {
+            copy.insert(side.to_add().to_owned(), added.into());
+        }
+    }
+
     fn addition(&mut self, change: &HeaderChange<'_>) -> Value {
         let mut copy = change.node.value().clone();
-        if let Some(value) = copy.pointer_mut("/header/value").filter(|it| it.is_string()) {
+        if let Some(value) = copy.pointer_mut("/header/value").filter(|value| value.is_string()) {
             *value = self.carried.format(change.value).into();
         }
         copy
@@ -233,20 +263,23 @@ impl<'r, 'a> Routes<'r, 'a> {
         let Some(conditions) = route.node.get("match") else { return json!({}) };
         let is_same = |header: &Node<'_>| {
             let name = header.text("name").unwrap_or_default().to_ascii_lowercase();
-            let is_key = self.target.config.rules.iter().any(|it| it.key.headers.contains(&name));
+            let is_key =
+                self.target.config.rules.iter().any(|rule| rule.key.headers.contains(&name));
             name == ":method"
                 || is_forwarded(&name)
                     && !is_key
                     && !filters::may_change(self.target.manager, &name)
         };
+
         let (by_path, others): (Vec<_>, Vec<_>) =
             conditions.fields().into_iter().partition(|(name, _)| BY_PATH.contains(&name.as_str()));
         if others.iter().all(|(name, field)| name == "headers" && field.list().iter().all(is_same))
         {
             return conditions.value().clone();
         }
+
         let mut copy: Map<String, Value> =
-            by_path.into_iter().map(|(name, it)| (name, it.value().clone())).collect();
+            by_path.into_iter().map(|(name, field)| (name, field.value().clone())).collect();
         let chosen =
             json!({ "name": self.carried.route(), "string_match": { "exact": self.name(route) } });
         copy.insert("headers".to_owned(), json!([chosen]));
@@ -256,11 +289,13 @@ impl<'r, 'a> Routes<'r, 'a> {
     /// The name of a route. One without a name gets one.
     fn name(&mut self, route: &Route<'_>) -> String {
         let siblings = route.host.items("routes");
-        let count = |name: &str| siblings.iter().filter(|it| it.text("name") == Some(name)).count();
-        if let Some(name) = route.node.text("name").filter(|it| !it.is_empty()) {
+        let count =
+            |name: &str| siblings.iter().filter(|route| route.text("name") == Some(name)).count();
+        if let Some(name) = route.node.text("name").filter(|name| !name.is_empty()) {
             if count(name) > 1 {
                 let what = format!(
-                    "several routes are named `{name}`, so the internal listener cannot tell which was chosen"
+                    "several routes are named `{name}`, so the internal listener cannot tell which \
+                     was chosen"
                 );
                 self.obstacles.push(
                     Obstacle::new(&route.node, what).or_else("another `name` for this route"),
@@ -268,9 +303,11 @@ impl<'r, 'a> Routes<'r, 'a> {
             }
             return name.to_owned();
         }
+
         let mut number = 1;
-        let is_given =
-            |name: &str| self.changes.iter().any(|it| it.action == Action::Set(name.into()));
+        let is_given = |name: &str| {
+            self.changes.iter().any(|change| change.action == Action::Set(name.into()))
+        };
         while count(&given_name(number)) > 0 || is_given(&given_name(number)) {
             number += 1;
         }

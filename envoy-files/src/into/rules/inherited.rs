@@ -43,24 +43,26 @@ pub(crate) fn note_inherited(
     let mut guards = gateway.guards();
     guards.retain(|guard| listener.is_none_or(|name| name == guard.manager.listener_name()));
     for guard in &guards {
-        let Some((config, embedded)) = guard.config().zip(guard.filter().our_rules()) else {
-            continue;
-        };
+        let config = guard.config();
+        let embedded = guard.filter().our_rules();
+        let (Some(config), Some(embedded)) = (config, embedded) else { continue };
+
         for (field, value) in fields(&rules.json(), &embedded) {
             if value.is_null() {
                 continue;
             }
-            let Some(way_out) = way_out(field, &config, &defaults, &gateway) else { continue };
+            let Some(advice) = advice(field, &config, &defaults, &gateway) else { continue };
+
             let name = &rules.name;
             let what = format!("{envoy} keeps `\"{field}\": {value}`, which {name} does not have");
-            let instead = format!("copy that field into {name} if you want it. {way_out}");
+            let instead = format!("copy that field into {name} if you want it. {advice}");
             found.push(Finding::new(Lint::FieldInherited, rules.places()(""), what, instead));
         }
     }
 }
 
 /// How to get rid of a `field` of `config`. `None` if it changes nothing.
-fn way_out(
+fn advice(
     field: &str,
     config: &Config,
     defaults: &Config,
@@ -78,7 +80,7 @@ fn way_out(
         "limits" if !are_usual(&config.limits, defaults, gateway) => {
             Some(format!("Otherwise {}", reset(field, &json!({}))))
         }
-        "state" => way_out_of_state(config, defaults),
+        "state" => advice_on_state(config, defaults),
         _ => None,
     }
 }
@@ -88,7 +90,7 @@ fn reset(field: &str, value: &Value) -> String {
 }
 
 /// The advice keeps the cluster and the token, without which the filter would lose its server.
-fn way_out_of_state(config: &Config, defaults: &Config) -> Option<String> {
+fn advice_on_state(config: &Config, defaults: &Config) -> Option<String> {
     let state = &config.state;
     let usual = &defaults.state;
     let has_usual_server = state.cluster == usual.cluster

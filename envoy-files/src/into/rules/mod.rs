@@ -23,8 +23,8 @@ const PATH_FIELDS: [&str; 3] = ["path_prefix", "path_exact", "path_regex"];
 /// The fields of `client` that say where its name comes from.
 const NAME_FIELDS: [&str; 4] = ["header", "jwt_claim", "uri_san", "fixed"];
 
-const SEVERAL_RULES: &str = "it has several rules, and the flags do not tell which one to change. Change the \
-    rule in rules.json, and pass `--config rules.json`";
+const SEVERAL_RULES: &str = "it has several rules, and the flags do not tell which one to change. \
+                             Change the rule in rules.json, and pass `--config rules.json`";
 
 /// The configuration for a manager: the requested one, or else that of its own filter or of another.
 pub(super) fn for_manager(
@@ -43,12 +43,16 @@ pub(super) fn for_manager(
         }
         let kept = without_removed(&existing, request)?;
         let count = kept.json()["rules"].as_array().map_or(1, Vec::len);
-        return (0..count).try_fold(kept, |rules, at| request.order.add_to(&rules, at));
+        return (0..count).try_fold(kept, |rules, index| request.order.add_to(&rules, index));
     };
+
     let config = requested.config()?;
-    if let Some(existing) = existing.as_ref().filter(|_| request.is_from_flags) {
+    if let Some(existing) = &existing
+        && request.is_from_flags
+    {
         return with_flags(existing, &requested.json()["rules"][0], &request.order);
     }
+
     let written = requested.json();
     let before = existing.as_ref().map(Document::json).unwrap_or_default();
     let mut changes = inherited::changes(&written, &before);
@@ -68,25 +72,25 @@ pub(super) fn ensure_removable<'g>(
     request: &IntoRequest,
 ) -> Result<(), InputError> {
     let configs: Vec<Config> = guards.filter_map(Guard::config).collect();
-    let rules = || configs.iter().flat_map(|it| &it.rules);
-    let has_path = |path: &&String| rules().any(|rule| !places_of(rule, path).is_empty());
+    let rules = || configs.iter().flat_map(|config| &config.rules);
+    let has_path = |path: &&String| rules().any(|rule| !path_indexes(rule, path).is_empty());
     let has_rule = |name: &&String| rules().any(|rule| rule.name == **name);
-    let missing = match (
-        request.removed_paths.iter().find(|it| !has_path(it)),
-        request.removed_rules.iter().find(|it| !has_rule(it)),
-    ) {
-        (Some(path), _) => format!("no rule has the path `{path}`"),
-        (None, Some(name)) => format!("no rule is named `{name}`"),
-        (None, None) => return Ok(()),
+
+    let missing = if let Some(path) = request.removed_paths.iter().find(|path| !has_path(path)) {
+        format!("no rule has the path `{path}`")
+    } else if let Some(name) = request.removed_rules.iter().find(|name| !has_rule(name)) {
+        format!("no rule is named `{name}`")
+    } else {
+        return Ok(());
     };
     Err(InputError::whole(&envoy.name, format!("{missing}. `latchkey check --envoy` lists them")))
 }
 
 /// The indexes of the rule's paths that have this text. The list of routes shows a prefix with a `*`.
-fn places_of(rule: &Rule, path: &str) -> Vec<usize> {
+fn path_indexes(rule: &Rule, path: &str) -> Vec<usize> {
     let is_same =
         |own: &str| own == path || (rule.matches.ignore_case && own.eq_ignore_ascii_case(path));
-    let is_meant = |at: &usize| match &rule.matches.paths[*at] {
+    let is_meant = |index: &usize| match &rule.matches.paths[*index] {
         PathMatch::Prefix(own) => is_same(own) || is_same(&format!("{own}*")),
         PathMatch::Exact(own) => is_same(own),
         PathMatch::Regex(regex) => regex.pattern() == path || regex.template().is_some_and(is_same),
@@ -100,23 +104,27 @@ fn without_removed(existing: &Document, request: &IntoRequest) -> Result<Documen
     if request.removed_paths.is_empty() && request.removed_rules.is_empty() {
         return Ok(existing.clone());
     }
+
     let config = existing.config()?;
-    let (mut changes, mut rules_left) = (Vec::new(), 0);
-    for (at, rule) in config.rules.iter().enumerate() {
-        let paths = request.removed_paths.iter().flat_map(|it| places_of(rule, it));
+    let mut changes = Vec::new();
+    let mut rules_left = 0;
+    for (index, rule) in config.rules.iter().enumerate() {
+        let paths = request.removed_paths.iter().flat_map(|path| path_indexes(rule, path));
         let paths: BTreeSet<usize> = paths.collect();
         let is_emptied = !paths.is_empty() && paths.len() == rule.matches.paths.len();
         if is_emptied || request.removed_rules.contains(&rule.name) {
-            changes.push(Change::remove(format!("rules[{at}]")));
+            changes.push(Change::remove(format!("rules[{index}]")));
             continue;
         }
         rules_left += 1;
-        changes
-            .extend(paths.iter().map(|path| Change::remove(format!("rules[{at}].paths[{path}]"))));
+        changes.extend(
+            paths.iter().map(|path| Change::remove(format!("rules[{index}].paths[{path}]"))),
+        );
     }
+
     if rules_left == 0 {
-        let reason = "this would leave a Latchkey filter without rules. To take the filter out, use \
-                      `--remove`, and `--listener` if only one listener should lose it";
+        let reason = "this would leave a Latchkey filter without rules. To take the filter out, \
+                      use `--remove`, and `--listener` if only one listener should lose it";
         return Err(InputError::whole(&existing.name, reason.to_owned()));
     }
     changed(existing, &changes)
@@ -135,14 +143,16 @@ fn with_flags(
     flags: &Value,
     order: &OrderFlags,
 ) -> Result<Document, InputError> {
-    let Some(at) = rule_for_flags(&existing.config()?, flags, order) else {
+    let Some(index) = rule_for_flags(&existing.config()?, flags, order) else {
         return Err(InputError::whole(&existing.name, SEVERAL_RULES.to_owned()));
     };
-    let mut rule = existing.json()["rules"][at].take();
+
+    let mut rule = existing.json()["rules"][index].take();
     rule["paths"] = flags["paths"].clone();
     if let Some(matches) = rule.get_mut("match").and_then(Value::as_object_mut) {
         matches.retain(|field, _| !PATH_FIELDS.contains(&field.as_str()));
     }
+
     let mut client = rule["client"].as_object().cloned().unwrap_or_default();
     let has_claim = flags["client"].get("jwt_claim").is_some();
     client.retain(|field, _| {
@@ -152,7 +162,8 @@ fn with_flags(
     if !order.replace_client() {
         rule["client"] = client.into();
     }
-    order.add_to(&changed(existing, &[Change::set(format!("rules[{at}]"), rule)])?, at)
+
+    order.add_to(&changed(existing, &[Change::set(format!("rules[{index}]"), rule)])?, index)
 }
 
 /// The index of the rule that flags mean: the one with their paths. If all paths are new, it is the
@@ -162,16 +173,19 @@ fn rule_for_flags(config: &Config, flags: &Value, order: &OrderFlags) -> Option<
         flags["paths"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let is_named = |path: &PathMatch| match path {
         PathMatch::Prefix(own) => paths.contains(&own.as_str()),
-        PathMatch::Exact(own) => order.whole_paths.iter().any(|it| it.eq_ignore_ascii_case(own)),
-        PathMatch::Regex(own) => own.template().is_some_and(|it| paths.contains(&it)),
+        PathMatch::Exact(own) => {
+            order.whole_paths.iter().any(|path| path.eq_ignore_ascii_case(own))
+        }
+        PathMatch::Regex(own) => own.template().is_some_and(|template| paths.contains(&template)),
     };
+
     let rules = &config.rules;
     let with_path: Vec<usize> =
-        (0..rules.len()).filter(|at| rules[*at].matches.paths.iter().any(is_named)).collect();
+        (0..rules.len()).filter(|index| rules[*index].matches.paths.iter().any(is_named)).collect();
     match with_path[..] {
-        [at] => Some(at),
+        [index] => Some(index),
         [] if rules.len() == 1 => Some(0),
-        [] => rules.iter().position(|it| it.name == DEFAULT_RULE),
+        [] => rules.iter().position(|rule| rule.name == DEFAULT_RULE),
         _ => None,
     }
 }
@@ -183,9 +197,9 @@ pub(super) fn changed(rules: &Document, changes: &[Change]) -> Result<Document, 
 /// The changes that give every rule this `mode`.
 pub(super) fn in_mode(written: &Value, mode: &str) -> Vec<Change> {
     let mut changes = vec![Change::set("mode", mode)];
-    for (at, rule) in written["rules"].as_array().into_iter().flatten().enumerate() {
+    for (index, rule) in written["rules"].as_array().into_iter().flatten().enumerate() {
         if rule.get("mode").is_some() {
-            changes.push(Change::set(format!("rules[{at}].mode"), mode));
+            changes.push(Change::set(format!("rules[{index}].mode"), mode));
         }
     }
     changes
@@ -194,7 +208,7 @@ pub(super) fn in_mode(written: &Value, mode: &str) -> Vec<Change> {
 /// The clusters through which a filter in the file executes.
 pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
     let config = guard.config();
-    let rules = config.iter().flat_map(|it| &it.rules);
+    let rules = config.iter().flat_map(|config| &config.rules);
     rules.filter_map(execute_cluster).map(|(cluster, _)| cluster.to_owned()).collect()
 }
 
@@ -202,11 +216,11 @@ pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
 /// who names payments and refunds would block the refund of each paid order.
 pub(super) fn shared_orders(config: &Config) -> impl Iterator<Item = String> {
     let rules =
-        config.rules.iter().filter(|it| it.once_per.is_some() && it.matches.paths.len() > 1);
+        config.rules.iter().filter(|rule| rule.once_per.is_some() && rule.matches.paths.len() > 1);
     rules.map(|rule| {
         format!(
-            "All paths of the rule `{}` share their orders, so each order succeeds at only one of them. \
-             A path for refunds needs its own rule, with another name in `orders`.",
+            "All paths of the rule `{}` share their orders, so each order succeeds at only one of \
+             them. A path for refunds needs its own rule, with another name in `orders`.",
             rule.name
         )
     })

@@ -23,21 +23,29 @@ pub(in crate::into) fn explain(
     if !old_rules.is_empty() {
         changed_fields("", "", &old_json, &new_json, plan);
     }
+
     let new_rules = rules.config()?.rules;
-    for (at, rule) in new_rules.iter().enumerate() {
+    for (index, rule) in new_rules.iter().enumerate() {
         let name = &rule.name;
-        let old_at = old_rules.iter().position(|old| old.name == *name);
-        if let Some(old_at) = old_at {
+        let old_index = old_rules.iter().position(|old| old.name == *name);
+        if let Some(old_index) = old_index {
             let owner = format!("In the rule `{name}`, ");
-            changed_fields(&owner, "", &old_json["rules"][old_at], &new_json["rules"][at], plan);
+            changed_fields(
+                &owner,
+                "",
+                &old_json["rules"][old_index],
+                &new_json["rules"][index],
+                plan,
+            );
         } else {
             let methods = rule.matches.methods.join(" and ");
             plan.explain(format!("The rule `{name}` guards {methods} to {}.", paths_of(rule)));
         }
-        if old_at.is_none_or(|old_at| demands(&old_rules[old_at]) != demands(rule)) {
+        if old_index.is_none_or(|old_index| demands(&old_rules[old_index]) != demands(rule)) {
             plan.explain(demands(rule));
         }
     }
+
     old_rules.retain(|old| new_rules.iter().all(|new| new.name != old.name));
     for old in &old_rules {
         plan.explain(format!("The rule `{}` for {} is removed.", old.name, paths_of(old)));
@@ -54,6 +62,7 @@ fn demands(rule: &Rule) -> String {
         (true, None) => format!("refuses requests without {key}"),
         (false, None) => format!("lets requests without {key} pass"),
     };
+
     match rule.mode {
         RuleMode::Enforce => format!("`{}` enforces, and {demand}.", rule.name),
         RuleMode::Observe => {
