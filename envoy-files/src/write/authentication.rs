@@ -39,6 +39,7 @@ impl<'a> Authentication<'a> {
                 ClientName::Fixed(_) => {}
             }
         }
+
         all.has_api_keys = !all.client_headers.is_empty()
             || (all.jwt_payloads.is_empty() && !all.has_certificates);
         // The template writes the client's name into these headers.
@@ -67,20 +68,22 @@ impl<'a> Authentication<'a> {
         }
         if self.has_certificates {
             steps.push(
-                "Envoy needs tls.crt and tls.key, and your clients' authority in clients-ca.crt. It \
-                 does not start without these files",
+                "Envoy needs tls.crt and tls.key, and your clients' authority in clients-ca.crt. \
+                 It does not start without these files",
             );
         }
+
         if self.has_api_keys && config.rules.iter().any(leaves_logins_to_service) {
             steps.push(
-                "this gateway asks callers for an API key. If your service checks all logins itself, add \
-                 --no-authentication",
+                "this gateway asks callers for an API key. If your service checks all logins \
+                 itself, add --no-authentication",
             );
         }
         if config.rules.iter().any(|rule| is_open(rule) && rule.matches.when.is_some()) {
             steps.push(
-                "routes do not read `match.when`, so the first rule for a path decides about authentication. \
-                 A sender's route lets all requests for its path in, and your service must check them",
+                "routes do not read `match.when`, so the first rule for a path decides about \
+                 authentication. A sender's route lets all requests for its path in, and your \
+                 service must check them",
             );
         }
         steps
@@ -104,8 +107,10 @@ pub(super) fn has_only_senders(config: &Config) -> bool {
 }
 
 pub(crate) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
-    rule.clients()
-        .filter_map(|it| if let ClientName::Header(name) = &it.name { Some(&**name) } else { None })
+    rule.clients().filter_map(|client| match &client.name {
+        ClientName::Header(name) => Some(name.as_str()),
+        ClientName::JwtClaim { .. } | ClientName::UriSan | ClientName::Fixed(_) => None,
+    })
 }
 
 /// Whether the rule is for a sender of events, which needs no authentication.

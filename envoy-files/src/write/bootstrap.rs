@@ -104,11 +104,13 @@ pub(super) fn render(
     config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());
     // The server wants a certificate or a token from other machines.
     let needs_token = !is_local(&state.host) && state_tls.is_none();
+
     let authentication = match variant {
         Variant { authenticates: false, .. } => Authentication::default(),
         Variant { is_for_up: true, .. } => Authentication::new(&config).ready_to_run(),
         Variant { .. } => Authentication::new(&config),
     };
+
     let template_values = TemplateValues {
         listen: Address::from(&Endpoint { host: listen.ip().to_string(), port: listen.port() }),
         upstream: Address::from(upstream),

@@ -31,6 +31,7 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
         } else if rule.has_default_execute {
             written_rule["execute"]["cluster"] = json!(EXECUTE_CLUSTER);
         }
+
         if choice.timeout_ms.is_some() && written_rule.pointer("/execute/timeout_ms").is_none() {
             written_rule["execute"]["timeout_ms"] = json!(choice.timeout_ms);
         }

@@ -49,14 +49,17 @@ pub(super) fn check(image: &str, is_for_running_envoy: bool) -> Result<Option<St
             return Err(InputError::whole("--filter", reason));
         }
         return Ok(Some(format!(
-            "warning: do not apply these manifests yet. {image} is a placeholder that cannot be pulled, \
-             so guarded requests would fail. {REMEDY}"
+            "warning: do not apply these manifests yet. {image} is a placeholder that cannot be \
+             pulled, so guarded requests would fail. {REMEDY}"
         )));
     }
+
     let is_foreign = image.starts_with(OLD_DEFAULT) && !IMAGE.starts_with(OLD_DEFAULT);
-    Ok(is_foreign.then(|| {
-        format!(
-            "warning: this project does not own {OLD_DEFAULT}. Whoever does would get your secrets. {REMEDY}"
-        )
-    }))
+    if !is_foreign {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "warning: this project does not own {OLD_DEFAULT}. Whoever does would get your secrets. \
+         {REMEDY}"
+    )))
 }

@@ -92,23 +92,27 @@ const PREFER_SIDECAR: &str = "if your service has a sidecar, use --for istio-sid
     knows whether a request has reached the service. Behind a guarded gateway, each payment that arrives while the \
     service restarts becomes a stuck key";
 
-const SIDECAR_REPLACES: &str = "only one Sidecar applies to a pod. If the pod, its namespace or the mesh has one, \
-    copy its `egress` and `outboundTrafficPolicy` into the printed one, or the pod loses these limits";
+const SIDECAR_REPLACES: &str = "only one Sidecar applies to a pod. If the pod, its namespace or \
+                                the mesh has one, copy its `egress` and `outboundTrafficPolicy` \
+                                into the printed one, or the pod loses these limits";
 
-const SIDECAR_ASSUMED: &str = "the Sidecar and the patch of the service's cluster are only for a filter that calls \
-    directly, as that of 0.5.0 does. They assume HTTP/1. For a new installation, pass --envoy, which leaves them out";
+const SIDECAR_ASSUMED: &str = "the Sidecar and the patch of the service's cluster are only for a \
+                               filter that calls directly, as that of 0.5.0 does. They assume \
+                               HTTP/1. For a new installation, pass --envoy, which leaves them \
+                               out";
 
 /// What the manifests had up to 0.4.0. A tool that deletes whatever has left a file would take it off the service.
 const fn dropped_protection(values: &Manifests) -> Option<&'static str> {
     match (values.platform, values.stage) {
         (Platform::EnvoyGateway, None) => Some(
-            "these manifests have no SecurityPolicy, unlike those up to 0.4.0. If the SecurityPolicy `latchkey` \
-             guards your routes, keep it until one of your own replaces it. The default rule knows clients by \
-             a token, and no longer by x-client-id",
+            "these manifests have no SecurityPolicy, unlike those up to 0.4.0. If the \
+             SecurityPolicy `latchkey` guards your routes, keep it until one of your own replaces \
+             it. The default rule knows clients by a token, and no longer by x-client-id",
         ),
         (Platform::IstioSidecar, None) => Some(
-            "these manifests have no PeerAuthentication, unlike those up to 0.4.0. If the PeerAuthentication \
-             `latchkey` guards your service, keep it until one of your own replaces it",
+            "these manifests have no PeerAuthentication, unlike those up to 0.4.0. If the \
+             PeerAuthentication `latchkey` guards your service, keep it until one of your own \
+             replaces it",
         ),
         (Platform::IstioGateway | Platform::IstioGatewayApi, _) | (_, Some(_)) => None,
     }
@@ -137,6 +141,7 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Outpu
     };
     // Errors must point at the user's own text, so check the text before changing it.
     let config = rules.config()?;
+
     let plan = match &values.dump {
         Some(dump) => dump::read(&Question {
             dump,
@@ -150,16 +155,21 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Outpu
         })?,
         None => assume(values, &rules, &config)?,
     };
+
     let mut notes = plan.notes;
     notes.extend(dropped_protection(values).map(str::to_owned));
     if !plan.refusals.all().is_empty() {
         return Ok(Output::generated(String::new(), &plan.refusals, &notes));
     }
+
     let mut findings = crate::check(file, None)?;
-    plan.warnings.all().iter().for_each(|it| findings.push(it.clone()));
+    for warning in plan.warnings.all() {
+        findings.push(warning.clone());
+    }
     if values.platform != Platform::IstioSidecar {
         check_gateway(&rules, &config, &plan.site, &mut findings);
     }
+
     // A dump does not show whether the service's pods have sidecars.
     if matches!(values.platform, Platform::IstioGateway | Platform::IstioGatewayApi)
         && values.stage != Some(Stage::Switch)
@@ -169,6 +179,7 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Outpu
     if plan.site.mesh.inbound.is_some() && values.stage != Some(Stage::Switch) {
         notes.push(SIDECAR_REPLACES.to_owned());
     }
+
     let text = render(values, &plan.site, plan.rules)?;
     // Stage 1 needs no image.
     if text.contains(&values.filter) {
@@ -188,9 +199,11 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
     let cluster = platform.is_istio().then(|| istio_cluster(state));
     rules.text = with_state(&rules.text, cluster.as_deref(), true);
     let config = rules.config()?;
+
     let surroundings = Surroundings::new(&config, &rules)?;
     let own_clusters = config.rules.iter().filter_map(execute_cluster).map(|(name, _)| name);
     let variables = surroundings.variables.union(&site.running.variables);
+
     let template_values = TemplateValues {
         platform: platform.name(),
         stages: match values.stage {
@@ -207,16 +220,17 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
         is_placeholder_image: image::is_placeholder(filter),
         filter_config: rules.text.trim(),
         client_header_set_by: values.client_header_set_by.as_deref(),
-        secret_variables: variables.map(|it| SecretVariable::new(it)).collect(),
+        secret_variables: variables.map(|name| SecretVariable::new(name)).collect(),
         execute_clusters: own_clusters
             .chain(site.running.execute_clusters.iter().map(String::as_str))
             .collect(),
         unguarded_methods: unguarded_methods(&config),
         needs_hosts: config.rules.iter().any(|rule| rule.statuses.needs_hosts()),
-        path_words: path_words(&config).filter(|_| !site.mesh.routes_name_rules),
+        path_words: if site.mesh.routes_name_rules { None } else { path_words(&config) },
         dropped: dropped_protection(values),
         surroundings,
     };
+
     let text = template::render(platform.template(), &template_values)?;
     // Istio's templates begin each resource with a separator, so the first document has only comments.
     match text.split_once("\nkind: ") {
@@ -245,14 +259,15 @@ fn check_flags(values: &Manifests) -> Result<(), InputError> {
             return Err(InputError::whole(flag, format!("Istio {why}. Omit this flag")));
         }
     }
-    let listener = values.target.as_ref().map(|it| &it.listener);
-    match listener.filter(|it| values.platform.is_istio() && it.parse::<u16>().is_err()) {
-        Some(name) => {
-            let reason = format!("`{name}` is not a port. Write one, as istio-ingress/ingress/80");
-            Err(InputError::whole("--target", reason))
-        }
-        None => Ok(()),
+
+    if let Some(Target { listener: name, .. }) = &values.target
+        && values.platform.is_istio()
+        && name.parse::<u16>().is_err()
+    {
+        let reason = format!("`{name}` is not a port. Write one, as istio-ingress/ingress/80");
+        return Err(InputError::whole("--target", reason));
     }
+    Ok(())
 }
 
 /// The plan without a dump, from the flags and the usual names.
@@ -263,30 +278,24 @@ fn assume(values: &Manifests, rules: &Document, config: &Config) -> Result<dump:
     if let (Some(name), Some(listener)) = (&values.xds_listener, site.listeners.first_mut()) {
         listener.name.clone_from(name);
     }
+
     if let Some(name) = &values.xds_routes {
         site.xds_routes.clone_from(name);
     }
     site.enable_assumed_routes();
+
     let mut notes = Vec::new();
     // A rule that leaves the mode to us called directly up to 0.5.0, and that filter may still run.
     if platform == Platform::IstioSidecar && config.rules.iter().any(is_direct) {
         site.mesh.inbound = Some(Inbound::assumed());
         notes.push(SIDECAR_ASSUMED.to_owned());
     }
-    let mut refusals = Findings::default();
-    for (at, rule) in config.rules.iter().enumerate() {
-        let header = client_headers(rule).next().filter(|_| values.client_header_set_by.is_none());
-        let Some(header) = header else { continue };
-        let what = format!("`{header}` names the clients, and nothing shows what sets that header");
-        let instead =
-            format!("--envoy with the running Envoy's dump, or {}", dump::NAME_THE_SETTER);
-        refusals.add(
-            Lint::ClientForgeable,
-            rules.places()(&format!("rules[{at}].client")),
-            what,
-            instead,
-        );
-    }
+
+    let refusals = match values.client_header_set_by {
+        Some(_) => Findings::default(),
+        None => refuse_client_headers(rules, config),
+    };
+
     let text = with_choices(&rules.text, config, &vec![Choice::default(); config.rules.len()]);
     let rules = Document { name: rules.name.clone(), text };
     // The choices must not make the rules invalid.
@@ -297,11 +306,26 @@ fn assume(values: &Manifests, rules: &Document, config: &Config) -> Result<dump:
     Ok(dump::Plan { site, rules, refusals, warnings: Findings::default(), notes })
 }
 
+/// Without a dump, nothing shows that clients cannot send the header with their name themselves.
+fn refuse_client_headers(rules: &Document, config: &Config) -> Findings {
+    let mut refusals = Findings::default();
+    for (index, rule) in config.rules.iter().enumerate() {
+        let Some(header) = client_headers(rule).next() else { continue };
+
+        let place = rules.places()(&format!("rules[{index}].client"));
+        let what = format!("`{header}` names the clients, and nothing shows what sets that header");
+        let instead =
+            format!("--envoy with the running Envoy's dump, or {}", dump::NAME_THE_SETTER);
+        refusals.add(Lint::ClientForgeable, place, what, instead);
+    }
+    refusals
+}
+
 /// Reports the rules that the manifests of a gateway cannot execute as its routes would.
 fn check_gateway(document: &Document, config: &Config, site: &Site, found: &mut Findings) {
-    for (at, rule) in config.rules.iter().enumerate() {
+    for (index, rule) in config.rules.iter().enumerate() {
         let Execute::Detached { to, .. } = &rule.execute else { continue };
-        let place = document.places()(&format!("rules[{at}].execute"));
+        let place = document.places()(&format!("rules[{index}].execute"));
         let is_direct = *to == ExecuteTo::Direct && !rule.has_default_execute;
         if is_direct && site.policies.direct_clusters.is_empty() {
             // The control plane makes the service's cluster, so no manifest removes Envoy's mark there.

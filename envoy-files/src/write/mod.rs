@@ -61,13 +61,13 @@ pub fn new_envoy_file(
 /// Whether all rules are for senders of events that have no API key.
 #[must_use]
 pub fn has_only_senders(config: &Document) -> bool {
-    config.config().is_ok_and(|it| authentication::has_only_senders(&it))
+    config.config().is_ok_and(|config| authentication::has_only_senders(&config))
 }
 
 /// Whether [`new_envoy_file`] asks clients for API keys. Tokens or certificates can replace them.
 #[must_use]
 pub fn prints_api_keys(config: &Document) -> bool {
-    config.config().is_ok_and(|it| Authentication::new(&it).has_api_keys())
+    config.config().is_ok_and(|config| Authentication::new(&config).has_api_keys())
 }
 
 /// Returns what `latchkey envoy-config --for` prints: the manifests, and what `latchkey check` finds in the
@@ -84,7 +84,7 @@ pub fn manifests(values: &Manifests, config: Option<&Document>) -> Output {
 pub fn secret_variables(rules: &Document) -> Result<Vec<String>, InputError> {
     let config = rules.config()?;
     let token = config.state.token_env.unwrap_or_else(|| TOKEN.to_owned());
-    Ok(config.secrets.into_iter().map(|it| it.env).chain([token]).collect())
+    Ok(config.secrets.into_iter().map(|secret| secret.env).chain([token]).collect())
 }
 
 /// Adds `more` servers to the `text` that [`new_envoy_file`] has printed for these `values` and `rules`.
@@ -97,20 +97,19 @@ pub fn with_servers(
     rules: &Document,
     more: &[Endpoint],
 ) -> Result<String, InputError> {
-    let (envoy, name) =
-        (Document { name: "envoy.yaml".to_owned(), text }, rules.config()?.state.cluster);
-    let (yaml, new) = (
-        envoy.yaml()?,
-        parts::state_cluster(&name, &values.state, more, values.state_tls.as_deref())?,
-    );
+    let envoy = Document { name: "envoy.yaml".to_owned(), text };
+    let name = rules.config()?.state.cluster;
+    let yaml = envoy.yaml()?;
+    let new = parts::state_cluster(&name, &values.state, more, values.state_tls.as_deref())?;
+
     let gateway = Gateway::new(&envoy.name, &yaml);
-    let change =
-        |field| Some(Change::set(gateway.cluster(&name)?.path_of(field), new.get(field)?.clone()));
-    edit::apply(
-        &envoy,
-        &["type", "dns_lookup_family", "load_assignment", "transport_socket"]
-            .into_iter()
-            .filter_map(change)
-            .collect::<Vec<_>>(),
-    )
+    let mut changes = Vec::new();
+    for field in ["type", "dns_lookup_family", "load_assignment", "transport_socket"] {
+        if let Some(old) = gateway.cluster(&name)
+            && let Some(value) = new.get(field)
+        {
+            changes.push(Change::set(old.path_of(field), value.clone()));
+        }
+    }
+    edit::apply(&envoy, &changes)
 }

@@ -59,12 +59,14 @@ pub(crate) fn state_cluster(
     let mut cluster = part("state-health", &json!({}))?;
     cluster["name"] = name.into();
     let servers = || [state].into_iter().chain(more);
+
     cluster["type"] = "STATIC".into();
     if servers().any(Endpoint::is_name) {
         cluster["type"] = "STRICT_DNS".into();
         // By default, Envoy tries only the IPv6 address of a name that has both.
         cluster["dns_lookup_family"] = "V4_PREFERRED".into();
     }
+
     cluster["connect_timeout"] = "1s".into();
     let endpoint = |server: &Endpoint| {
         let address =
@@ -75,17 +77,15 @@ pub(crate) fn state_cluster(
         "cluster_name": name,
         "endpoints": [{ "lb_endpoints": servers().map(endpoint).collect::<Vec<_>>() }],
     });
+
     if let Some(directory) = tls {
         // Each server's certificate may have only its own name.
         let mut names = Vec::new();
         for server in servers() {
-            let mut socket = part(
-                "tls-socket",
-                &json!({ "tls": StateTls::new(server, directory) }),
-            )?["transport_socket"]
-                .take();
-            let context = &mut socket["typed_config"]["common_tls_context"]["combined_validation_context"]
-                ["default_validation_context"];
+            let values = json!({ "tls": StateTls::new(server, directory) });
+            let mut socket = part("tls-socket", &values)?["transport_socket"].take();
+            let common = &mut socket["typed_config"]["common_tls_context"];
+            let context = &mut common["combined_validation_context"]["default_validation_context"];
             names.push(context["match_typed_subject_alt_names"][0].take());
             names.dedup();
             context["match_typed_subject_alt_names"] = json!(names);

@@ -10,11 +10,11 @@ use latchkey_core::config::{Config, OnUnmatched, PathMatch, RuleMode};
 pub(super) fn path_words(config: &Config) -> Option<BTreeSet<String>> {
     let enforcing = config.rules.iter().filter(|rule| rule.mode == RuleMode::Enforce);
     if config.on_unmatched != OnUnmatched::Pass
-        || enforcing.clone().any(|it| it.matches.paths.is_empty())
+        || enforcing.clone().any(|rule| rule.matches.paths.is_empty())
     {
         return None;
     }
-    enforcing.flat_map(|it| &it.matches.paths).map(longest_word).collect()
+    enforcing.flat_map(|rule| &rule.matches.paths).map(longest_word).collect()
 }
 
 /// The safe methods that no rule guards.
@@ -22,7 +22,7 @@ pub(super) fn unguarded_methods(config: &Config) -> Vec<&'static str> {
     let guarded = config.rules.iter().flat_map(|rule| &rule.matches.methods);
     ["GET", "HEAD", "OPTIONS"]
         .into_iter()
-        .filter(|safe| guarded.clone().all(|it| it != safe))
+        .filter(|safe| guarded.clone().all(|method| method != safe))
         .collect()
 }
 
@@ -31,10 +31,14 @@ fn longest_word(path: &PathMatch) -> Option<String> {
         PathMatch::Prefix(text) | PathMatch::Exact(text) => text,
         PathMatch::Regex(regex) => regex.template()?,
     };
+    if text.contains('%') {
+        return None;
+    }
+
     // Braces alternate, so every second part is the name of a variable.
-    let fixed = text.split(['{', '}']).step_by(2).filter(|_| !text.contains('%'));
-    let words = fixed.flat_map(|it| it.split(|sign: char| !sign.is_ascii_alphanumeric()));
-    words.max_by_key(|it| it.len()).filter(|it| !it.is_empty()).map(str::to_ascii_lowercase)
+    let fixed = text.split(['{', '}']).step_by(2);
+    let words = fixed.flat_map(|part| part.split(|sign: char| !sign.is_ascii_alphanumeric()));
+    words.max_by_key(|word| word.len()).filter(|word| !word.is_empty()).map(str::to_ascii_lowercase)
 }
 
 #[cfg(test)]

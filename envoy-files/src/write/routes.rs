@@ -45,18 +45,19 @@ impl<'a> Routing<'a> {
     /// Senders need no routes of their own unless the gateway `authenticates`.
     pub(super) fn new(config: &'a Config, authenticates: bool) -> Self {
         // Earlier rules need routes too, or a later route could take their requests.
-        let last_open = config.rules.iter().rposition(is_open).filter(|_| authenticates);
+        let last_open = if authenticates { config.rules.iter().rposition(is_open) } else { None };
         let mut routing = Self {
             routes: Vec::new(),
             needs_plain_paths: false,
             has_templates: false,
             has_optional_key_in_body: config.rules.iter().any(has_optional_key_in_body),
         };
-        for (at, rule) in config.rules.iter().enumerate() {
+
+        for (index, rule) in config.rules.iter().enumerate() {
             if authenticates && is_open(rule) {
                 let purpose = Purpose { is_open: true, rule: Some(&rule.name) };
                 routing.add(rule, &sender_conditions(rule, config), purpose);
-            } else if Some(at) < last_open {
+            } else if last_open.is_some_and(|last| index < last) {
                 routing.add(rule, &[], Purpose::default());
             }
         }
@@ -73,8 +74,11 @@ impl<'a> Routing<'a> {
                 if headers.is_empty() { path } else { format!("{path}, headers: [ {headers} ]") };
             self.routes.push(Route { conditions, purpose });
         }
-        let is_template =
-            |path: &PathMatch| matches!(path, PathMatch::Regex(it) if it.template().is_some());
+
+        let is_template = |path: &PathMatch| match path {
+            PathMatch::Regex(regex) => regex.template().is_some(),
+            PathMatch::Prefix(_) | PathMatch::Exact(_) => false,
+        };
         self.has_templates |= rule.matches.paths.iter().any(is_template);
         let is_wide = rule.matches.paths.iter().any(|path| !matches!(path, PathMatch::Exact(_)));
         self.needs_plain_paths |= is_wide && purpose.rule.is_some();
@@ -106,7 +110,7 @@ fn paths(rule: &Rule) -> Vec<String> {
 }
 
 /// A condition on a request header.
-fn fits(name: &str, regex: &str) -> String {
+fn header_condition(name: &str, regex: &str) -> String {
     format!(
         r#"{{ name: "{name}", string_match: {{ safe_regex: {{ regex: {} }} }} }}"#,
         quoted(regex)
@@ -119,7 +123,10 @@ fn host_condition(rule: &Rule) -> Option<String> {
         Host::Below(end) => format!(r".+\Q{end}\E"),
     });
     let hosts = hosts.collect::<Vec<_>>().join("|");
-    (!hosts.is_empty()).then(|| fits(":authority", &format!(r"(?i)({hosts})\.?(:\d+)?")))
+    if hosts.is_empty() {
+        return None;
+    }
+    Some(header_condition(":authority", &format!(r"(?i)({hosts})\.?(:\d+)?")))
 }
 
 /// What a sender's route asks of a request. Other requests take a route with authentication.
@@ -128,21 +135,24 @@ fn sender_conditions(rule: &Rule, config: &Config) -> Vec<String> {
     // Some senders check an endpoint with GET, but a wider path can have other pages too.
     let is_exact = matches!(rule.matches.paths[..], [PathMatch::Exact(_)]);
     let checks = if is_exact { "GET|HEAD|OPTIONS" } else { "OPTIONS" };
-    conditions.push(fits(":method", &format!("{}|{checks}", rule.matches.methods.join("|"))));
+    conditions
+        .push(header_condition(":method", &format!("{}|{checks}", rule.matches.methods.join("|"))));
+
     // Some servers read `/;a/payments` and `/hooks/..;/payments` as `/payments`.
     let has_parameters = rule.matches.paths.iter().any(|path| match path {
         PathMatch::Prefix(path) | PathMatch::Exact(path) => path.contains(';'),
         PathMatch::Regex(path) => path.pattern().contains(';'),
     });
     if !is_exact && !has_parameters {
-        conditions.push(fits(":path", r"[^;?]*(\?.*)?"));
+        conditions.push(header_condition(":path", r"[^;?]*(\?.*)?"));
     }
+
     // The service trusts these names.
     let names: BTreeSet<_> = config.rules.iter().flat_map(client_headers).collect();
     conditions.extend(
         names
             .into_iter()
-            .map(|it| format!("{{ name: {}, present_match: false }}", yaml_string(it))),
+            .map(|name| format!("{{ name: {}, present_match: false }}", yaml_string(name))),
     );
     conditions
 }

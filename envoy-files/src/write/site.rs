@@ -145,7 +145,7 @@ impl Routes {
     pub(super) fn by_namespace<'a>(all: impl IntoIterator<Item = &'a RouteName>) -> Vec<Self> {
         let mut groups: Vec<Self> = Vec::new();
         for route in all {
-            match groups.iter_mut().find(|it| it.namespace == route.namespace) {
+            match groups.iter_mut().find(|group| group.namespace == route.namespace) {
                 Some(group) => group.routes.push(route.clone()),
                 None => groups
                     .push(Self { namespace: route.namespace.clone(), routes: vec![route.clone()] }),
@@ -184,6 +184,7 @@ impl Site {
             let name = format!("{namespace}/{workload}/{listener}");
             (name.clone(), name)
         };
+
         let example = [RouteName::http(&namespace, "payments")];
         let routes = if routes.is_empty() { &example } else { routes };
         let policies = Policies {
@@ -193,6 +194,7 @@ impl Site {
             filtered: Routes::by_namespace(routes),
             ..Policies::default()
         };
+
         Self {
             platform,
             is_read: false,
@@ -216,8 +218,9 @@ impl Site {
 
     /// Lets the routes of our policy enable its filter, in the only listener that the flags name.
     pub(super) fn enable_assumed_routes(&mut self) {
-        let routes = self.policies.filtered.iter().flat_map(|it| &it.routes);
-        self.policies.enabled = routes.map(|it| Enabled::ours(&self.xds_routes, it)).collect();
+        let routes = self.policies.filtered.iter().flat_map(|group| &group.routes);
+        self.policies.enabled =
+            routes.map(|route| Enabled::ours(&self.xds_routes, route)).collect();
     }
 }
 

@@ -10,13 +10,14 @@ pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -
     let Some((before, mut state, after)) = split(text) else {
         // The default state has a token that is optional.
         let is_default = cluster.is_none() && !needs_token;
-        return match text.split_once('{').filter(|_| !is_default) {
-            Some((before, after)) => {
+        return match text.split_once('{') {
+            Some((before, after)) if !is_default => {
                 with_state(&format!("{before}{{\n  \"state\": {{}},{after}"), cluster, needs_token)
             }
-            None => text.to_owned(),
+            Some(_) | None => text.to_owned(),
         };
     };
+
     let previous = state.clone();
     if let Some(cluster) = cluster {
         state.insert("cluster".to_owned(), cluster.into());
@@ -27,9 +28,11 @@ pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -
             state.insert("token_optional".to_owned(), true.into());
         }
     }
+
     if state == previous {
         return text.to_owned();
     }
+
     let fields = state.iter().map(|(name, value)| format!("\"{name}\": {value}"));
     let fields: Vec<String> = fields.collect();
     format!("{before}{{ {} }}{after}", fields.join(", "))
@@ -38,8 +41,8 @@ pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -
 /// The object `state`, and the text around it. Only this field of a valid configuration has this name and an
 /// object.
 fn split(text: &str) -> Option<(&str, Map<String, Value>, &str)> {
-    text.match_indices("\"state\"").find_map(|(at, name)| {
-        let value = text[at + name.len()..].trim_start().strip_prefix(':')?.trim_start();
+    text.match_indices("\"state\"").find_map(|(offset, name)| {
+        let value = text[offset + name.len()..].trim_start().strip_prefix(':')?.trim_start();
         let mut objects = Deserializer::from_str(value).into_iter::<Map<String, Value>>();
         let state = objects.next()?.ok()?;
         let before = &text[..text.len() - value.len()];

@@ -92,7 +92,7 @@ fn environment() -> Result<Environment<'static>, minijinja::Error> {
 fn indented(text: &str, depth: usize) -> String {
     let mut lines = String::new();
     // YAML takes a lone CR for a line break too.
-    for line in text.lines().flat_map(|it| it.split('\r')) {
+    for line in text.lines().flat_map(|line| line.split('\r')) {
         lines += format!("{}{line}", " ".repeat(depth)).trim_end();
         lines.push('\n');
     }
@@ -113,8 +113,8 @@ const NOT_STRINGS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "null
 
 /// A YAML string, with quotes if it needs them.
 pub(super) fn yaml_string(text: &str) -> String {
-    let plain = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
-    let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic())
+    let plain = |character: char| character.is_ascii_alphanumeric() || "_-.".contains(character);
+    let is_plain = text.starts_with(|first: char| first.is_ascii_alphabetic())
         && text.chars().all(plain)
         && !NOT_STRINGS.contains(&text.to_ascii_lowercase().as_str());
     if is_plain { text.to_owned() } else { quoted(text) }

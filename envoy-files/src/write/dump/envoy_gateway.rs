@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Lack;
+use super::MissingPart;
 use super::mode::{direct_clusters, removes_mark};
 use super::question::Question;
 use super::scope::{Scope, check_reached, guarded_routes, is_ours, minor_version};
@@ -33,6 +33,7 @@ pub(super) fn read<'a>(
 ) -> Result<(Scope<'a>, Site), InputError> {
     let (scope, names) = scope(question, gateway)?;
     check_reached(question, &scope)?;
+
     let minor = minor_version(gateway);
     let mut policies = Policies {
         merges_proxy: minor >= WITH_1_8,
@@ -42,6 +43,7 @@ pub(super) fn read<'a>(
         ..Policies::default()
     };
     check_wasm_order(question, gateway, &policies.earlier_filters)?;
+
     let mut filtered = names;
     for (name, filter) in extensions(&scope) {
         // A merge replaces each list that both policies have.
@@ -51,23 +53,35 @@ pub(super) fn read<'a>(
         }
     }
     policies.filtered = Routes::by_namespace(&filtered);
+
+    add_enabled_routes(&scope, &filtered, &mut policies);
+
+    let listeners = scope.listeners(|manager| manager.listener_name().to_owned());
+    let assumed = Site::assumed(Platform::EnvoyGateway, target(question, &scope)?, &[]);
+    Ok((scope, Site { is_read: true, listeners, policies, ..assumed }))
+}
+
+/// Records where each Latchkey filter is enabled: the new one on the `filtered` routes, and the
+/// running ones on theirs.
+fn add_enabled_routes(scope: &Scope<'_>, filtered: &BTreeSet<RouteName>, policies: &mut Policies) {
     for route in scope.enabled.iter().flatten() {
         let (Some(name), Some(routes)) = (name_of(route), route.config.text("name")) else {
             continue;
         };
+
         if filtered.contains(&name) {
-            let section = route.source().and_then(|it| it.text("sectionName"));
-            policies.sections.extend(section.map(|it| (name.clone(), it.to_owned())));
+            if let Some(section) = route.source().and_then(|source| source.text("sectionName")) {
+                policies.sections.insert((name.clone(), section.to_owned()));
+            }
             policies.enabled.insert(Enabled::ours(routes, &name));
         }
-        for guard in gateway.running_guards().iter().filter(|it| route.runs(it.filter())) {
+
+        let guards = scope.gateway.running_guards();
+        for guard in guards.iter().filter(|guard| route.runs(guard.filter())) {
             let filter = guard.filter().name().to_owned();
             policies.enabled.insert(Enabled { filter, ..Enabled::ours(routes, &name) });
         }
     }
-    let listeners = scope.listeners(|it| it.listener_name().to_owned());
-    let assumed = Site::assumed(Platform::EnvoyGateway, target(question, &scope)?, &[]);
-    Ok((scope, Site { is_read: true, listeners, policies, ..assumed }))
 }
 
 /// A policy targets a whole `HTTPRoute`, so the filter runs on all its rules, and in all its listeners.
@@ -77,19 +91,22 @@ fn scope<'a>(
 ) -> Result<(Scope<'a>, BTreeSet<RouteName>), InputError> {
     let all = gateway.managers_of_control_plane();
     let mut names = BTreeSet::new();
-    for route in all.iter().flat_map(|it| guarded_routes(gateway, it, question.config)) {
-        names.insert(name_of(&route).ok_or_else(|| {
-            question.error(format!(
+    for route in all.iter().flat_map(|manager| guarded_routes(gateway, manager, question.config)) {
+        let Some(name) = name_of(&route) else {
+            return Err(question.error(format!(
                 "the route {} takes guarded requests, and does not come from an HTTPRoute or a \
                  GRPCRoute of Envoy Gateway. Check --for, or narrow the rule's paths",
                 route.node.path()
-            ))
-        })?);
+            )));
+        };
+        names.insert(name);
     }
-    let (mut managers, mut enabled) = (Vec::new(), Vec::new());
+
+    let mut managers = Vec::new();
+    let mut enabled = Vec::new();
     for manager in all {
         let mut routes = gateway.all_routes(manager).unwrap_or_default();
-        routes.retain(|route| name_of(route).is_some_and(|it| names.contains(&it)));
+        routes.retain(|route| name_of(route).is_some_and(|name| names.contains(&name)));
         if !routes.is_empty() {
             managers.push(manager);
             enabled.extend(routes);
@@ -120,8 +137,10 @@ fn extensions<'a>(scope: &Scope<'a>) -> Vec<(RouteName, &'a Filter<'a>)> {
     let mut all = Vec::new();
     for manager in &scope.managers {
         let routes = scope.gateway.all_routes(manager).unwrap_or_default();
-        for filter in manager.filters.iter().filter(|it| !is_ours(it) && policy_of(it).is_some()) {
-            let running = routes.iter().filter(|it| scope.runs_on(it) && it.runs(filter));
+        for filter in
+            manager.filters.iter().filter(|filter| !is_ours(filter) && policy_of(filter).is_some())
+        {
+            let running = routes.iter().filter(|route| scope.runs_on(route) && route.runs(filter));
             all.extend(running.filter_map(name_of).map(|name| (name, filter)));
         }
     }
@@ -136,9 +155,11 @@ fn check_wasm_order(
     earlier: &[&str],
 ) -> Result<(), InputError> {
     for manager in gateway.managers_of_control_plane() {
-        let mut filters = manager.filters.iter().skip_while(|it| it.kind != "Wasm" || is_ours(it));
+        let mut filters =
+            manager.filters.iter().skip_while(|filter| filter.kind != "Wasm" || is_ours(filter));
         let Some(wasm) = filters.next() else { continue };
-        let passed = filters.find(|it| earlier.iter().any(|kind| it.name().starts_with(kind)));
+        let passed =
+            filters.find(|filter| earlier.iter().any(|kind| filter.name().starts_with(kind)));
         if let Some(passed) = passed {
             return Err(question.error(format!(
                 "Latchkey has to run after `{}`, and that would move your filter `{}` too. If your \
@@ -155,21 +176,27 @@ fn check_wasm_order(
 /// The Gateway, which each virtual host has in its metadata.
 fn target(question: &Question<'_>, scope: &Scope<'_>) -> Result<Target, InputError> {
     let gateway = scope.gateway;
-    let configs =
-        gateway.managers_of_control_plane().into_iter().filter_map(|it| gateway.route_config(it));
-    let hosts = configs.flat_map(|it| it.items("virtual_hosts"));
-    let sources = hosts.flat_map(|it| it.items("metadata.filter_metadata.envoy-gateway.resources"));
+    let configs = gateway
+        .managers_of_control_plane()
+        .into_iter()
+        .filter_map(|manager| gateway.route_config(manager));
+    let hosts = configs.flat_map(|config| config.items("virtual_hosts"));
+    let sources =
+        hosts.flat_map(|host| host.items("metadata.filter_metadata.envoy-gateway.resources"));
     let names: BTreeSet<_> =
-        sources.filter_map(|it| it.text("namespace").zip(it.text("name"))).collect();
+        sources.filter_map(|source| source.text("namespace").zip(source.text("name"))).collect();
+
     // The Envoys' own cluster is `NAMESPACE/NAME` for a Gateway, and only `NAME` for a GatewayClass.
-    let own =
-        gateway.bootstrap.as_ref().and_then(|it| it.text("cluster_manager.local_cluster_name"));
-    let is_merged = names.len() > 1 || own.is_some_and(|it| !it.contains('/'));
-    match names.first().filter(|_| !is_merged) {
-        Some((namespace, name)) => question.confirm(namespace, name),
-        None => Err(question.error(
-            "this Envoy does not belong to one Gateway. The manifests do not support `mergeGateways`, \
-             so give the guarded Gateway a GatewayClass of its own",
+    let own = gateway
+        .bootstrap
+        .as_ref()
+        .and_then(|bootstrap| bootstrap.text("cluster_manager.local_cluster_name"));
+    let is_merged = names.len() > 1 || own.is_some_and(|name| !name.contains('/'));
+    match names.first() {
+        Some((namespace, name)) if !is_merged => question.confirm(namespace, name),
+        Some(_) | None => Err(question.error(
+            "this Envoy does not belong to one Gateway. The manifests do not support \
+             `mergeGateways`, so give the guarded Gateway a GatewayClass of its own",
         )),
     }
 }
@@ -177,21 +204,26 @@ fn target(question: &Question<'_>, scope: &Scope<'_>) -> Result<Target, InputErr
 /// Our settings for the services' clusters, except those that the user has made.
 fn backends(scope: &Scope<'_>, names: &BTreeSet<RouteName>) -> Backends {
     let cluster_names = scope.enabled.iter().flatten().flat_map(Route::clusters);
-    let clusters: Vec<_> = cluster_names.filter_map(|it| scope.gateway.cluster(it)).collect();
+    let clusters: Vec<_> = cluster_names.filter_map(|name| scope.gateway.cluster(name)).collect();
+
     let field = "common_http_protocol_options.idle_timeout";
     let present_ms: Vec<_> =
         clusters.iter().filter_map(|cluster| http_options(cluster)?.milliseconds(field)).collect();
     let idle_timeout_s = IDLE_TIMEOUTS_S
         .into_iter()
         .find(|ours| present_ms.iter().all(|present| *present == ours * 1_000));
-    let is_free = |it: Node<'_>| {
+
+    let is_free = |threshold: Node<'_>| {
         let limits = ["max_connections", "max_pending_requests", "max_requests"];
-        limits.iter().all(|field| it.number(field).is_none_or(|max| max == CONNECTIONS_MAX))
+        limits.iter().all(|field| threshold.number(field).is_none_or(|max| max == CONNECTIONS_MAX))
     };
-    let sets_circuit_breaker =
-        clusters.iter().flat_map(|it| it.items("circuit_breakers.thresholds")).all(is_free);
+    let sets_circuit_breaker = clusters
+        .iter()
+        .flat_map(|cluster| cluster.items("circuit_breakers.thresholds"))
+        .all(is_free);
+
     let is_needed = idle_timeout_s.is_some() || sets_circuit_breaker;
-    let routes = Routes::by_namespace(names.iter().filter(|_| is_needed));
+    let routes = if is_needed { Routes::by_namespace(names) } else { Vec::new() };
     Backends { routes, idle_timeout_s, sets_circuit_breaker }
 }
 
@@ -201,11 +233,13 @@ pub(super) fn finish(
     rules: &Document,
     site: &mut Site,
     notes: &mut Vec<String>,
-) -> Result<Option<Lack>, InputError> {
+) -> Result<Option<MissingPart>, InputError> {
     let config = rules.config()?;
-    let direct = config.rules.iter().filter(|it| is_direct(it));
+    let direct = config.rules.iter().filter(|rule| is_direct(rule));
     site.policies.direct_clusters = direct_clusters(scope, direct, &site.running);
-    let policies: BTreeSet<_> = extensions(scope).iter().filter_map(|it| policy_of(it.1)).collect();
+
+    let policies: BTreeSet<_> =
+        extensions(scope).iter().filter_map(|(_, filter)| policy_of(filter)).collect();
     for policy in policies {
         notes.push(if site.policies.to_extend.contains(&policy) {
             format!(
@@ -214,58 +248,71 @@ pub(super) fn finish(
             )
         } else {
             format!(
-                "stage 2 merges with your EnvoyExtensionPolicy {policy} if that targets the Gateway. \
-                 If it targets the route, add the printed `wasm` entry to it instead"
+                "stage 2 merges with your EnvoyExtensionPolicy {policy} if that targets the \
+                 Gateway. If it targets the route, add the printed `wasm` entry to it instead"
             )
         });
     }
+
     for namespace in dropped_namespaces(scope) {
         notes.push(format!(
-            "no rule guards a route in the namespace {namespace} any more, but its policies go on with the old \
-             rules. After stage 2, run `kubectl -n {namespace} delete --ignore-not-found \
-             envoyextensionpolicy,backendtrafficpolicy latchkey`"
+            "no rule guards a route in the namespace {namespace} any more, but its policies go on \
+             with the old rules. After stage 2, run `kubectl -n {namespace} delete \
+             --ignore-not-found envoyextensionpolicy,backendtrafficpolicy latchkey`"
         ));
     }
-    lack(scope, rules, site)
+
+    missing_part(scope, rules, site)
 }
 
 /// The namespaces that have a policy of ours, and get none now. `kubectl apply` deletes nothing.
 fn dropped_namespaces(scope: &Scope<'_>) -> BTreeSet<String> {
-    let policies = scope.gateway.guards().into_iter().filter_map(|it| policy_of(it.filter()));
+    let policies = scope.gateway.guards().into_iter().filter_map(|guard| policy_of(guard.filter()));
     let mut namespaces: BTreeSet<_> =
-        policies.filter_map(|it| Some(it.strip_suffix("/latchkey")?.to_owned())).collect();
+        policies.filter_map(|policy| Some(policy.strip_suffix("/latchkey")?.to_owned())).collect();
     for route in scope.enabled.iter().flatten().filter_map(name_of) {
         namespaces.remove(&route.namespace);
     }
     namespaces
 }
 
-fn lack(scope: &Scope<'_>, rules: &Document, site: &Site) -> Result<Option<Lack>, InputError> {
-    let (gateway, config) = (scope.gateway, rules.config()?);
+fn missing_part(
+    scope: &Scope<'_>,
+    rules: &Document,
+    site: &Site,
+) -> Result<Option<MissingPart>, InputError> {
+    let gateway = scope.gateway;
+    let config = rules.config()?;
     let buffer_bytes = Surroundings::new(&config, rules)?.buffer_bytes;
     let execute_cluster = first_execute_cluster(&config);
+
     let in_bootstrap = |list: &str, name: &str| {
         gateway
             .bootstrap
             .iter()
-            .flat_map(|it| it.items(list))
-            .any(|it| it.text("name") == Some(name))
+            .flat_map(|bootstrap| bootstrap.items(list))
+            .any(|item| item.text("name") == Some(name))
     };
     let allows_listener = in_bootstrap("bootstrap_extensions", "envoy.bootstrap.internal_listener");
     if !in_bootstrap("static_resources.clusters", &config.state.cluster)
         || (execute_cluster.is_some() && !allows_listener)
     {
         let what = "this Envoy does not have the fields of the EnvoyProxy".to_owned();
-        return Ok(Some(Lack { what, needs_new_pod: true }));
+        return Ok(Some(MissingPart { what, needs_new_pod: true }));
     }
+
     let has_listener = |name| matches!(gateway.inner(name), Inner::Managers(_));
-    let is_patched = site.listeners.iter().all(|it| it.buffer_bytes >= buffer_bytes)
+    let is_patched = site.listeners.iter().all(|listener| listener.buffer_bytes >= buffer_bytes)
         && execute_cluster.is_none_or(has_listener)
         && site
             .policies
             .direct_clusters
             .iter()
-            .all(|it| gateway.cluster(&it.name).is_some_and(removes_mark));
+            .all(|cluster| gateway.cluster(&cluster.name).is_some_and(removes_mark));
+    if is_patched {
+        return Ok(None);
+    }
+
     let what = "this Envoy does not have the patches of the EnvoyPatchPolicy".to_owned();
-    Ok((!is_patched).then_some(Lack { what, needs_new_pod: false }))
+    Ok(Some(MissingPart { what, needs_new_pod: false }))
 }

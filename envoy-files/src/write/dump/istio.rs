@@ -2,7 +2,7 @@
 
 use latchkey_core::config::Config;
 
-use super::Lack;
+use super::MissingPart;
 use super::mode::removes_mark;
 use super::question::Question;
 use super::scope::{Scope, check_reached, guarded_routes};
@@ -37,16 +37,20 @@ pub(super) fn read<'a>(
         } else {
             manager.listener.number("address.socket_address.port_value")
         };
-        port.map(|it| it.to_string()).unwrap_or_default()
+        port.map(|port| port.to_string()).unwrap_or_default()
     };
+
     let mut managers =
         if is_sidecar { inbound(gateway) } else { gateway.managers_of_control_plane() };
-    let is_reached = |it: &&&Manager<'a>| !guarded_routes(gateway, it, question.config).is_empty();
-    let mut ports: Vec<String> = managers.iter().filter(is_reached).map(|it| port_of(it)).collect();
+    let is_reached =
+        |manager: &&&Manager<'a>| !guarded_routes(gateway, manager, question.config).is_empty();
+    let mut ports: Vec<String> =
+        managers.iter().filter(is_reached).map(|manager| port_of(manager)).collect();
     if is_sidecar {
         ports = vec![only_port(question, ports)?];
     }
-    managers.retain(|it| ports.contains(&port_of(it)));
+    managers.retain(|manager| ports.contains(&port_of(manager)));
+
     let scope = Scope { gateway, managers, enabled: None };
     check_reached(question, &scope)?;
     let (platform, target) = target(question, gateway)?;
@@ -56,8 +60,9 @@ pub(super) fn read<'a>(
 
 /// A sidecar has one listener for all ports of its pod.
 fn inbound<'a>(gateway: &'a Gateway<'a>) -> Vec<&'a Manager<'a>> {
-    let all = gateway.managers.iter().filter(|it| it.listener_name() == SIDECAR_LISTENER);
-    all.filter(|it| it.chain.at("filter_chain_match.destination_port").is_some()).collect()
+    let all = gateway.managers.iter().filter(|manager| manager.listener_name() == SIDECAR_LISTENER);
+    all.filter(|manager| manager.chain.at("filter_chain_match.destination_port").is_some())
+        .collect()
 }
 
 /// Each port of a pod takes every path, so the routes cannot tell which port gets the payments.
@@ -72,7 +77,8 @@ fn only_port(question: &Question<'_>, mut ports: Vec<String>) -> Result<String, 
              and set `appProtocol: http` on the port of its Service",
         )),
         (_, _) => Err(question.error(format!(
-            "the pod takes HTTP requests on the ports {}. Choose one with --target NAMESPACE/APP/PORT",
+            "the pod takes HTTP requests on the ports {}. Choose one with --target \
+             NAMESPACE/APP/PORT",
             ports.join(", ")
         ))),
     }
@@ -84,7 +90,9 @@ fn target(
     gateway: &Gateway<'_>,
 ) -> Result<(Platform, Target), InputError> {
     let labels = gateway.node_metadata("LABELS");
-    let label = |name: &str| labels.as_ref().map(Node::value).and_then(|it| it[name].as_str());
+    let label =
+        |name: &str| labels.as_ref().map(Node::value).and_then(|labels| labels[name].as_str());
+
     let (platform, label_name) = if question.platform == Platform::IstioSidecar {
         (Platform::IstioSidecar, "app")
     } else if label(GATEWAY_NAME).is_some() {
@@ -92,11 +100,13 @@ fn target(
     } else {
         (Platform::IstioGateway, "istio")
     };
-    let namespace = gateway.node_metadata("NAMESPACE").and_then(|it| it.value().as_str());
+
+    let namespace =
+        gateway.node_metadata("NAMESPACE").and_then(|namespace| namespace.value().as_str());
     let (Some(namespace), Some(workload)) = (namespace, label(label_name)) else {
         return Err(question.error(format!(
-            "this is not the dump of an Istio pod with the label `{label_name}`. Check --for, or add \
-             that label to the pod"
+            "this is not the dump of an Istio pod with the label `{label_name}`. Check --for, or \
+             add that label to the pod"
         )));
     };
     Ok((platform, question.confirm(namespace, workload)?))
@@ -109,76 +119,96 @@ pub(super) fn finish(
     rules: &Document,
     site: &mut Site,
     notes: &mut Vec<String>,
-) -> Result<Option<Lack>, InputError> {
-    let (gateway, config) = (scope.gateway, rules.config()?);
+) -> Result<Option<MissingPart>, InputError> {
+    let gateway = scope.gateway;
+    let config = rules.config()?;
+
     if gateway.cluster(question.state_cluster).is_none() {
         let reason = format!(
-            "this pod has no cluster for the servers, so payments would get 503. To mend that, {HIDDEN_SERVER}"
+            "this pod has no cluster for the servers, so payments would get 503. To mend that, \
+             {HIDDEN_SERVER}"
         );
         if question.stage != Some(Stage::Prepare) {
             return Err(question.error(reason));
         }
         notes.push(reason);
     }
+
     let is_in_second_stage =
-        scope.internal_listener().is_some_and(|it| it.listener.at(STAGE).is_none());
+        scope.internal_listener().is_some_and(|manager| manager.listener.at(STAGE).is_none());
     site.mesh.listener_stage = if is_in_second_stage { 2 } else { 1 };
     site.mesh.filter_name = filter_name(scope, site, &config);
     let mut routes =
-        scope.managers.iter().flat_map(|it| gateway.all_routes(it).unwrap_or_default());
-    site.mesh.routes_name_rules = routes.any(|it| it.node.at(RULE).is_some());
+        scope.managers.iter().flat_map(|manager| gateway.all_routes(manager).unwrap_or_default());
+    site.mesh.routes_name_rules = routes.any(|route| route.node.at(RULE).is_some());
 
-    let port = site.listeners.first().filter(|_| site.platform == Platform::IstioSidecar);
-    let cluster = port.and_then(|it| gateway.cluster(&format!("inbound|{}||", it.name)));
+    let cluster = match site.listeners.first() {
+        Some(port) if site.platform == Platform::IstioSidecar => {
+            gateway.cluster(&format!("inbound|{}||", port.name))
+        }
+        Some(_) | None => None,
+    };
     let calls_directly = config.rules.iter().any(is_direct);
     if let Some(cluster) = cluster {
         if calls_directly || (site.running.calls_directly && removes_mark(cluster)) {
             site.mesh.inbound = Some(inbound_settings(question, cluster)?);
         } else if removes_mark(cluster) {
             notes.push(
-                "no filter needs the Sidecar `latchkey` any more, so it is not printed. If it has your `egress` or \
-                 `outboundTrafficPolicy`, keep it until a Sidecar of your own replaces it"
+                "no filter needs the Sidecar `latchkey` any more, so it is not printed. If it has \
+                 your `egress` or `outboundTrafficPolicy`, keep it until a Sidecar of your own \
+                 replaces it"
                     .to_owned(),
             );
         }
     }
-    let inner_routes =
-        scope.internal_listener().and_then(|it| gateway.all_routes(it)).unwrap_or_default();
-    let has_other_port = cluster.and_then(|it| it.text("name")).is_some_and(|name| {
+
+    let inner_routes = scope
+        .internal_listener()
+        .and_then(|manager| gateway.all_routes(manager))
+        .unwrap_or_default();
+    let has_other_port = cluster.and_then(|cluster| cluster.text("name")).is_some_and(|name| {
         inner_routes.iter().flat_map(|route| route.clusters()).any(|other| other != name)
     });
     if has_other_port && !gateway.guards().is_empty() {
         return Err(question.error(
-            "Latchkey guards another port of this pod, and these manifests would send its payments to the new port. \
-             To move the filter, delete stage 2 first".to_owned(),
+            "Latchkey guards another port of this pod, and these manifests would send its payments \
+             to the new port. To move the filter, delete stage 2 first".to_owned(),
         ));
     }
-    let lacks_address =
-        calls_directly && cluster.is_some_and(|it| it.text("type") == Some("ORIGINAL_DST"));
+
+    let lacks_address = calls_directly
+        && cluster.is_some_and(|cluster| cluster.text("type") == Some("ORIGINAL_DST"));
     let lacks_listener = !is_in_second_stage
         && first_execute_cluster(&config).is_some_and(|name| {
             has_other_port || !matches!(gateway.inner(name), Inner::Managers(_))
         });
-    Ok(missing_variable(gateway, site, &config).or_else(|| {
+
+    if let Some(missing) = missing_variable(gateway, site, &config) {
+        return Ok(Some(missing));
+    }
+    if lacks_address || lacks_listener {
         let what = "this Envoy does not have the resources of stage 1".to_owned();
-        (lacks_address || lacks_listener).then_some(Lack { what, needs_new_pod: false })
-    }))
+        return Ok(Some(MissingPart { what, needs_new_pod: false }));
+    }
+    Ok(None)
 }
 
 /// Envoy would reject the filter in a pod that lacks one of its secrets.
-fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Option<Lack> {
-    let listed = gateway.node_metadata(VARIABLES).and_then(|it| it.value().as_str());
+fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Option<MissingPart> {
+    let listed = gateway.node_metadata(VARIABLES).and_then(|list| list.value().as_str());
     // Pods that were prepared by 0.5.0 have no list, but a filter that reads the variables.
     let has = |name: &&str| {
         listed.map_or(site.running.variables.contains(*name), |all| {
-            all.split(',').any(|it| it == *name)
+            all.split(',').any(|variable| variable == *name)
         })
     };
-    let secrets = config.secrets.iter().map(|it| it.env.as_str());
-    let name =
-        secrets.chain([config.state.token_env.as_deref().unwrap_or(TOKEN)]).find(|it| !has(it))?;
+
+    let secrets = config.secrets.iter().map(|secret| secret.env.as_str());
+    let name = secrets
+        .chain([config.state.token_env.as_deref().unwrap_or(TOKEN)])
+        .find(|name| !has(name))?;
     let what = format!("ISTIO_META_{VARIABLES} in this pod does not list the variable {name}");
-    Some(Lack { what, needs_new_pod: true })
+    Some(MissingPart { what, needs_new_pod: true })
 }
 
 /// A gateway's internal listener needs two more filters around ours. A draining listener lacks them, so it must
@@ -187,13 +217,14 @@ fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str 
     const NAMES: [&str; 2] = ["latchkey", "latchkey-2"];
     let Some(manager) = scope.managers.first() else { return NAMES[0] };
     let Some(current) =
-        NAMES.iter().position(|name| manager.filters.iter().any(|it| it.name() == *name))
+        NAMES.iter().position(|name| manager.filters.iter().any(|filter| filter.name() == *name))
     else {
         return NAMES[0];
     };
+
     let needs_carriers =
         first_execute_cluster(config).is_some() && site.platform != Platform::IstioSidecar;
-    let changes = needs_carriers != manager.filters.iter().any(|it| it.is_carrier());
+    let changes = needs_carriers != manager.filters.iter().any(|filter| filter.is_carrier());
     NAMES[(current + usize::from(changes)) % NAMES.len()]
 }
 
@@ -201,20 +232,23 @@ fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str 
 fn inbound_settings(question: &Question<'_>, cluster: &Node<'_>) -> Result<Inbound, InputError> {
     let is_patched = removes_mark(cluster);
     let mut options = Vec::new();
-    for (name, field) in http_options(cluster).map(|it| it.fields()).unwrap_or_default() {
+    for (name, field) in http_options(cluster).map(|options| options.fields()).unwrap_or_default() {
         if name == "use_downstream_protocol_config" || (name == "http_filters" && !is_patched) {
             return Err(question.error(format!(
-                "a direct call does not work with `{name}` in the service's cluster. Remove `direct` from the rules, \
-                 or set `appProtocol` on the port of the Service"
+                "a direct call does not work with `{name}` in the service's cluster. Remove \
+                 `direct` from the rules, or set `appProtocol` on the port of the Service"
             )));
-        } else if name != "http_filters" {
+        }
+        if name != "http_filters" {
             options.push((name, field.value().to_string()));
         }
     }
+
     if options.iter().all(|(name, _)| name != "explicit_http_config") {
         options
             .push(("explicit_http_config".to_owned(), "{ http_protocol_options: {} }".to_owned()));
     }
+
     let protocol = if protocol(cluster, 2).is_some() { "HTTP2" } else { "HTTP" };
     let is_from_0_5_0 = is_patched && !cluster.value().to_string().contains(NOT_INTERNAL);
     Ok(Inbound { protocol, options, is_from_0_5_0 })

@@ -43,10 +43,23 @@ pub(super) struct Plan {
 }
 
 /// A part of stage 1 that has not reached an Envoy.
-struct Lack {
+struct MissingPart {
     what: String,
     /// Whether only a new pod can have it.
     needs_new_pod: bool,
+}
+
+/// One way to execute the rules, and what `latchkey check` would find with it.
+struct Trial {
+    notes: Vec<String>,
+    rules: Document,
+    preview: Preview,
+}
+
+impl Trial {
+    fn is_safe(&self) -> bool {
+        self.preview.refusals.all().is_empty()
+    }
 }
 
 pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
@@ -58,6 +71,7 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
              what `istioctl proxy-config all POD -o json` prints",
         ));
     }
+
     let (scope, mut site) = if question.platform.is_istio() {
         istio::read(question, &gateway)?
     } else {
@@ -74,31 +88,39 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
             shared_routes::choose(question, &scope, &mut site)?;
         }
         let preview = preview::judge(question, &scope, &yaml.value, &site, &rules)?;
-        Ok::<_, InputError>((way.notes, rules, preview))
+        Ok::<_, InputError>(Trial { notes: way.notes, rules, preview })
     };
-    let is_safe = |tried: &Result<(_, _, Preview), _>| {
-        tried.as_ref().is_ok_and(|it| it.2.refusals.all().is_empty())
-    };
-    let mut tried = try_way(best);
-    if !is_safe(&tried) {
-        tried = Some(try_way(other)).filter(is_safe).unwrap_or(tried);
+
+    // If neither way is safe, the user learns why the better one is not.
+    let mut trial = try_way(best);
+    if !trial.as_ref().is_ok_and(Trial::is_safe)
+        && let Ok(second) = try_way(other)
+        && second.is_safe()
+    {
+        trial = Ok(second);
     }
-    let (mut notes, rules, Preview { refusals, warnings, differences }) = tried?;
+
+    let Trial { mut notes, rules, preview } = trial?;
+    let Preview { refusals, warnings, differences } = preview;
     if !refusals.all().is_empty() {
         let notes = vec!["printed nothing, because payments would not be safe".to_owned()];
         return Ok(Plan { site, rules, refusals, warnings, notes });
     }
-    notes.extend(differences.filter(|_| question.stage != Some(Stage::Prepare)));
+
+    if question.stage != Some(Stage::Prepare) {
+        notes.extend(differences);
+    }
     finish(question, &scope, &rules, &mut site, &mut notes)?;
     Ok(Plan { site, rules, refusals, warnings, notes })
 }
 
 fn running<'a>(gateway: &'a Gateway<'a>) -> Running {
     let configs = gateway.running_configs();
-    let rules = || configs.iter().flat_map(|it| &it.rules);
+    let rules = || configs.iter().flat_map(|config| &config.rules);
     let guards = gateway.running_guards();
     // A filter that was removed needs no secret in new pods.
-    let variables = gateway.guards().into_iter().flat_map(|it| it.variables());
+    let variables = gateway.guards().into_iter().flat_map(|guard| guard.variables());
+
     Running {
         has_filter: !guards.is_empty(),
         calls_directly: rules().any(is_direct),
@@ -121,12 +143,14 @@ fn finish(
     if first_execute_cluster(&rules.config()?).is_none() {
         shared_routes::keep(scope, site);
     }
-    let lack = if question.platform.is_istio() {
+
+    let missing = if question.platform.is_istio() {
         istio::finish(question, scope, rules, site, notes)?
     } else {
         envoy_gateway::finish(scope, rules, site, notes)?
     };
-    let Some(Lack { what, needs_new_pod }) = lack else { return Ok(()) };
+    let Some(MissingPart { what, needs_new_pod }) = missing else { return Ok(()) };
+
     // A file with both stages updates a running filter at once.
     let is_update = question.stage.is_none() && site.running.has_filter;
     if question.stage == Some(Stage::Switch) || (is_update && needs_new_pod) {

@@ -21,8 +21,9 @@ use crate::write::site::{DirectCluster, Running};
 /// Settings of a connection manager that a direct call would miss, or make ineffective.
 const MANAGER: [&str; 3] = ["tracing", "scheme_header_transformation", "internal_address_config"];
 
-const THROUGH_LISTENER: &str = "payments execute through an internal listener, so that they survive a change of \
-    their backends. Print and apply both stages again when you add or remove a guarded route or a listener";
+const THROUGH_LISTENER: &str = "payments execute through an internal listener, so that they \
+                                survive a change of their backends. Print and apply both stages \
+                                again when you add or remove a guarded route or a listener";
 
 /// How the rules execute if they leave that to us.
 pub(super) struct Way {
@@ -37,10 +38,11 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
     let rules = &question.config.rules;
     let written: serde_json::Value = serde_json::from_str(&question.rules.text).unwrap_or_default();
     let mut retries = Vec::new();
-    for (at, rule) in rules.iter().enumerate() {
+    for (index, rule) in rules.iter().enumerate() {
         let routes: Vec<_> = scope.routes(rule).into_iter().map(|(_, route)| route).collect();
-        retries.push(Retries::at_stake(scope.gateway, &routes, rule, &written["rules"][at]));
+        retries.push(Retries::at_stake(scope.gateway, &routes, rule, &written["rules"][index]));
     }
+
     let way = |wants_direct: bool, why_direct: &str| {
         let choose = |(rule, retries): (&Rule, &Retries<'_>)| Choice {
             keeps_retries: matches!(retries, Retries::Unsent),
@@ -62,6 +64,7 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
             rules.iter().zip(&retries).filter_map(|(rule, retries)| retries.choice_for(rule));
         Way { choices, notes: note.into_iter().chain(open).collect() }
     };
+
     if running.calls_directly {
         [way(true, "the running filter does so"), way(false, "")]
     } else {
@@ -85,10 +88,15 @@ fn can_call_directly(platform: Platform, scope: &Scope<'_>, rule: &Rule) -> bool
 /// The first setting of Envoy Gateway that a direct call would miss.
 fn missed_setting<'a>(scope: &Scope<'a>, rule: &Rule) -> Option<Node<'a>> {
     let routes = possible_routes(scope, rule);
-    let of_managers =
-        || scope.managers.iter().find_map(|it| MANAGER.iter().find_map(|name| it.node.get(name)));
+    let of_managers = || {
+        scope
+            .managers
+            .iter()
+            .find_map(|manager| MANAGER.iter().find_map(|name| manager.node.get(name)))
+    };
     let clusters = routes.iter().flat_map(Route::clusters);
-    let of_clusters = || clusters.filter_map(|it| scope.gateway.cluster(it)).find_map(own_options);
+    let of_clusters =
+        || clusters.filter_map(|name| scope.gateway.cluster(name)).find_map(own_options);
     routes.iter().find_map(first_effect).or_else(of_managers).or_else(of_clusters)
 }
 
@@ -100,7 +108,9 @@ fn possible_routes<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<Route<'a>> {
     let paths = &rule.matches.paths;
     let may_take = |route: &&Route<'_>| {
         paths.is_empty()
-            || paths.iter().any(|it| overlap(&route.node, &any_method, Some(it)) != Overlap::None)
+            || paths
+                .iter()
+                .any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None)
     };
     scope.enabled.iter().flatten().filter(may_take).cloned().collect()
 }
@@ -108,10 +118,11 @@ fn possible_routes<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<Route<'a>> {
 /// An option of a cluster that our patch would replace, or that depends on the client's connection.
 fn own_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     let options = http_options(cluster)?;
-    let is_users = |it: &Node<'_>| {
-        it.text("name") != Some(NOT_INTERNAL) && it.typed_config_of("UpstreamCodec").is_none()
+    let is_user_filter = |filter: &Node<'_>| {
+        filter.text("name") != Some(NOT_INTERNAL)
+            && filter.typed_config_of("UpstreamCodec").is_none()
     };
-    let filters = options.get("http_filters").filter(|it| it.list().iter().any(is_users));
+    let filters = options.get("http_filters").filter(|list| list.list().iter().any(is_user_filter));
     filters.or_else(|| options.get("use_downstream_protocol_config"))
 }
 
@@ -125,10 +136,14 @@ pub(super) fn direct_clusters<'a>(
     running: &Running,
 ) -> Vec<DirectCluster> {
     let routes = rules.flat_map(|rule| possible_routes(scope, rule));
-    let mut names: BTreeSet<&str> = routes.flat_map(|it| it.clusters()).collect();
-    let patched =
-        scope.gateway.clusters().iter().filter(|it| running.calls_directly && removes_mark(it));
-    names.extend(patched.filter_map(|it| it.text("name")));
+    let mut names: BTreeSet<&str> = routes.flat_map(|route| route.clusters()).collect();
+    let patched = scope
+        .gateway
+        .clusters()
+        .iter()
+        .filter(|cluster| running.calls_directly && removes_mark(cluster));
+    names.extend(patched.filter_map(|cluster| cluster.text("name")));
+
     let mut all = Vec::new();
     for name in names {
         // Envoy Gateway names a cluster that does not exist if a route has no valid backend.
@@ -137,7 +152,7 @@ pub(super) fn direct_clusters<'a>(
             return Vec::new();
         }
         let http1 = "explicit_http_config.http_protocol_options";
-        let speaks_http1 = http_options(cluster).is_none_or(|it| it.at(http1).is_some());
+        let speaks_http1 = http_options(cluster).is_none_or(|options| options.at(http1).is_some());
         all.push(DirectCluster { name: name.to_owned(), speaks_http1 });
     }
     all
@@ -145,8 +160,9 @@ pub(super) fn direct_clusters<'a>(
 
 /// Whether our manifests have made this cluster remove `x-envoy-internal`. A sidecar of 0.5.0 has the shorter name.
 pub(super) fn removes_mark(cluster: &Node<'_>) -> bool {
-    let filters = http_options(cluster).map(|it| it.items("http_filters")).unwrap_or_default();
-    filters.iter().any(|it| matches!(it.text("name"), Some(NOT_INTERNAL | "not_internal")))
+    let filters =
+        http_options(cluster).map(|options| options.items("http_filters")).unwrap_or_default();
+    filters.iter().any(|filter| matches!(filter.text("name"), Some(NOT_INTERNAL | "not_internal")))
 }
 
 /// Only the rule's timeout ends a detached execution, so it must allow what the routes allow.
@@ -154,8 +170,8 @@ fn longer_timeout_ms(scope: &Scope<'_>, rule: &Rule) -> Option<u64> {
     let Execute::Detached { timeout_ms, .. } = rule.execute else { return None };
     let routes = scope.routes(rule);
     let longest =
-        routes.iter().filter_map(|(_, it)| it.node.milliseconds("route.timeout")).max()?;
-    Some(longest.min(EXECUTE_TIMEOUT_MAX_MS.into())).filter(|it| *it > timeout_ms.into())
+        routes.iter().filter_map(|(_, route)| route.node.milliseconds("route.timeout")).max()?;
+    Some(longest.min(EXECUTE_TIMEOUT_MAX_MS.into())).filter(|ms| *ms > timeout_ms.into())
 }
 
 /// The providers that can verify the tokens of the rule's requests on this route.
@@ -164,15 +180,22 @@ pub(super) fn providers<'a>(
     route: &Route<'a>,
     rule: &Rule,
 ) -> Vec<Node<'a>> {
-    let running = manager.filters.iter().filter(|it| route.runs(it));
-    let all = running.flat_map(|it| jwt::providers(it, rule, std::slice::from_ref(route)));
+    let running = manager.filters.iter().filter(|filter| route.runs(filter));
+    let all = running.flat_map(|filter| jwt::providers(filter, rule, std::slice::from_ref(route)));
     all.map(|(_, provider)| provider).collect()
 }
 
 /// The name of the token's payload, if the rule reads a claim and all its routes agree.
 fn jwt_payload(scope: &Scope<'_>, rule: &Rule) -> Option<String> {
     let ClientName::JwtClaim { .. } = rule.client.name else { return None };
-    let all = scope.routes(rule).into_iter().flat_map(|(of, route)| providers(of, &route, rule));
-    let mut names: BTreeSet<&str> = all.filter_map(|it| it.text("payload_in_metadata")).collect();
-    names.pop_first().filter(|_| names.is_empty()).map(str::to_owned)
+    let all = scope
+        .routes(rule)
+        .into_iter()
+        .flat_map(|(manager, route)| providers(manager, &route, rule));
+    let mut names: BTreeSet<&str> =
+        all.filter_map(|provider| provider.text("payload_in_metadata")).collect();
+    if names.len() != 1 {
+        return None;
+    }
+    names.pop_first().map(str::to_owned)
 }

@@ -22,12 +22,13 @@ use crate::write::surroundings::first_execute_cluster;
 
 /// The way out if only the user knows what sets a header.
 pub(in crate::write) const NAME_THE_SETTER: &str = "--client-header-set-by with the name of what \
-    overwrites that header in every request. If nothing does, know clients by `jwt_claim` or `uri_san`";
+    overwrites that header in every request. If nothing does, know clients by `jwt_claim` or \
+    `uri_san`";
 
 const FILTER: &str = "latchkey";
 
-/// Errors that the manifests mend with parts that the copy does not get, and those about the earlier filter.
-const MENDED: [Lint; 6] = [
+/// Errors that the manifests fix with parts that the copy does not get, and those about the earlier filter.
+const FIXED: [Lint; 6] = [
     Lint::BufferTooSmallToStore,
     Lint::ClusterMissing,
     Lint::DrainingUnguarded,
@@ -36,7 +37,7 @@ const MENDED: [Lint; 6] = [
     Lint::InternalListenersOff,
 ];
 
-/// Warnings that no part of the manifests can mend.
+/// Warnings that no part of the manifests can fix.
 const SHOWN: [Lint; 5] = [
     Lint::AttachedTimeoutMissing,
     Lint::ClientMayBeGateway,
@@ -71,12 +72,14 @@ pub(super) fn judge(
     if let Some(cluster) = execute_cluster {
         add_listener(&mut copy, scope, site, cluster)?;
     }
+
     let copy = Document { name: question.dump.name.clone(), text: copy.to_string() };
     let is_trusted = question.trusts_client_header || tokens_set_headers(scope, &config);
-    let Preview { mut refusals, mut warnings, .. } = Preview::default();
+    let mut refusals = Findings::default();
+    let mut warnings = Findings::default();
     for Finding { lint, place, what, instead, .. } in crate::check(None, Some(&copy))?.all() {
         // A sidecar's stage 1 gives the cluster an address.
-        let is_mended = MENDED.contains(lint) || *lint == Lint::DirectWithoutAddress && is_sidecar;
+        let is_fixed = FIXED.contains(lint) || *lint == Lint::DirectWithoutAddress && is_sidecar;
         let place = scope.gateway.place(&place.path, place.listener.as_deref());
         if *lint == Lint::ClientUnproven && !is_trusted {
             let what = format!("{what}, and the dump does not show what sets that header");
@@ -88,12 +91,13 @@ pub(super) fn judge(
                 what,
                 "a PeerAuthentication with the mode STRICT for this pod",
             );
-        } else if lint.severity() == Severity::Error && !is_mended {
+        } else if lint.severity() == Severity::Error && !is_fixed {
             refusals.add(*lint, place, what, instead);
         } else if SHOWN.contains(lint) {
             warnings.add(*lint, place, what, instead);
         }
     }
+
     let differences = differences::between(scope.gateway, &Gateway::new(&copy.name, &copy.yaml()?));
     Ok(Preview { refusals, warnings, differences })
 }
@@ -102,14 +106,17 @@ pub(super) fn judge(
 fn tokens_set_headers(scope: &Scope<'_>, config: &Config) -> bool {
     let sets = |provider: &Node<'_>, header: &str| {
         let mut claims = provider.items("claim_to_headers").into_iter();
-        claims
-            .any(|it| it.text("header_name").is_some_and(|name| name.eq_ignore_ascii_case(header)))
+        claims.any(|claim| {
+            claim.text("header_name").is_some_and(|name| name.eq_ignore_ascii_case(header))
+        })
     };
+
     for rule in &config.rules {
         for (manager, route) in scope.routes(rule) {
             let providers = providers(manager, &route, rule);
-            let is_set =
-                |header| !providers.is_empty() && providers.iter().all(|it| sets(it, header));
+            let is_set = |header| {
+                !providers.is_empty() && providers.iter().all(|provider| sets(provider, header))
+            };
             if !client_headers(rule).all(is_set) {
                 return false;
             }
@@ -131,24 +138,30 @@ fn add_filters(
         ours.insert(0, save);
         ours.push(remove);
     }
-    let is_outer = |it: &&Manager<'_>| it.listener_name() != EXECUTE_CLUSTER;
+
+    let is_outer = |manager: &&Manager<'_>| manager.listener_name() != EXECUTE_CLUSTER;
     for manager in scope.gateway.managers.iter().filter(is_outer) {
         let Some(list) = manager.node.get("http_filters") else { continue };
-        let value = |it: &Filter<'_>| it.node.value().clone();
+        let value = |filter: &Filter<'_>| filter.node.value().clone();
         let mut filters: Vec<Value> =
-            manager.filters.iter().filter(|it| !is_ours(it)).map(value).collect();
-        if scope.managers.iter().any(|it| std::ptr::eq(*it, manager)) {
+            manager.filters.iter().filter(|filter| !is_ours(filter)).map(value).collect();
+        if scope.managers.iter().any(|other| std::ptr::eq(*other, manager)) {
             let router = filters.pop();
             filters.extend(ours.iter().cloned().chain(router));
         }
-        change(copy, &list, |it| *it = filters.into());
+        change(copy, &list, |value| *value = filters.into());
     }
+
     for route in scope.enabled.iter().flatten() {
         let enabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig" });
-        match route.node.get("typed_per_filter_config").filter(|it| it.value().is_object()) {
-            Some(all) => change(copy, &all, |it| it[FILTER] = enabled),
-            None => change(copy, &route.node, |it| {
-                it["typed_per_filter_config"] = json!({ FILTER: enabled });
+        match route
+            .node
+            .get("typed_per_filter_config")
+            .filter(|configs| configs.value().is_object())
+        {
+            Some(all) => change(copy, &all, |configs| configs[FILTER] = enabled),
+            None => change(copy, &route.node, |copied| {
+                copied["typed_per_filter_config"] = json!({ FILTER: enabled });
             }),
         }
     }
@@ -177,22 +190,26 @@ fn add_listener(
     site: &Site,
     cluster_name: &str,
 ) -> Result<(), InputError> {
-    let mut listener =
-        match site.listeners.first().filter(|_| site.platform == Platform::IstioSidecar) {
-            Some(port) => parts::sidecar_listener(&port.name)?,
-            None => parts::shared_listener(&site.xds_routes, site.routes_ignore_certificates)?,
-        };
+    let mut listener = match site.listeners.first() {
+        Some(port) if site.platform == Platform::IstioSidecar => {
+            parts::sidecar_listener(&port.name)?
+        }
+        Some(_) | None => {
+            parts::shared_listener(&site.xds_routes, site.routes_ignore_certificates)?
+        }
+    };
     listener["name"] = EXECUTE_CLUSTER.into();
     let mut cluster = parts::execute_cluster(EXECUTE_CLUSTER)?;
     cluster["name"] = cluster_name.into();
+
     match scope.internal_listener() {
-        Some(old) => change(copy, &old.listener, |it| *it = listener),
+        Some(old) => change(copy, &old.listener, |value| *value = listener),
         None => {
             append(copy, "ListenersConfigDump", "static_listeners", json!({ "listener": listener }))
         }
     }
     match scope.gateway.cluster(cluster_name) {
-        Some(old) => change(copy, old, |it| *it = cluster),
+        Some(old) => change(copy, old, |value| *value = cluster),
         None => {
             append(copy, "ClustersConfigDump", "static_clusters", json!({ "cluster": cluster }))
         }
@@ -210,9 +227,12 @@ fn change(copy: &mut Value, node: &Node<'_>, edit: impl FnOnce(&mut Value)) {
 
 fn append(copy: &mut Value, section: &str, list: &str, entry: Value) {
     let mut sections = copy["configs"].as_array_mut().into_iter().flatten();
-    let Some(section) = sections.find(|it| Node::root(it).kind() == Some(section)) else { return };
+    let Some(section) = sections.find(|candidate| Node::root(candidate).kind() == Some(section))
+    else {
+        return;
+    };
     let mut entries: Vec<Value> =
-        Node::root(section).items(list).iter().map(|it| it.value().clone()).collect();
+        Node::root(section).items(list).iter().map(|item| item.value().clone()).collect();
     entries.push(entry);
     section[list] = entries.into();
 }

@@ -28,14 +28,21 @@ impl Question<'_> {
 
     /// The names in the dump, unless `--target` has others. One of the two is then a mistake.
     pub(super) fn confirm(&self, namespace: &str, workload: &str) -> Result<Target, InputError> {
-        if self.target.is_some_and(|it| it.namespace != namespace || it.workload != workload) {
+        if self
+            .target
+            .is_some_and(|target| target.namespace != namespace || target.workload != workload)
+        {
             return Err(self.error(format!(
                 "this Envoy belongs to {namespace}/{workload}, and --target names something else. \
                  Omit --target, or pass the dump of the other Envoy"
             )));
         }
-        let (namespace, workload) = (namespace.to_owned(), workload.to_owned());
-        Ok(Target { namespace, workload, listener: String::new() })
+
+        Ok(Target {
+            namespace: namespace.to_owned(),
+            workload: workload.to_owned(),
+            listener: String::new(),
+        })
     }
 
     pub(super) fn rules_with(&self, choices: &[Choice]) -> Document {

@@ -19,13 +19,13 @@ pub(super) struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     pub(super) fn runs_on(&self, route: &Route<'_>) -> bool {
-        let is_same = |it: &Route<'_>| it.node.path() == route.node.path();
+        let is_same = |other: &Route<'_>| other.node.path() == route.node.path();
         self.enabled.as_ref().is_none_or(|all| all.iter().any(is_same))
     }
 
     /// The internal listener of manifests that were applied earlier.
     pub(super) fn internal_listener(&self) -> Option<&'a Manager<'a>> {
-        self.gateway.managers.iter().find(|it| it.listener_name() == EXECUTE_CLUSTER)
+        self.gateway.managers.iter().find(|manager| manager.listener_name() == EXECUTE_CLUSTER)
     }
 
     /// The routes on which the filter sees the rule's requests, each with its manager.
@@ -33,7 +33,7 @@ impl<'a> Scope<'a> {
         let mut all = Vec::new();
         for manager in &self.managers {
             let routes = self.gateway.routes(manager, Traffic::before(rule)).into_iter();
-            all.extend(routes.filter(|it| self.runs_on(it)).map(|it| (*manager, it)));
+            all.extend(routes.filter(|route| self.runs_on(route)).map(|route| (*manager, route)));
         }
         all
     }
@@ -42,7 +42,7 @@ impl<'a> Scope<'a> {
     pub(super) fn listeners(&self, name_of: impl Fn(&Manager<'a>) -> String) -> Vec<Listener> {
         let mut all: Vec<Listener> = Vec::new();
         for manager in &self.managers {
-            let seconds = |field| manager.node.milliseconds(field).map(|it| it.div_ceil(1_000));
+            let seconds = |field| manager.node.milliseconds(field).map(|ms| ms.div_ceil(1_000));
             let buffer = manager.listener.number("per_connection_buffer_limit_bytes");
             let window = manager.node.number("http2_protocol_options.initial_stream_window_size");
             let own = Listener {
@@ -53,7 +53,7 @@ impl<'a> Scope<'a> {
                 idle_timeout_s: seconds("stream_idle_timeout"),
             };
             // One patch changes all filter chains of a listener, and must lower no limit.
-            if let Some(known) = all.iter_mut().find(|it| it.name == own.name) {
+            if let Some(known) = all.iter_mut().find(|known| known.name == own.name) {
                 known.window_bytes = known.window_bytes.max(own.window_bytes);
                 known.request_timeout_s = known.request_timeout_s.max(own.request_timeout_s);
                 known.idle_timeout_s = known.idle_timeout_s.max(own.idle_timeout_s);
@@ -72,18 +72,19 @@ pub(super) fn guarded_routes<'a>(
     config: &Config,
 ) -> Vec<Route<'a>> {
     let all = config.rules.iter().flat_map(|rule| gateway.routes(manager, Traffic::before(rule)));
-    all.filter(|it| it.forwards_in(manager)).collect()
+    all.filter(|route| route.forwards_in(manager)).collect()
 }
 
 /// Fails if a rule has no route, because its requests would stay unguarded after their route appears.
 pub(super) fn check_reached(question: &Question<'_>, scope: &Scope<'_>) -> Result<(), InputError> {
     for rule in &question.config.rules {
         let managers = scope.gateway.managers_of_control_plane().into_iter();
-        let mut routes = managers.flat_map(|it| scope.gateway.routes(it, Traffic::before(rule)));
-        if let Some(resource) = routes.find_map(|it| it.rejected_resource()) {
+        let mut routes =
+            managers.flat_map(|manager| scope.gateway.routes(manager, Traffic::before(rule)));
+        if let Some(resource) = routes.find_map(|route| route.rejected_resource()) {
             return Err(question.error(format!(
-                "Envoy Gateway answers all requests of the route {resource} with 500, so its settings are not in \
-                 the dump. {POLICY_STATUS}"
+                "Envoy Gateway answers all requests of the route {resource} with 500, so its \
+                 settings are not in the dump. {POLICY_STATUS}"
             )));
         }
         if !scope.routes(rule).iter().any(|(_, route)| route.forwards()) {
@@ -100,10 +101,10 @@ pub(super) fn check_reached(question: &Question<'_>, scope: &Scope<'_>) -> Resul
 /// The 39 in Envoy 1.39, or 0 if the dump does not tell.
 pub(super) fn minor_version(gateway: &Gateway<'_>) -> u64 {
     let field = "node.user_agent_build_version.version.minor_number";
-    gateway.bootstrap.as_ref().and_then(|it| it.number(field)).unwrap_or_default()
+    gateway.bootstrap.as_ref().and_then(|bootstrap| bootstrap.number(field)).unwrap_or_default()
 }
 
 /// Whether the filter comes from manifests that were applied earlier.
 pub(super) fn is_ours(filter: &Filter<'_>) -> bool {
-    filter.is_carrier() || filter.is_ours_without_plugin() || filter.our_plugin().is_some()
+    filter.is_carrier() || filter.is_latchkey()
 }

@@ -31,12 +31,14 @@ pub(super) fn choose(
     scope: &Scope<'_>,
     site: &mut Site,
 ) -> Result<(), InputError> {
-    let all: Vec<_> = scope.managers.iter().map(|it| hosts(question, scope, it)).collect();
+    let all: Vec<_> =
+        scope.managers.iter().map(|manager| hosts(question, scope, manager)).collect();
     // A filter that runs on all routes also runs if a listener has no route for a request.
     let serves = |shared: &[Value], own: &[Value]| {
-        own.iter().all(|it| shared.contains(it))
+        own.iter().all(|host| shared.contains(host))
             && (scope.enabled.is_some() || shared.len() == own.len())
     };
+
     let fitting = scope
         .managers
         .iter()
@@ -44,22 +46,26 @@ pub(super) fn choose(
         .filter(|(_, shared)| all.iter().all(|own| serves(shared, own)));
     // A listener for plain HTTP is more likely to be removed, or to redirect one day.
     let current = scope.internal_listener().and_then(name);
-    let best = fitting
-        .min_by_key(|(it, _)| (it.chain.get("transport_socket").is_none(), name(it) != current));
+    let best = fitting.min_by_key(|(manager, _)| {
+        (manager.chain.get("transport_socket").is_none(), name(manager) != current)
+    });
     let Some(routes) = best.and_then(|(manager, _)| name(manager)) else {
-        let names: BTreeSet<_> = scope.managers.iter().filter_map(|it| name(it)).collect();
+        let names: BTreeSet<_> =
+            scope.managers.iter().filter_map(|manager| name(manager)).collect();
         return Err(question.error(format!(
             "guarded requests take different routes in {}, and the internal listener can use only \
              one of these. Give the rules `\"execute\": {{ \"mode\": \"attached\" }}`",
             Vec::from_iter(names).join(" and ")
         )));
     };
+
     site.xds_routes = routes;
     // `preview` refuses a guarded route that reads the certificate.
-    let asks_for_certificates = |it: &&Manager<'_>| {
-        let socket = it.chain.get("transport_socket").map(|it| it.value().to_string());
-        socket
-            .is_some_and(|it| it.contains("validation_context") || it.contains("alidationContext"))
+    let asks_for_certificates = |manager: &&Manager<'_>| {
+        let socket = manager.chain.get("transport_socket").map(|socket| socket.value().to_string());
+        socket.is_some_and(|text| {
+            text.contains("validation_context") || text.contains("alidationContext")
+        })
     };
     site.routes_ignore_certificates = scope.managers.iter().any(asks_for_certificates);
     Ok(())
@@ -75,16 +81,20 @@ fn hosts<'a>(question: &Question<'_>, scope: &Scope<'a>, manager: &Manager<'a>) 
         "request_headers_to_add",
         "request_headers_to_remove",
     ];
-    let effects = |node: &Node<'a>| json!(FIELDS.map(|field| node.get(field).map(|it| it.value())));
+
+    let effects =
+        |node: &Node<'a>| json!(FIELDS.map(|field| node.get(field).map(|setting| setting.value())));
     let mut all = Vec::new();
     for rule in &question.config.rules {
         let routes = scope.gateway.routes(manager, Traffic::before(rule));
         for of_host in routes.chunk_by(|a, b| a.host.path() == b.host.path()) {
-            let Some(Route { host, config, .. }) = of_host.iter().find(|it| scope.runs_on(it))
+            let Some(Route { host, config, .. }) =
+                of_host.iter().find(|route| scope.runs_on(route))
             else {
                 continue;
             };
-            let routes: Vec<Value> = of_host.iter().map(|it| effects(&it.node)).collect();
+
+            let routes: Vec<Value> = of_host.iter().map(|route| effects(&route.node)).collect();
             let is_tls_only = host.text("require_tls");
             all.push(json!([
                 host.texts("domains"),
