@@ -34,7 +34,6 @@ mod deprecated;
 mod edit;
 mod endpoint;
 mod execution;
-
 mod finding;
 mod input;
 mod into;
@@ -50,7 +49,7 @@ mod write;
 mod yaml;
 
 pub use coverage::differences::{DIFFERENCES, Difference};
-pub use coverage::filters::{Filter, NamedRule, with_filters_of_files};
+pub use coverage::filters::{Filter, NamedRule, with_checked_filters, with_filters_of_files};
 pub use deprecated::*;
 pub use endpoint::Endpoint;
 pub use finding::{Finding, Findings, Fix, Place};
@@ -83,27 +82,11 @@ pub fn findings_in_files(
         let reason = "only one of --envoy and --against can read it. Pass a file".to_owned();
         return Err(InputError::whole("standard input", reason));
     }
+
     let filter = filter.map(Document::read).transpose()?;
     let envoy = envoy.map(|path| Source::read(path, resources)).transpose()?;
     let old = old.map(Document::read_envoy).transpose()?;
     check_source(filter.as_ref(), envoy.as_ref(), old.as_ref(), network)
-}
-
-/// Gives the filters in `envoy` and their findings to `read`. Standard input can be read only once.
-///
-/// # Errors
-/// If a file is unreadable or invalid.
-pub fn with_checked_filters<T>(
-    envoy: &Path,
-    resources: &[PathBuf],
-    old: Option<&Path>,
-    network: Network,
-    read: impl FnOnce(&[Filter<'_>], &Findings) -> T,
-) -> Result<T, InputError> {
-    let (source, old) =
-        (Source::read(envoy, resources)?, old.map(Document::read_envoy).transpose()?);
-    let findings = check_source(None, Some(&source), old.as_ref(), network)?;
-    coverage::filters::with_filters_in(&source, None, |filters| read(filters, &findings))
 }
 
 /// Checks the filter's configuration and Envoy's. Without `filter`, it uses the configuration that
@@ -126,7 +109,7 @@ pub fn check_against(
     old: Option<&Document>,
     network: Network,
 ) -> Result<Findings, InputError> {
-    let envoy = envoy.map(|it| Source::new(it, &[])).transpose()?;
+    let envoy = envoy.map(|document| Source::new(document, &[])).transpose()?;
     check_source(filter, envoy.as_ref(), old, network)
 }
 
@@ -137,9 +120,10 @@ fn check_source(
     network: Network,
 ) -> Result<Findings, InputError> {
     let mut found = Findings::default();
-    match filter.zip(envoy) {
-        Some((rules, source)) => check_both(rules, source, old, network, &mut found)?,
-        None => check_with(filter, envoy, old, network, &mut found)?,
+    if let (Some(rules), Some(source)) = (filter, envoy) {
+        check_both(rules, source, old, network, &mut found)?;
+    } else {
+        check_with(filter, envoy, old, network, &mut found)?;
     }
     found.sort();
     Ok(found)
@@ -198,6 +182,7 @@ fn check_with(
         rules::check(config, &document.text, &document.places(), found);
         network.check_filter(config, &document.places(), found);
     }
+
     if let Some(source) = envoy {
         let document = source.file();
         let gateway = read::Gateway::new(&document.name, &source.yaml);
@@ -205,10 +190,12 @@ fn check_with(
             // The filter may be in a part that we could not read.
             gateway.ensure_readable()?;
         }
+
         checks::check(&gateway, document, config.as_ref(), network, found)
             .map_err(|error| source.locate(error))?;
         let versions = change::Version::all_in(&gateway, document, filter)?;
         coverage::check(&gateway, &versions, found);
+
         // A rule without `execute` would call directly, but `--into` gives it the generated listener.
         let mut all_rules = config.iter().flat_map(|config| &config.rules);
         let leaves_choice =
@@ -218,10 +205,12 @@ fn check_with(
             found.remove(Lint::DirectSkipsRoute);
             found.remove(Lint::ClientsLookInternal);
         }
+
         into::check(&gateway, source, filter, found);
         checks::running::check(&gateway, source.statistics.as_ref(), found);
         gateway.report_unreadable(found);
     }
+
     if let Some(old) = old {
         change::check(filter, envoy, old, found)?;
     }

@@ -14,11 +14,11 @@ use crate::node::Node;
 use crate::read::{Gateway, RULE, lb_endpoints};
 
 /// A route that forwards requests upstream, with its path rewrite and the services that it leads to.
-struct Way<'r> {
+struct Forwarding<'r> {
     listener: &'r Listener<'r>,
     host: &'r VirtualHost<'r>,
     /// The route's position in its virtual host.
-    at: usize,
+    index: usize,
     route: &'r Probed<'r>,
     rewrite: Rewrite<'r>,
     /// The names of its clusters, and their addresses.
@@ -40,54 +40,59 @@ pub(super) fn check(
     budget: &Budget,
     found: &mut Findings,
 ) {
-    let ways = ways(gateway, listeners);
-    let has_rule =
-        |way: &&Way<'_>| way.route.taken.iter().any(|(_, verdict)| verdict.rule().is_some());
-    let guarded: Vec<_> = ways.iter().filter(has_rule).collect();
-    for open in ways.iter().filter(|it| it.route.passed().next().is_some()) {
+    let forwardings = forwardings(gateway, listeners);
+    let has_rule = |forwarding: &&Forwarding<'_>| {
+        forwarding.route.taken.iter().any(|(_, verdict)| verdict.rule().is_some())
+    };
+    let guarded: Vec<_> = forwardings.iter().filter(has_rule).collect();
+
+    for open in forwardings.iter().filter(|forwarding| forwarding.route.passed().next().is_some()) {
         if !budget.spend(guarded.len()) {
             return;
         }
         let start = open.rewrite.start(open.route);
-        let mut alike = guarded.iter().filter(|way| {
-            !way.decides_like(open)
-                && starts_alike(start, way.rewrite.start(way.route))
-                && !way.services.is_disjoint(&open.services)
+        let mut alike = guarded.iter().filter(|forwarding| {
+            !forwarding.decides_like(open)
+                && starts_alike(start, forwarding.rewrite.start(forwarding.route))
+                && !forwarding.services.is_disjoint(&open.services)
         });
-        let Some(Bypass { rule, guarded, unguarded }) =
-            alike.find_map(|way| bypass(way, open, budget))
-        else {
-            continue;
-        };
-        let name = &rule.name;
-        let what = format!(
-            "`{} {}{}` is unguarded, and reaches the same service and path as `{}{}` of the rule `{name}`",
-            unguarded.method,
-            shown(&unguarded.host),
-            unguarded.path,
-            shown(&guarded.host),
-            guarded.path
-        );
-        let guard = if !open.listener.has_filter() {
-            "add the Latchkey filter to this listener".to_owned()
-        } else if rule.matches.paths.is_empty() {
-            format!("name the rule `{name}` in this route's metadata")
-        } else if rule
-            .matches
-            .matches(&Request { host: guarded.host, ..unguarded.clone() }.target())
-            && !rule.matches.hosts.is_empty()
-        {
-            format!("add the host `{}` to the rule", unguarded.host)
-        } else {
-            format!("add the path `{}` to the rule", unguarded.path)
-        };
-        let instead = format!(
-            "{guard}. If this is intended, give the route `metadata: {{ filter_metadata: {{ latchkey: {{ rule: \"{NO_RULE}\" }} }} }}`"
-        );
-        let place = gateway
-            .place(open.route.route.node.path(), Some(open.listener.manager.listener_name()));
-        found.add(Lint::RouteBypassesRule, place, what, instead);
+        if let Some(bypass) = alike.find_map(|forwarding| bypass(forwarding, open, budget)) {
+            report(gateway, open, &bypass, found);
+        }
     }
+}
+
+fn report(gateway: &Gateway<'_>, open: &Forwarding<'_>, bypass: &Bypass<'_>, found: &mut Findings) {
+    let Bypass { rule, guarded, unguarded } = bypass;
+    let name = &rule.name;
+    let what = format!(
+        "`{} {}{}` is unguarded, and reaches the same service and path as `{}{}` of the rule \
+         `{name}`",
+        unguarded.method,
+        shown(&unguarded.host),
+        unguarded.path,
+        shown(&guarded.host),
+        guarded.path
+    );
+
+    let at_guarded_host = Request { host: guarded.host.clone(), ..unguarded.clone() };
+    let guard = if !open.listener.has_filter() {
+        "add the Latchkey filter to this listener".to_owned()
+    } else if rule.matches.paths.is_empty() {
+        format!("name the rule `{name}` in this route's metadata")
+    } else if rule.matches.matches(&at_guarded_host.target()) && !rule.matches.hosts.is_empty() {
+        format!("add the host `{}` to the rule", unguarded.host)
+    } else {
+        format!("add the path `{}` to the rule", unguarded.path)
+    };
+    let instead = format!(
+        "{guard}. If this is intended, give the route `metadata: {{ filter_metadata: {{ latchkey: \
+         {{ rule: \"{NO_RULE}\" }} }} }}`"
+    );
+
+    let place =
+        gateway.place(open.route.route.node.path(), Some(open.listener.manager.listener_name()));
+    found.add(Lint::RouteBypassesRule, place, what, instead);
 }
 
 /// The host for a message. Empty for the wildcard `*`.
@@ -95,44 +100,62 @@ fn shown(host: &str) -> &str {
     if host == "*" { "" } else { host }
 }
 
-fn ways<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Way<'r>> {
+fn forwardings<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Forwarding<'r>> {
     let clusters = gateway.clusters().iter();
     let addresses: BTreeMap<_, _> =
-        clusters.filter_map(|it| Some((it.text("name")?, address(it)))).collect();
-    let mut ways = Vec::new();
+        clusters.filter_map(|cluster| Some((cluster.text("name")?, address(cluster)))).collect();
+
+    let mut forwardings = Vec::new();
     for listener in listeners {
-        let mut rules = listener.filters.iter().flat_map(|(_, it)| &it.config.rules);
-        let ignores_hosts = rules.all(|it| it.matches.hosts.is_empty());
+        let mut rules = listener.filters.iter().flat_map(|(_, version)| &version.config.rules);
+        let ignores_hosts = rules.all(|rule| rule.matches.hosts.is_empty());
         for host in &listener.hosts {
-            for (at, route) in host.routes.iter().enumerate() {
-                let Some(rewrite) = Rewrite::of(route).filter(|_| route.choice.path.is_some())
-                else {
+            for (index, route) in host.routes.iter().enumerate() {
+                let Some(rewrite) = Rewrite::of(route) else { continue };
+                if route.choice.path.is_none() {
                     continue;
-                };
+                }
+
                 let mut services = BTreeSet::new();
                 for name in route.route.clusters() {
                     services.insert(name.to_owned());
                     services.extend(addresses.get(name).into_iter().flatten().cloned());
                 }
+
                 let is_by_path = ignores_hosts
                     && matches!(rewrite, Rewrite::None)
                     && route.route.node.text(RULE).is_none();
-                ways.push(Way { listener, host, at, route, rewrite, services, is_by_path });
+                forwardings.push(Forwarding {
+                    listener,
+                    host,
+                    index,
+                    route,
+                    rewrite,
+                    services,
+                    is_by_path,
+                });
             }
         }
     }
-    ways
+    forwardings
 }
 
 /// A cluster's first endpoint address in sort order. It shows when two clusters lead to the same service.
 fn address(cluster: &Node<'_>) -> Option<String> {
-    let sockets = lb_endpoints(cluster).filter_map(|it| it.at("endpoint.address.socket_address"));
+    let sockets =
+        lb_endpoints(cluster).filter_map(|host| host.at("endpoint.address.socket_address"));
     sockets
-        .filter_map(|it| Some(format!("{}:{}", it.text("address")?, it.number("port_value")?)))
+        .filter_map(|socket| {
+            Some(format!("{}:{}", socket.text("address")?, socket.number("port_value")?))
+        })
         .min()
 }
 
-fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypass<'r>> {
+fn bypass<'r>(
+    guarded: &Forwarding<'r>,
+    open: &Forwarding<'r>,
+    budget: &Budget,
+) -> Option<Bypass<'r>> {
     let with_rule = guarded.route.taken.iter().filter(|(_, verdict)| verdict.rule().is_some());
     let with_rule: Vec<_> = with_rule.map(|(request, _)| request).collect();
     let of_guarded: BTreeMap<_, _> = with_rule
@@ -141,6 +164,7 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
         .collect();
     let of_open = open.route.passed().map(|request| open.rewrite.apply(&request.path));
     let upstream_paths: BTreeSet<_> = of_guarded.keys().cloned().chain(of_open).collect();
+
     let kinds: BTreeSet<_> = with_rule
         .iter()
         .map(|request| (request.method != "POST", request.method, &request.host))
@@ -148,16 +172,19 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
     let open_hosts: BTreeSet<_> = open.route.passed().map(|request| &request.host).collect();
     let scans =
         kinds.len() * (guarded.host.routes.len() + open_hosts.len() * open.host.routes.len());
+
     for upstream in &upstream_paths {
         if !budget.spend(REQUEST_STEPS) {
             return None;
         }
+
         let mut guarded_paths = guarded.rewrite.sources(guarded.route, upstream);
-        guarded_paths.extend(of_guarded.get(upstream).map(|it| (*it).clone()));
+        guarded_paths.extend(of_guarded.get(upstream).map(|path| (*path).clone()));
         let open_paths = open.rewrite.sources(open.route, upstream);
         if guarded_paths.is_empty() || open_paths.is_empty() || !budget.spend(scans) {
             continue;
         }
+
         for &(_, method, host) in &kinds {
             let mut verdicts = guarded.verdicts(method, host, &guarded_paths);
             let Some((request, rule)) =
@@ -165,6 +192,7 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
             else {
                 continue;
             };
+
             // `hosts-open` reports a virtual host that accepts any host.
             let is_reported = |host: &str| {
                 host == "*" && !rule.matches.hosts.is_empty() && open.listener.has_filter()
@@ -179,7 +207,7 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
     None
 }
 
-impl<'r> Way<'r> {
+impl<'r> Forwarding<'r> {
     /// Whether both routes choose among the same rules by the path alone, so that neither can bypass the other.
     fn decides_like(&self, other: &Self) -> bool {
         self.is_by_path && other.is_by_path && std::ptr::eq(self.listener, other.listener)
@@ -197,7 +225,7 @@ impl<'r> Way<'r> {
             host: host.to_owned(),
             path: path.clone(),
         });
-        let taken = requests.filter(|request| self.host.takes(self.at, request));
+        let taken = requests.filter(|request| self.host.takes(self.index, request));
         taken.map(|request| {
             let verdict = self.listener.verdict(self.route, &request);
             (request, verdict)

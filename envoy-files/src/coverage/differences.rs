@@ -142,6 +142,7 @@ impl<'a> Guarded<'a> {
             let cluster = case.gateway.cluster(name);
             settings.extend(cluster.cloned().into_iter().chain(cluster.and_then(http_options)));
         }
+
         let inner = execute_cluster(rule).map(|(cluster, _)| case.gateway.inner(cluster));
         let logs_calls = matches!(inner, Some(Inner::Managers(managers))
             if managers.iter().any(|manager| manager.node.get("access_log").is_some()));
@@ -203,5 +204,8 @@ fn ids_in(gateway: &Gateway<'_>) -> Vec<&'static str> {
 fn note(ids: &[&str]) -> Option<String> {
     let mut lines = vec!["What enforcing changes (docs/modes.md#what-latchkey-changes):"];
     lines.extend(DIFFERENCES.iter().filter(|row| ids.contains(&row.id)).map(|row| row.what));
-    (!ids.is_empty()).then(|| lines.join("\n  - "))
+    if ids.is_empty() {
+        return None;
+    }
+    Some(lines.join("\n  - "))
 }

@@ -41,32 +41,61 @@ pub fn with_filters_of_files<T>(
     read: impl FnOnce(&[Filter<'_>], &Findings) -> T,
 ) -> Result<T, InputError> {
     let file = filter.map(Document::read).transpose()?;
-    let source = envoy.map(|envoy| Source::read(envoy, resources)).transpose()?;
-    let findings = crate::check_source(file.as_ref(), source.as_ref(), None, Network::default())?;
-    let read = |filters: &[Filter<'_>]| read(filters, &findings);
-    let Some(source) = source else {
+    let Some(envoy) = envoy else {
+        let findings = crate::check_source(file.as_ref(), None, None, Network::default())?;
         let version = file.as_ref().map(Version::of_file).transpose()?;
-        return Ok(read(version.map(|version| Filter { version, servers: Vec::new() }).as_slice()));
+        let filter = version.map(|version| Filter { version, servers: Vec::new() });
+        return Ok(read(filter.as_slice(), &findings));
     };
-    let reason = "this Envoy has no Latchkey filter. Add it with `latchkey envoy-config --into`";
-    with_filters_in(&source, file.as_ref(), |filters| (!filters.is_empty()).then(|| read(filters)))?
-        .ok_or_else(|| InputError::whole(&source.file().name, reason.to_owned()))
+
+    let source = Source::read(envoy, resources)?;
+    check_and_read(&source, file.as_ref(), None, Network::default(), |filters, findings| {
+        if filters.is_empty() {
+            let reason = "this Envoy has no Latchkey filter. Add it with `latchkey envoy-config \
+                          --into`";
+            return Err(InputError::whole(&source.file().name, reason.to_owned()));
+        }
+        Ok(read(filters, findings))
+    })?
 }
 
-pub(crate) fn with_filters_in<T>(
+/// Gives the filters in `envoy` and their findings to `read`. Standard input can be read only once.
+///
+/// # Errors
+/// If a file is unreadable or invalid.
+pub fn with_checked_filters<T>(
+    envoy: &Path,
+    resources: &[PathBuf],
+    old: Option<&Path>,
+    network: Network,
+    read: impl FnOnce(&[Filter<'_>], &Findings) -> T,
+) -> Result<T, InputError> {
+    let source = Source::read(envoy, resources)?;
+    let old = old.map(Document::read_envoy).transpose()?;
+    check_and_read(&source, None, old.as_ref(), network, read)
+}
+
+/// Checks `source`, and gives its filters and the findings to `read`.
+fn check_and_read<T>(
     source: &Source,
     file: Option<&Document>,
-    read: impl FnOnce(&[Filter<'_>]) -> T,
+    old: Option<&Document>,
+    network: Network,
+    read: impl FnOnce(&[Filter<'_>], &Findings) -> T,
 ) -> Result<T, InputError> {
-    let (gateway, mut filters) = (Gateway::new(&source.file().name, &source.yaml), Vec::new());
-    for version in
-        Version::all_in(&gateway, source.file(), file).map_err(|error| source.locate(error))?
-    {
-        let servers =
-            gateway.cluster(&version.config.state.cluster).map(endpoints).unwrap_or_default();
+    let findings = crate::check_source(file, Some(source), old, network)?;
+
+    let gateway = Gateway::new(&source.file().name, &source.yaml);
+    let versions =
+        Version::all_in(&gateway, source.file(), file).map_err(|error| source.locate(error))?;
+    let mut filters = Vec::new();
+    for version in versions {
+        let cluster = gateway.cluster(&version.config.state.cluster);
+        let servers = cluster.map(endpoints).unwrap_or_default();
         filters.push(Filter { version, servers });
     }
-    Ok(read(&filters))
+
+    Ok(read(&filters, &findings))
 }
 
 impl Filter<'_> {
@@ -100,8 +129,10 @@ impl Filter<'_> {
         let Some(routing) = &self.version.routing else {
             return NamedRule { rule: None, is_uncertain: self.version.guard.is_some() };
         };
+
         let mut routes = routing.of_host(&String::from_utf8_lossy(&plain_host(host.as_bytes())));
         routes.retain(|route| route.has_path(path) && route.matcher.has_method(method));
+
         let Some(sure) = routes.iter().position(|route| route.condition.is_none()) else {
             return NamedRule {
                 rule: routes.first().and_then(|route| route.rule),

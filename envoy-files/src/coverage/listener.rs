@@ -93,15 +93,17 @@ impl<'a> Listener<'a> {
         manager: &'a Manager<'a>,
         filters: &'a [Version<'a>],
     ) -> Option<Self> {
-        let filters = filters.iter().filter_map(|it| Some((it.guard.as_ref()?, it)));
+        let filters = filters.iter().filter_map(|version| Some((version.guard.as_ref()?, version)));
         let filters: Vec<_> =
             filters.filter(|(guard, _)| std::ptr::eq(guard.manager, manager)).collect();
         if filters.is_empty() && manager.listener.get("internal_listener").is_some() {
             return None;
         }
+
         let config = gateway.route_config(manager);
         let mut hosts = Vec::new();
-        let mut shows_all_routes = config.as_ref().is_some_and(|it| it.get("vhds").is_none());
+        let mut shows_all_routes =
+            config.as_ref().is_some_and(|config| config.get("vhds").is_none());
         if let Some(config) = config {
             for host in config.items("virtual_hosts") {
                 shows_all_routes &= host.get("matcher").is_none();
@@ -111,6 +113,7 @@ impl<'a> Listener<'a> {
                 hosts.push(VirtualHost { node: host, routes, is_complete: false });
             }
         }
+
         let has_hidden_filter = manager.filters.iter().any(Filter::is_ours_without_plugin);
         Some(Self { manager, filters, hosts, shows_all_routes, has_hidden_filter })
     }
@@ -121,11 +124,11 @@ impl<'a> Listener<'a> {
 
     /// Whether every route got an example of every kind of request.
     pub(super) fn is_complete(&self) -> bool {
-        self.shows_all_routes && self.hosts.iter().all(|it| it.is_complete)
+        self.shows_all_routes && self.hosts.iter().all(|host| host.is_complete)
     }
 
     pub(super) fn routes(&self) -> impl Iterator<Item = &Probed<'a>> {
-        self.hosts.iter().flat_map(|it| &it.routes)
+        self.hosts.iter().flat_map(|host| &host.routes)
     }
 
     /// Fills in what each route takes.
@@ -134,31 +137,40 @@ impl<'a> Listener<'a> {
             return;
         }
         let rules: Vec<&'a Rule> =
-            self.filters.iter().flat_map(|(_, it)| &it.config.rules).collect();
-        let patterns = rules.iter().flat_map(|it| examples::patterns(&it.matches)).collect();
-        let methods = rules.iter().flat_map(|it| &it.matches.methods).map(String::as_str);
+            self.filters.iter().flat_map(|(_, version)| &version.config.rules).collect();
+        let patterns = rules.iter().flat_map(|rule| examples::patterns(&rule.matches)).collect();
+        let methods = rules.iter().flat_map(|rule| &rule.matches.methods).map(String::as_str);
         let methods: BTreeSet<&'a str> =
             methods.chain(["GET", "POST", "PUT", "PATCH", "DELETE"]).collect();
         let named_hosts = self.named_hosts(&rules);
+
         let mut hosts = std::mem::take(&mut self.hosts);
         for host in &mut hosts {
             let (paths, is_exact) = host.example_paths(&patterns, budget);
             let names = host.example_hosts(&named_hosts);
             let mut methods = methods.clone();
-            for matcher in host.routes.iter().map(|it| &it.choice.matcher) {
+            for matcher in host.routes.iter().map(|route| &route.choice.matcher) {
                 methods.extend(matcher.only_method());
-                methods.extend(OTHER_METHODS.iter().filter(|_| matcher.asks_for_method()));
+                if matcher.asks_for_method() {
+                    methods.extend(OTHER_METHODS);
+                }
             }
+
             let has_sent_all =
                 paths.iter().all(|path| self.send(host, &names, &methods, path, budget));
             host.is_complete = is_exact && has_sent_all;
             if !has_sent_all {
                 // Half of the examples would call a partly guarded route guarded.
-                host.routes.iter_mut().for_each(|route| route.taken.clear());
+                for route in &mut host.routes {
+                    route.taken.clear();
+                }
             }
-            for route in host.routes.iter_mut().filter(|it| host.is_complete && !it.is_reached) {
+
+            for route in
+                host.routes.iter_mut().filter(|route| host.is_complete && !route.is_reached)
+            {
                 route.is_shadowed = paths.iter().any(|path| route.has_path(path))
-                    && methods.iter().any(|it| route.choice.matcher.has_method(it));
+                    && methods.iter().any(|method| route.choice.matcher.has_method(method));
             }
         }
         self.hosts = hosts;
@@ -168,7 +180,7 @@ impl<'a> Listener<'a> {
     fn named_hosts(&self, rules: &[&Rule]) -> BTreeMap<String, Vec<&'a str>> {
         let Some(probed) = self.routes().next() else { return BTreeMap::new() };
         let hosts = VirtualHosts::new(&self.manager.node, &probed.route.config);
-        let names = rules.iter().flat_map(|it| &it.matches.hosts).map(host_text);
+        let names = rules.iter().flat_map(|rule| &rule.matches.hosts).map(host_text);
         names.map(|name| (name.clone(), hosts.domains_for(&name))).collect()
     }
 
@@ -186,25 +198,35 @@ impl<'a> Listener<'a> {
         if !budget.spend(host.routes.len() + requests * REQUEST_STEPS) {
             return false;
         }
+
         for method in methods {
-            for at in host.takers(&with_path, method) {
-                let route = &mut host.routes[at];
+            for index in host.takers(&with_path, method) {
+                let route = &mut host.routes[index];
                 route.is_reached = true;
                 for name in names {
-                    let request = Request { method, host: name.clone(), path: path.to_owned() };
-                    let verdict = self.verdict(route, &request);
-                    if !self.differs_only_in_case(route, &request, verdict) {
-                        if verdict.rule().is_some_and(|rule| rule.may_pass_on()) {
-                            for rule in self.rules(route, &request).into_iter().skip(1) {
-                                route.taken.push((request.clone(), RouteVerdict::Rule(rule)));
-                            }
-                        }
-                        route.taken.push((request, verdict));
-                    }
+                    self.record(
+                        route,
+                        Request { method, host: name.clone(), path: path.to_owned() },
+                    );
                 }
             }
         }
         true
+    }
+
+    /// Records what the filters do with a request that has taken this route.
+    fn record(&self, route: &mut Probed<'a>, request: Request<'a>) {
+        let verdict = self.verdict(route, &request);
+        if self.differs_only_in_case(route, &request, verdict) {
+            return;
+        }
+
+        if verdict.rule().is_some_and(|rule| rule.may_pass_on()) {
+            for rule in self.rules(route, &request).into_iter().skip(1) {
+                route.taken.push((request.clone(), RouteVerdict::Rule(rule)));
+            }
+        }
+        route.taken.push((request, verdict));
     }
 
     /// Rules ignore case and routes do not. So the route `/` after the route `/payments` takes the guarded
@@ -218,8 +240,8 @@ impl<'a> Listener<'a> {
         let lower = Request { path: request.path.to_ascii_lowercase(), ..request.clone() };
         lower.path != request.path
             && route.has_path(&lower.path)
-            && verdict.rule().map(|it| &it.name)
-                == self.verdict(route, &lower).rule().map(|it| &it.name)
+            && verdict.rule().map(|rule| &rule.name)
+                == self.verdict(route, &lower).rule().map(|rule| &rule.name)
     }
 
     /// The rules among which `match.when` chooses.
@@ -227,7 +249,7 @@ impl<'a> Listener<'a> {
         let mut rules = Vec::new();
         for &(guard, Version { config, .. }) in &self.filters {
             let all = handlings(config, route.route.rule_for(guard.filter()), &request.target());
-            rules.extend(all.into_iter().filter_map(|it| it.rule(config)));
+            rules.extend(all.into_iter().filter_map(|choice| choice.rule(config)));
         }
         rules
     }
@@ -239,7 +261,7 @@ impl<'a> Listener<'a> {
         for &(guard, filter) in &self.filters {
             let named = route.route.rule_for(guard.filter());
             match handling(&filter.config, named, &target) {
-                Handling::Rule(at) => return RouteVerdict::Rule(&filter.config.rules[at]),
+                Handling::Rule(index) => return RouteVerdict::Rule(&filter.config.rules[index]),
                 Handling::Reject => return RouteVerdict::Reject,
                 Handling::UnknownRule => return RouteVerdict::UnknownRule,
                 Handling::Pass => is_off &= named == Some(NO_RULE),
@@ -251,22 +273,22 @@ impl<'a> Listener<'a> {
 
 impl VirtualHost<'_> {
     /// Whether the route at this position may take a request.
-    pub(super) fn takes(&self, at: usize, request: &Request<'_>) -> bool {
-        self.takers(&self.routes_with(&request.path), request.method).contains(&at)
+    pub(super) fn takes(&self, index: usize, request: &Request<'_>) -> bool {
+        self.takers(&self.routes_with(&request.path), request.method).contains(&index)
     }
 
     /// The positions of the routes that match a path.
     fn routes_with(&self, path: &str) -> Vec<usize> {
-        (0..self.routes.len()).filter(|at| self.routes[*at].has_path(path)).collect()
+        (0..self.routes.len()).filter(|index| self.routes[*index].has_path(path)).collect()
     }
 
     /// Those of `with_path` that a request may take: all with a condition, up to the first without one.
     fn takers(&self, with_path: &[usize], method: &str) -> Vec<usize> {
         let mut takers = Vec::new();
-        for &at in with_path {
-            let choice = &self.routes[at].choice;
+        for &index in with_path {
+            let choice = &self.routes[index].choice;
             if choice.matcher.has_method(method) {
-                takers.push(at);
+                takers.push(index);
                 if choice.condition.is_none() {
                     break;
                 }
@@ -279,7 +301,7 @@ impl VirtualHost<'_> {
     fn example_paths(&self, of_rules: &BTreeSet<String>, budget: &Budget) -> (Vec<String>, bool) {
         let search = |routes: &[Probed<'_>]| {
             let of_routes =
-                routes.iter().filter_map(|it| Some(it.choice.path.as_ref()?.to_string()));
+                routes.iter().filter_map(|route| Some(route.choice.path.as_ref()?.to_string()));
             let mut patterns: BTreeSet<String> =
                 of_routes.chain(of_rules.iter().cloned()).collect();
             patterns.insert(LOWER_CASE.to_owned());
@@ -293,10 +315,12 @@ impl VirtualHost<'_> {
             }
             paths
         };
+
         let together = search(&self.routes);
         let is_exact = together.is_some();
         let mut paths = together
             .unwrap_or_else(|| self.routes.chunks(1).filter_map(search).flatten().collect());
+
         let mut seen = BTreeSet::new();
         paths.retain(|path| is_plain(path) && seen.insert(path.clone()));
         (paths, is_exact)
@@ -307,18 +331,21 @@ impl VirtualHost<'_> {
         let domains = self.node.texts("domains");
         let own = domains
             .iter()
-            .map(|it| String::from_utf8_lossy(&plain_host(it.as_bytes())).into_owned());
+            .map(|domain| String::from_utf8_lossy(&plain_host(domain.as_bytes())).into_owned());
         if named.is_empty() {
             return own.take(1).collect();
         }
+
         let mut names: BTreeSet<String> = own.collect();
         for (name, chosen) in named {
-            if chosen.iter().any(|it| domains.contains(it)) {
+            if chosen.iter().any(|domain| domains.contains(domain)) {
                 names.insert(name.clone());
             }
             // The domain `api.*` and the rule's `*.example` share `api.a.example`.
-            let starts =
-                domains.iter().filter_map(|it| it.strip_suffix('*')).filter(|it| !it.is_empty());
+            let starts = domains
+                .iter()
+                .filter_map(|domain| domain.strip_suffix('*'))
+                .filter(|start| !start.is_empty());
             names.extend(
                 starts.filter_map(|start| Some(format!("{start}a{}", name.strip_prefix('*')?))),
             );
@@ -354,8 +381,12 @@ impl<'a> Probed<'a> {
     /// The examples that this rule guards.
     pub(super) fn guarded_by(&self, name: &str) -> Vec<&Request<'a>> {
         let is_guarded =
-            |verdict: &RouteVerdict<'_>| verdict.rule().is_some_and(|it| it.name == name);
-        self.taken.iter().filter(|(_, it)| is_guarded(it)).map(|(request, _)| request).collect()
+            |verdict: &RouteVerdict<'_>| verdict.rule().is_some_and(|rule| rule.name == name);
+        self.taken
+            .iter()
+            .filter(|(_, verdict)| is_guarded(verdict))
+            .map(|(request, _)| request)
+            .collect()
     }
 }
 
@@ -368,5 +399,5 @@ pub(super) fn starts_alike(one: &str, other: &str) -> bool {
 fn is_plain(path: &str) -> bool {
     !path.contains([';', '%', '\\'])
         && !path.contains("//")
-        && !path.split('/').any(|it| matches!(it, "." | ".."))
+        && !path.split('/').any(|segment| matches!(segment, "." | ".."))
 }

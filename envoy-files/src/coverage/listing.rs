@@ -19,14 +19,14 @@ pub(super) fn routes(gateway: &Gateway<'_>, listener: &Listener<'_>) -> Vec<List
             path: node.path().to_owned(),
             line: gateway.place(node.path(), None).line,
             name: node.text("name").map(str::to_owned),
-            domains: probed.choice.domains.iter().map(|it| (*it).to_owned()).collect(),
+            domains: probed.choice.domains.iter().map(|domain| (*domain).to_owned()).collect(),
             requests: requests(probed),
             coverage,
             rules: rules.into_iter().map(|rule| listed_rule(probed, rule)).collect(),
             rejects_unmatched: probed
                 .taken
                 .iter()
-                .any(|(_, it)| matches!(it, RouteVerdict::Reject)),
+                .any(|(_, verdict)| matches!(verdict, RouteVerdict::Reject)),
         }
     };
     listener.routes().map(listed).collect()
@@ -43,13 +43,15 @@ pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
     if route.taken.is_empty() {
         return if route.is_shadowed { Coverage::Shadowed } else { Coverage::NotJudged };
     }
+
     let rules = rules(route);
     let (enforcing, observing): (Vec<&Rule>, Vec<&Rule>) =
-        rules.iter().partition(|it| it.mode == RuleMode::Enforce);
+        rules.iter().partition(|rule| rule.mode == RuleMode::Enforce);
     let counted = if enforcing.is_empty() { &observing } else { &enforcing };
     let certain: Vec<&Rule> =
-        counted.iter().copied().filter(|it| it.matches.when.is_none()).collect();
+        counted.iter().copied().filter(|rule| rule.matches.when.is_none()).collect();
     let is_whole = !certain.is_empty() && left_out(route, &certain).is_empty();
+
     match (enforcing.is_empty(), is_whole) {
         _ if rules.is_empty() => Coverage::Unguarded,
         // The check cannot tell which paths an unknown matcher takes.
@@ -64,31 +66,42 @@ pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
 /// The requests with a method of these rules, at whose host and path the rules guard nothing.
 fn left_out<'r>(route: &'r Probed<'_>, rules: &[&Rule]) -> Vec<&'r Request<'r>> {
     let guarded = rules.iter().flat_map(|rule| route.guarded_by(&rule.name));
-    let guarded: BTreeSet<_> = guarded.map(|it| (&it.host, &it.path)).collect();
+    let guarded: BTreeSet<_> = guarded.map(|request| (&request.host, &request.path)).collect();
     let has_method =
-        |method: &str| rules.iter().flat_map(|it| &it.matches.methods).any(|it| it == method);
+        |method: &str| rules.iter().flat_map(|rule| &rule.matches.methods).any(|own| own == method);
     let requests = route.taken.iter().map(|(request, _)| request);
     requests
-        .filter(|it| has_method(it.method) && !guarded.contains(&(&it.host, &it.path)))
+        .filter(|request| {
+            has_method(request.method) && !guarded.contains(&(&request.host, &request.path))
+        })
         .collect()
 }
 
 fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
-    let (guarded, left_out) = (route.guarded_by(&rule.name), left_out(route, &[rule]));
-    let methods =
-        rule.matches.methods.iter().filter(|method| guarded.iter().any(|it| it.method == *method));
-    let guarded_paths: BTreeSet<_> = guarded.iter().map(|it| &it.path).collect();
-    let guarded_hosts: BTreeSet<_> = guarded.iter().map(|it| &it.host).collect();
-    let (mut only_paths, mut only_hosts) = (Vec::new(), Vec::new());
-    if left_out.iter().any(|it| !guarded_paths.contains(&it.path)) {
+    let guarded = route.guarded_by(&rule.name);
+    let left_out = left_out(route, &[rule]);
+    let methods = rule
+        .matches
+        .methods
+        .iter()
+        .filter(|method| guarded.iter().any(|request| request.method == *method));
+    let guarded_paths: BTreeSet<_> = guarded.iter().map(|request| &request.path).collect();
+    let guarded_hosts: BTreeSet<_> = guarded.iter().map(|request| &request.host).collect();
+
+    let mut only_paths = Vec::new();
+    let mut only_hosts = Vec::new();
+    if left_out.iter().any(|request| !guarded_paths.contains(&request.path)) {
         let paths = rule.matches.paths.iter();
         only_paths.extend(
-            paths.filter(|path| guarded.iter().any(|it| has_path(rule, path, it))).map(path_text),
+            paths
+                .filter(|path| guarded.iter().any(|request| has_path(rule, path, request)))
+                .map(path_text),
         );
     }
-    if left_out.iter().any(|it| !guarded_hosts.contains(&it.host)) {
+    if left_out.iter().any(|request| !guarded_hosts.contains(&request.host)) {
         only_hosts.extend(rule.matches.hosts.iter().map(host_text));
     }
+
     let when = rule.matches.when.iter().flat_map(|when| &when.parts);
     ListedRule {
         name: rule.name.clone(),
@@ -112,19 +125,21 @@ fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
 fn requests(route: &Probed<'_>) -> String {
     let text = |field: &str| route.route.node.text(&format!("match.{field}"));
     let forms = [
-        text("prefix").map(|it| format!("{it}*")),
+        text("prefix").map(|prefix| format!("{prefix}*")),
         text("path").map(str::to_owned),
-        text("path_separated_prefix").map(|it| format!("{it}, {it}/*")),
-        text("safe_regex.regex").map(|it| format!("~{it}")),
+        text("path_separated_prefix").map(|prefix| format!("{prefix}, {prefix}/*")),
+        text("safe_regex.regex").map(|regex| format!("~{regex}")),
         text("path_match_policy.typed_config.path_template").map(str::to_owned),
     ];
+
     let matcher = &route.choice.matcher;
     let has_methods = matcher.asks_for_method() && matcher.only_method().is_none();
     let has_condition = (matcher.has_conditions() || has_methods) && route.choice.path.is_some();
-    let words = [
-        matcher.only_method().map(str::to_owned),
-        Some(forms.into_iter().flatten().next().unwrap_or_else(|| "?".to_owned())),
-        has_condition.then(|| "(conditional)".to_owned()),
-    ];
-    words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+
+    let mut words = Vec::from_iter(matcher.only_method().map(str::to_owned));
+    words.push(forms.into_iter().flatten().next().unwrap_or_else(|| "?".to_owned()));
+    if has_condition {
+        words.push("(conditional)".to_owned());
+    }
+    words.join(" ")
 }

@@ -28,19 +28,25 @@ pub(crate) fn check<'a>(
     filters: &'a [Version<'a>],
     found: &mut Findings,
 ) {
-    let mut listeners: Vec<_> =
-        gateway.managers.iter().filter_map(|it| Listener::new(gateway, it, filters)).collect();
+    let mut listeners: Vec<_> = gateway
+        .managers
+        .iter()
+        .filter_map(|manager| Listener::new(gateway, manager, filters))
+        .collect();
     let budget = Budget::default();
     // Listeners with a filter get the budget first.
     for has_filter in [true, false] {
-        for listener in listeners.iter_mut().filter(|it| it.has_filter() == has_filter) {
+        for listener in listeners.iter_mut().filter(|listener| listener.has_filter() == has_filter)
+        {
             listener.send_examples(&budget);
         }
     }
-    let routes = listeners.iter().flat_map(|it| listing::routes(gateway, it));
+
+    let routes = listeners.iter().flat_map(|listener| listing::routes(gateway, listener));
     found.routes = RouteList::new(routes.collect());
     bypass::check(gateway, &listeners, &budget, found);
     unreached::check(gateway, &listeners, filters, found);
+
     if budget.is_spent() && !filters.is_empty() {
         let what = "there are too many routes to compare all of them with the rules";
         let instead = "check a document that has only the listeners with Latchkey";
@@ -50,9 +56,13 @@ pub(crate) fn check<'a>(
 
 /// Whether the request has this one of the rule's paths.
 fn has_path(rule: &Rule, path: &PathMatch, request: &Request<'_>) -> bool {
-    let (methods, ignore_case) = (vec![request.method.to_owned()], rule.matches.ignore_case);
-    let only =
-        Match { methods, hosts: Vec::new(), paths: vec![path.clone()], ignore_case, when: None };
+    let only = Match {
+        methods: vec![request.method.to_owned()],
+        hosts: Vec::new(),
+        paths: vec![path.clone()],
+        ignore_case: rule.matches.ignore_case,
+        when: None,
+    };
     only.matches(&request.target())
 }
 

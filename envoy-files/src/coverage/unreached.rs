@@ -29,34 +29,26 @@ pub(super) fn check(
 ) {
     let mut checked = Vec::new();
     for filter in filters {
-        for (at, rule) in filter.config.rules.iter().enumerate() {
-            // Listeners often share their rules, and each has routes for only some of them.
-            let has_rule = |listener: &&Listener<'_>| {
-                listener
-                    .filters
-                    .iter()
-                    .flat_map(|(_, it)| &it.config.rules)
-                    .any(|it| it.name == rule.name)
-            };
+        for (index, rule) in filter.config.rules.iter().enumerate() {
             if checked.contains(&rule) {
                 continue;
             }
             checked.push(rule);
-            let listeners: Vec<_> = listeners.iter().filter(has_rule).collect();
+
+            // Listeners often share their rules, and each has routes for only some of them.
+            let listeners: Vec<_> =
+                listeners.iter().filter(|listener| has_rule(listener, rule)).collect();
+            let earlier_rules = &filter.config.rules[..index];
             let is_shadowed =
-                filter.config.rules[..at].iter().any(|it| covers(&it.matches, &rule.matches));
-            if is_shadowed || !listeners.iter().all(|it| it.is_complete()) {
+                earlier_rules.iter().any(|earlier| covers(&earlier.matches, &rule.matches));
+            if is_shadowed || !listeners.iter().all(|listener| listener.is_complete()) {
                 continue;
             }
-            let unreached = unreached_paths(&listeners, rule);
-            if let Some(unreached) = &unreached {
-                let (what, instead) = explain(&listeners, rule, unreached);
-                found.add(
-                    Lint::RuleUnreached,
-                    (filter.place)(&format!("rules[{at}]")),
-                    what,
-                    instead,
-                );
+
+            if let Some(unreached) = unreached_paths(&listeners, rule) {
+                let (what, instead) = explain(&listeners, rule, &unreached);
+                let place = (filter.place)(&format!("rules[{index}]"));
+                found.add(Lint::RuleUnreached, place, what, instead);
             } else {
                 reached_by_chance(gateway, &listeners, rule, found);
             }
@@ -64,8 +56,13 @@ pub(super) fn check(
     }
 }
 
+fn has_rule(listener: &Listener<'_>, rule: &Rule) -> bool {
+    let mut rules = listener.filters.iter().flat_map(|(_, version)| &version.config.rules);
+    rules.any(|own| own.name == rule.name)
+}
+
 fn forwarding<'r>(listeners: &[&'r Listener<'r>]) -> impl Iterator<Item = &'r Probed<'r>> {
-    listeners.iter().flat_map(|it| it.routes()).filter(|it| it.route.forwards())
+    listeners.iter().flat_map(|listener| listener.routes()).filter(|probed| probed.route.forwards())
 }
 
 /// `None` if requests reach each path of the rule, or if another lint says why they do not.
@@ -75,14 +72,15 @@ fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Ve
         let guarded = route.guarded_by(&rule.name);
         let named = route.route.node.text(RULE);
         let is_named = named == Some(rule.name.as_str());
+
         // This is `route-names-no-rule`, or `filter-off-on-route`.
         let is_reported = |(request, verdict): &(Request<'_>, RouteVerdict<'_>)| match verdict {
             RouteVerdict::UnknownRule => true,
             RouteVerdict::Off => {
                 let is_off_by_default = listeners
                     .iter()
-                    .flat_map(|it| &it.filters)
-                    .any(|(it, _)| it.filter().needs_route());
+                    .flat_map(|listener| &listener.filters)
+                    .any(|(guard, _)| guard.filter().needs_route());
                 !is_off_by_default
                     && (is_named || (named.is_none() && rule.matches.matches(&request.target())))
             }
@@ -91,6 +89,7 @@ fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Ve
         if (is_named && !guarded.is_empty()) || route.taken.iter().any(is_reported) {
             return None;
         }
+
         unreached.retain(|path| !guarded.iter().any(|request| has_path(rule, path, request)));
     }
     (rule.matches.paths.is_empty() || !unreached.is_empty()).then_some(unreached)
@@ -105,21 +104,28 @@ fn explain(listeners: &[&Listener<'_>], rule: &Rule, unreached: &[&PathMatch]) -
             format!("the rule `{name}` has no path, and no route that takes its requests names it");
         return (what, format!("`\"paths\"` in the rule, or {naming} on a route"));
     };
-    let paths: Vec<String> = unreached.iter().map(|it| format!("`{}`", path_text(it))).collect();
+
+    let paths: Vec<String> =
+        unreached.iter().map(|path| format!("`{}`", path_text(path))).collect();
     let what = format!("no request reaches the rule `{name}` at {}", paths.join(", "));
+
     if let Some(Rewritten { from, to, .. }) =
-        unreached.iter().find_map(|it| rewritten(listeners, rule, it))
+        unreached.iter().find_map(|path| rewritten(listeners, rule, path))
     {
         let instead = format!(
-            "the path `{from}`. A route rewrites it to `{to}`, but a rule sees the path that the client sent"
+            "the path `{from}`. A route rewrites it to `{to}`, but a rule sees the path that the \
+             client sent"
         );
         return (what, instead);
     }
+
     let taken = forwarding(listeners).flat_map(|route| &route.taken).filter(|(request, _)| {
-        rule.matches.methods.iter().any(|it| it == request.method) && has_path(rule, first, request)
+        rule.matches.methods.iter().any(|method| method == request.method)
+            && has_path(rule, first, request)
     });
     let taken: Vec<_> = taken.collect();
     let other = taken.iter().find(|(request, _)| rule.matches.matches(&request.target()));
+
     let instead = match other {
         Some((_, RouteVerdict::Rule(other))) => {
             format!(
@@ -154,19 +160,25 @@ fn rewritten<'r>(
 ) -> Option<Rewritten<'r>> {
     for listener in listeners {
         for route in listener.routes() {
-            let Some(rewrite) = Rewrite::of(route).filter(|it| !matches!(it, Rewrite::None)) else {
+            let Some(rewrite) =
+                Rewrite::of(route).filter(|rewrite| !matches!(rewrite, Rewrite::None))
+            else {
                 continue;
             };
-            let has_method =
-                |request: &&Request<'_>| rule.matches.methods.iter().any(|it| it == request.method);
+            let has_method = |request: &&Request<'_>| {
+                rule.matches.methods.iter().any(|method| method == request.method)
+            };
             let Some(example) = route.passed().find(has_method) else { continue };
+
             let mut sources = match path {
                 PathMatch::Prefix(path) | PathMatch::Exact(path) => rewrite.sources(route, path),
-                PathMatch::Regex(regex) => {
-                    regex.template().map(|it| rewrite.sources(route, it)).unwrap_or_default()
-                }
+                PathMatch::Regex(regex) => regex
+                    .template()
+                    .map(|template| rewrite.sources(route, template))
+                    .unwrap_or_default(),
             };
             sources.push(example.path.clone());
+
             for from in sources {
                 let request = Request { path: from, ..example.clone() };
                 let upstream = Request { path: rewrite.apply(&request.path), ..example.clone() };
@@ -195,14 +207,20 @@ fn reached_by_chance(
 ) {
     let is_own =
         |route: &&Probed<'_>| matches!(coverage(route), Coverage::Guarded | Coverage::Observed);
-    let own: Vec<_> =
-        forwarding(listeners).filter(is_own).flat_map(|it| it.guarded_by(&rule.name)).collect();
-    for path in
-        rule.matches.paths.iter().filter(|path| !own.iter().any(|it| has_path(rule, path, it)))
+    let own: Vec<_> = forwarding(listeners)
+        .filter(is_own)
+        .flat_map(|route| route.guarded_by(&rule.name))
+        .collect();
+
+    for path in rule
+        .matches
+        .paths
+        .iter()
+        .filter(|path| !own.iter().any(|request| has_path(rule, path, request)))
     {
         // A wider route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to another service.
-        let is_whole = |it: &Rewritten<'_>| {
-            it.route.passed().next().is_some_and(|first| first.path == it.from)
+        let is_whole = |rewritten: &Rewritten<'_>| {
+            rewritten.route.passed().next().is_some_and(|first| first.path == rewritten.from)
         };
         if path_text(path) != "/*"
             && let Some(Rewritten { listener, route, from, to }) =

@@ -21,10 +21,11 @@ impl<'a> Rewrite<'a> {
     pub(super) fn of(route: &Probed<'a>) -> Option<Self> {
         let node = &route.route.node;
         let action = node.get("route")?;
-        if let Some(start) = action.text("prefix_rewrite").filter(|it| !it.is_empty()) {
+        if let Some(start) = action.text("prefix_rewrite").filter(|start| !start.is_empty()) {
             let prefix = node.text("match.prefix").or(node.text("match.path_separated_prefix"));
             return Some(Self::Start(prefix.map(str::len), start));
         }
+
         if let Some(pattern) = action.text("regex_rewrite.pattern.regex") {
             // Envoy writes a group as `\1`.
             let mut substitution =
@@ -35,6 +36,7 @@ impl<'a> Rewrite<'a> {
             }
             return Some(Self::Regex(Regex::new(pattern).ok()?, substitution, OnceCell::new()));
         }
+
         let unknown = ["path_rewrite_policy", "path_rewrite"];
         unknown.iter().all(|field| action.get(field).is_none()).then_some(Self::None)
     }
@@ -65,42 +67,56 @@ impl<'a> Rewrite<'a> {
     pub(super) fn sources(&self, route: &Probed<'_>, upstream: &str) -> Vec<String> {
         let mut paths = vec![upstream.to_owned()];
         if !matches!(self, Self::None) {
-            let mut starts = vec![route.start];
-            let mut spliced = Vec::new();
-            if let Self::Regex(regex, substitution, texts) = self {
-                starts.push(literal_start(regex.as_str()));
-                starts.extend(route.route.node.text("match.safe_regex.regex").map(literal_start));
-                let texts =
-                    texts.get_or_init(|| examples::matched_by(regex.as_str()).unwrap_or_default());
-                starts.extend(texts.iter().map(String::as_str));
-                // The pattern may also match in the middle of a path.
-                for (at, _) in upstream.match_indices(substitution.as_str()) {
-                    let (head, end) = (&upstream[..at], &upstream[at + substitution.len()..]);
-                    if substitution.ends_with('/') || !end.starts_with(char::is_alphanumeric) {
-                        spliced.extend(texts.iter().map(|text| format!("{head}{text}{end}")));
-                    }
-                }
-            }
-            for (head, end) in (0..=upstream.len()).filter_map(|at| upstream.split_at_checked(at)) {
-                // `/orders` to `/` makes `/payments` of `/orderspayments`, which no client sends.
-                let joins_words = |start: &str| {
-                    head.ends_with('/')
-                        && !start.ends_with('/')
-                        && end.starts_with(char::is_alphanumeric)
-                };
-                let starts = starts.iter().filter(|start| !joins_words(start));
-                paths.extend(starts.map(|start| format!("{start}{end}")));
-            }
-            paths.extend(route.taken.first().map(|(request, _)| request.path.clone()));
-            paths.extend(spliced);
+            paths.extend(self.guess_sources(route, upstream));
         }
         paths.retain(|path| route.has_path(path) && self.apply(path) == upstream);
+        paths
+    }
+
+    /// Paths that a rewrite may turn into `upstream`.
+    fn guess_sources(&self, route: &Probed<'_>, upstream: &str) -> Vec<String> {
+        let mut starts = vec![route.start];
+        let mut spliced = Vec::new();
+        if let Self::Regex(regex, substitution, texts) = self {
+            starts.push(literal_start(regex.as_str()));
+            starts.extend(route.route.node.text("match.safe_regex.regex").map(literal_start));
+            let texts =
+                texts.get_or_init(|| examples::matched_by(regex.as_str()).unwrap_or_default());
+            starts.extend(texts.iter().map(String::as_str));
+
+            // The pattern may also match in the middle of a path.
+            for (offset, _) in upstream.match_indices(substitution.as_str()) {
+                let head = &upstream[..offset];
+                let end = &upstream[offset + substitution.len()..];
+                if substitution.ends_with('/') || !end.starts_with(char::is_alphanumeric) {
+                    spliced.extend(texts.iter().map(|text| format!("{head}{text}{end}")));
+                }
+            }
+        }
+
+        let mut paths = Vec::new();
+        for (head, end) in
+            (0..=upstream.len()).filter_map(|offset| upstream.split_at_checked(offset))
+        {
+            // `/orders` to `/` makes `/payments` of `/orderspayments`, which no client sends.
+            let joins_words = |start: &str| {
+                head.ends_with('/')
+                    && !start.ends_with('/')
+                    && end.starts_with(char::is_alphanumeric)
+            };
+            let starts = starts.iter().filter(|start| !joins_words(start));
+            paths.extend(starts.map(|start| format!("{start}{end}")));
+        }
+
+        paths.extend(route.taken.first().map(|(request, _)| request.path.clone()));
+        paths.extend(spliced);
         paths
     }
 }
 
 /// The text before the first special character of a regular expression.
 fn literal_start(pattern: &str) -> &str {
-    let mut parts = pattern.trim_start_matches('^').split(|it| r"\.+*?()|[{$".contains(it));
+    let mut parts =
+        pattern.trim_start_matches('^').split(|character| r"\.+*?()|[{$".contains(character));
     parts.next().unwrap_or_default()
 }
