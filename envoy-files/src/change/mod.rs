@@ -52,8 +52,10 @@ pub(crate) fn compare(
     old: Old<'_>,
     found: &mut Findings,
 ) -> Result<(), InputError> {
-    let risks = |it: &Findings| it.count(Severity::Error) + it.count(Severity::Warning);
+    let risks =
+        |findings: &Findings| findings.count(Severity::Error) + findings.count(Severity::Warning);
     let risks_before = risks(found);
+
     let (old, old_gateway) = match old {
         Old::Filter(file) => (file, None),
         Old::Envoy(source) => {
@@ -64,14 +66,16 @@ pub(crate) fn compare(
         Some(gateway) => Version::all_in(gateway, old, None)?,
         None => vec![Version::of_file(old)?],
     };
-    let gateway = envoy.map(|it| Gateway::new(&it.file().name, &it.yaml));
-    let news = match gateway.as_ref().zip(envoy) {
-        Some((gateway, envoy)) => Version::all_in(gateway, envoy.file(), filter)?,
-        None => filter.map(Version::of_file).into_iter().collect::<Result<_, _>>()?,
+
+    let gateway = envoy.map(|source| Gateway::new(&source.file().name, &source.yaml));
+    let news = match (&gateway, envoy) {
+        (Some(gateway), Some(envoy)) => Version::all_in(gateway, envoy.file(), filter)?,
+        _ => filter.map(Version::of_file).into_iter().collect::<Result<_, _>>()?,
     };
+
     let unseen = [
-        old_gateway.as_ref().filter(|it| olds.is_empty() || !it.discovered().is_empty()),
-        gateway.as_ref().filter(|it| !it.discovered().is_empty()),
+        old_gateway.as_ref().filter(|gateway| olds.is_empty() || !gateway.discovered().is_empty()),
+        gateway.as_ref().filter(|gateway| !gateway.discovered().is_empty()),
     ];
     for gateway in unseen.into_iter().flatten() {
         let what = "a Latchkey filter to compare is missing in this document";
@@ -79,6 +83,7 @@ pub(crate) fn compare(
             "pass the filter's JSON, or the address of a running Envoy that has the filter";
         found.add(Lint::ChangeNotJudged, gateway.place("", None), what, instead);
     }
+
     let mut remedies: Vec<_> = news.iter().map(Remedies::new).collect();
     for old in &olds {
         let successors = old.successors(&news, gateway.as_ref());
@@ -88,24 +93,33 @@ pub(crate) fn compare(
         {
             settings::filter_gone(old, gateway, found);
         }
-        for at in successors {
+
+        for index in successors {
             // If `filter` is given, all filters share that configuration, so one fix has to fit all of them.
-            let remedies = &mut remedies[if filter.is_some() { 0 } else { at }];
-            let mut report = Report { old, new: &news[at], found, remedies };
-            settings::check(&mut report);
-            rule::servers_first(&mut report);
-            let Moves { of_rules, newly_guarded } = requests::moves(&mut report);
-            for moved in of_rules {
-                rule::check(&moved, &mut report);
-            }
-            for (to, example) in newly_guarded {
-                orders::not_covered(to, &example, &mut report);
-            }
+            let remedies = &mut remedies[if filter.is_some() { 0 } else { index }];
+            compare_versions(&mut Report { old, new: &news[index], found, remedies });
         }
     }
-    remedies.into_iter().for_each(|it| it.finish(found));
+
+    for of_version in remedies {
+        of_version.finish(found);
+    }
     found.keeps_keys = risks(found) == risks_before;
     Ok(())
+}
+
+/// Compares one old filter with one that gets its requests.
+fn compare_versions(report: &mut Report<'_>) {
+    settings::check(report);
+    rule::servers_first(report);
+
+    let Moves { of_rules, newly_guarded } = requests::moves(report);
+    for moved in of_rules {
+        rule::check(&moved, report);
+    }
+    for (to, example) in newly_guarded {
+        orders::not_covered(to, &example, report);
+    }
 }
 
 /// Reads `document` as Envoy's configuration. `None` if it is the Latchkey filter's own configuration.
@@ -116,5 +130,5 @@ fn as_envoy(document: &Document) -> Result<Option<Source>, InputError> {
     // A document without a filter is no error here. The finding `change-not-judged` reports it.
     let source =
         Source::new(document, &[]).or_else(|error| Source::whole(document).or(Err(error)))?;
-    Ok(FILTER_FIELDS.iter().all(|it| source.yaml.value.get(it).is_none()).then_some(source))
+    Ok(FILTER_FIELDS.iter().all(|field| source.yaml.value.get(field).is_none()).then_some(source))
 }

@@ -11,14 +11,27 @@ use latchkey_core::key::{self, Key, KeySyntax};
 use super::Lint;
 use super::requests::Move;
 
-/// A finding about stored keys: its lint, the rule's field, and what happens.
-pub(super) type Loss = (Lint, &'static str, String);
+/// A finding about stored keys.
+pub(super) struct Loss {
+    pub(super) lint: Lint,
+    /// The rule's field that has changed.
+    pub(super) field: &'static str,
+    /// What happens to retries.
+    pub(super) what: String,
+}
+
+impl Loss {
+    fn new(lint: Lint, field: &'static str, what: impl Into<String>) -> Self {
+        Self { lint, field, what: what.into() }
+    }
+}
 
 /// The rule's current naming, followed by the earlier namings in its `previous`.
 pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
     let Rule { key, client, fingerprints, once_per, previous, .. } = rule.clone();
     let namespace = config.namespace.clone();
     let present = Previous { namespace, key, client, fingerprints, once_per };
+
     let mut namings = vec![present];
     for mut entry in previous {
         // The filter reads orders only if the rule has `once_per`, and then under each entry.
@@ -52,18 +65,19 @@ pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<
     let longest = "k".repeat(old.key.length_max);
     let quoted = format!("\"{longest}\"");
     let values = ["k", "\"k\"", "\"k", &longest, &quoted];
+
     // `None` stands for a key from `key.body` or `key.parts`.
     let headers =
         old.key.headers.iter().map(Some).chain(old.key.headers.is_empty().then_some(None));
     let retries = headers.flat_map(|header| values.map(|value| Retry { old, header, value }));
     retries
         .filter_map(|retry| retry.loss(recipe, new))
-        .min_by_key(|(lint, _, _)| *lint != Lint::KeysForgotten)
+        .min_by_key(|loss| loss.lint != Lint::KeysForgotten)
 }
 
 /// The changed fields among those that say to whom a key or an order belongs.
 pub(super) fn owner_changes(old: &Previous, new: &Previous) -> Vec<&'static str> {
-    let is_anonymous = |it: &Previous| it.client.missing == MissingClient::Anonymous;
+    let is_anonymous = |naming: &Previous| naming.client.missing == MissingClient::Anonymous;
     differing([
         ("namespace", old.namespace != new.namespace),
         ("client", (&old.client.name, &old.client.realm) != (&new.client.name, &new.client.realm)),
@@ -85,7 +99,7 @@ struct Retry<'a> {
 impl Retry<'_> {
     fn is_seen_by(&self, rule: &KeyRule) -> bool {
         self.header
-            .map_or(has_same_place(&self.old.key, rule), |header| rule.headers.contains(header))
+            .map_or(has_same_source(&self.old.key, rule), |header| rule.headers.contains(header))
     }
 
     fn key(&self, rule: &KeyRule) -> Option<Key> {
@@ -93,7 +107,7 @@ impl Retry<'_> {
             || rule.forms.iter().any(|form| matches!(form.last(), Some(Part::Header(_))));
         let syntax = if in_header { rule.syntax } else { KeySyntax::Opaque };
         let key = key::parse(&[self.value.as_bytes()], syntax, rule.length_max).ok()?;
-        key.filter(|_| self.is_seen_by(rule))
+        if self.is_seen_by(rule) { key } else { None }
     }
 
     /// The changed fields that make `new` look this key up under another name. If `new` cannot read a key from the
@@ -108,7 +122,7 @@ impl Retry<'_> {
             ("key.parts", !keeps_parts(&old.key, &new.key)),
             (
                 "key.syntax",
-                has_same_place(&old.key, &new.key) && key.is_some() && key != self.key(&old.key),
+                has_same_source(&old.key, &new.key) && key.is_some() && key != self.key(&old.key),
             ),
         ];
         owner_changes(old, new).into_iter().chain(differing(fields)).collect()
@@ -120,6 +134,7 @@ impl Retry<'_> {
         let key = new.iter().find_map(|naming| self.key(&naming.key));
         let same: Vec<_> =
             new.iter().filter(|naming| self.changes(naming, key.as_ref()).is_empty()).collect();
+
         if same.is_empty() {
             let fields = self.changes(present, key.as_ref());
             let retries = match fields[..] {
@@ -132,11 +147,13 @@ impl Retry<'_> {
                 _ => "retries run again",
             };
             let what = format!("{retries}. You change `{}`", fields.join("` and `"));
-            return Some((Lint::KeysForgotten, fields.first()?, what));
+            return Some(Loss::new(Lint::KeysForgotten, fields.first()?, what));
         }
+
         if key.is_none() {
             return Some(self.unread(&stored, present));
         }
+
         let excluded = BTreeSet::from_iter(&recipe.query_exclude);
         let mut recipes = same.iter().flat_map(|naming| &naming.fingerprints);
         let keeps_scope = self.old.key.scope != KeyScope::Url
@@ -145,32 +162,41 @@ impl Retry<'_> {
         if !keeps_scope {
             let what =
                 "retries run again. You change `fingerprint.query_exclude`, which names these keys";
-            return Some((Lint::KeysForgotten, "fingerprint", what.to_owned()));
+            return Some(Loss::new(Lint::KeysForgotten, "fingerprint", what));
         }
-        let is_known = same.iter().any(|naming| knows(naming, recipe));
+
+        if same.iter().any(|naming| knows(naming, recipe)) {
+            return None;
+        }
         let what = "retries get 503. You change `fingerprint`";
-        (!is_known).then(|| (Lint::KeysRefused, "fingerprint", what.to_owned()))
+        Some(Loss::new(Lint::KeysRefused, "fingerprint", what))
     }
 
     /// Explains why the new rule's current naming, `present`, reads no valid key from this retry.
     fn unread(&self, stored: &Key, present: &Previous) -> Loss {
         let new = &present.key;
-        if let Some(header) = self.header.filter(|_| !self.is_seen_by(new)) {
-            let (lint, result) = match new.required {
-                true => {
-                    (Lint::KeysRefused, "get 400, or run again if the new header has another key")
-                }
-                false if present.once_per.is_some() => (Lint::KeysForgotten, "run again"),
-                false => (Lint::KeysForgotten, "pass unguarded and run again"),
+        if let Some(header) = self.header
+            && !self.is_seen_by(new)
+        {
+            let (lint, result) = if new.required {
+                (Lint::KeysRefused, "get 400, or run again if the new header has another key")
+            } else if present.once_per.is_some() {
+                (Lint::KeysForgotten, "run again")
+            } else {
+                (Lint::KeysForgotten, "pass unguarded and run again")
             };
-            return (lint, "key.header", format!("retries {result}. `{header}` is no longer read"));
+            let what = format!("retries {result}. `{header}` is no longer read");
+            return Loss::new(lint, "key.header", what);
         }
+
         if stored.as_str().len() > new.length_max {
             let what = format!("retries with keys of more than {} bytes get 400", new.length_max);
-            return (Lint::KeysRefused, "key.length_max", what);
+            return Loss::new(Lint::KeysRefused, "key.length_max", what);
         }
+
         let quotes = if self.value.starts_with('"') { "with invalid" } else { "without" };
-        (Lint::KeysRefused, "key.syntax", format!("retries with keys {quotes} quotes get 400"))
+        let what = format!("retries with keys {quotes} quotes get 400");
+        Loss::new(Lint::KeysRefused, "key.syntax", what)
     }
 }
 
@@ -179,7 +205,7 @@ fn keeps_parts(old: &KeyRule, new: &KeyRule) -> bool {
     old.forms.is_empty() == new.forms.is_empty() && new.forms.starts_with(&old.forms)
 }
 
-fn has_same_place(old: &KeyRule, new: &KeyRule) -> bool {
+fn has_same_source(old: &KeyRule, new: &KeyRule) -> bool {
     old.body == new.body && keeps_parts(old, new)
 }
 
@@ -187,7 +213,7 @@ fn has_same_place(old: &KeyRule, new: &KeyRule) -> bool {
 /// pointers to the names that hold the keys' records.
 pub(super) fn finds_marks(previous: &[Previous], new: &[Previous]) -> bool {
     let is_found =
-        |old, recipe| loss(old, recipe, new).is_none_or(|(_, field, _)| field == "fingerprint");
+        |old, recipe| loss(old, recipe, new).is_none_or(|loss| loss.field == "fingerprint");
     previous.iter().any(|old| old.fingerprints.iter().any(|recipe| is_found(old, recipe)))
 }
 
@@ -196,7 +222,7 @@ pub(super) fn knows(naming: &Previous, recipe: &Recipe) -> bool {
 }
 
 fn is_same(one: &Recipe, other: &Recipe) -> bool {
-    let excluded = [one, other].map(|it| BTreeSet::from_iter(&it.query_exclude));
-    let rest = [one, other].map(|it| Recipe { query_exclude: Vec::new(), ..it.clone() });
+    let excluded = [one, other].map(|recipe| BTreeSet::from_iter(&recipe.query_exclude));
+    let rest = [one, other].map(|recipe| Recipe { query_exclude: Vec::new(), ..recipe.clone() });
     rest[0] == rest[1] && excluded[0] == excluded[1]
 }

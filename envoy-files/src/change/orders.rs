@@ -9,11 +9,13 @@ use super::{Lint, Report, naming, protections};
 
 /// Compares the old rule of `moved` with the new rule `to`.
 pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
-    let (old, new) = (&report.old.config.rules[moved.from], &report.new.config.rules[to]);
+    let old = &report.old.config.rules[moved.from];
+    let new = &report.new.config.rules[to];
     // `rule.rs` and `sessions.rs` report a rule that no longer enforces.
     if new.mode == RuleMode::Observe {
         return;
     }
+
     let olds = naming::before(&report.old.config, moved);
     let news = naming::all(&report.new.config, new);
     if old.mode == RuleMode::Observe {
@@ -22,6 +24,7 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
         }
         return;
     }
+
     let keys = format!(
         "the orders of the rule `{}`, such as for {}. They last {}",
         old.name,
@@ -45,7 +48,8 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
                 reopened(&changes(&olds[0], &news[0]), keys, moved, to, report);
             } else if stays_with_namesake(moved, old, new, &report.new.config) {
                 let what = format!(
-                    "a new key can pay a paid order again. The earlier orders on this path stay with the rule `{}`",
+                    "a new key can pay a paid order again. The earlier orders on this path stay \
+                     with the rule `{}`",
                     old.name
                 );
                 let instead = "give both rules the same `orders`, or give both of them a new name";
@@ -61,8 +65,9 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
                 .any(|earlier| earlier.once_per.is_some() && !finds(&news, earlier))
             {
                 let what = "orders with an earlier name are no longer found".to_owned();
-                let instead = "keep `previous` and `previous_namespace` until their orders expire. If you \
-                               change another field, add its old value to each entry of `previous`";
+                let instead = "keep `previous` and `previous_namespace` until their orders expire. \
+                               If you change another field, add its old value to each entry of \
+                               `previous`";
                 let field = format!("rules[{to}].previous");
                 report.add_for(&keys, Lint::PreviousRemoved, &field, what, instead);
             }
@@ -88,11 +93,11 @@ pub(super) fn not_covered(to: usize, example: &str, report: &mut Report<'_>) {
         return;
     }
     let what = format!(
-        "the rule `{name}` does not cover orders that were paid or begun before every gateway has this \
-         change, such as for {example}"
+        "the rule `{name}` does not cover orders that were paid or begun before every gateway has \
+         this change, such as for {example}"
     );
-    let instead = "upgrade all servers first, and then change all gateways quickly. Keep your service's \
-                   own check for earlier orders";
+    let instead = "upgrade all servers first, and then change all gateways quickly. Keep your \
+                   service's own check for earlier orders";
     report.add(Lint::OrdersNotCovered, &format!("rules[{to}].once_per"), what, instead);
 }
 
@@ -102,6 +107,7 @@ fn reopened(fields: &[&str], keys: String, moved: &Move, to: usize, report: &mut
         ["once_per"] => ", unless the new parts have the same values",
         _ => "",
     };
+
     let what = format!(
         "a new key can pay a paid order again{unless}. You change `{}`",
         fields.join("` and `")

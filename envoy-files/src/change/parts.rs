@@ -32,13 +32,16 @@ pub(super) fn examples<'a>(conditions: &[&'a Condition]) -> Option<Vec<Values<'a
             Choice::Present(_) => None,
         }));
     }
+
     let mut examples = vec![Values::new()];
     for (part, values) in parts.into_values() {
         if examples.len() * (values.len() + 1) > EXAMPLES_MAX {
             return None;
         }
         for without in examples.clone() {
-            examples.extend(values.iter().map(|it| [&without[..], &[(part, it.clone())]].concat()));
+            examples.extend(
+                values.iter().map(|value| [&without[..], &[(part, value.clone())]].concat()),
+            );
         }
     }
     Some(examples)
@@ -64,8 +67,8 @@ pub(super) fn renamed(old: &Match, new: &Match, path: &str) -> Renamed {
         && let Some(before) = pieces(old, path)
         && let Some(after) = pieces(new, path)
     {
-        for (name, place) in before.into_iter().filter(|piece| !after.contains(piece)) {
-            let same = after.iter().find(|(_, other)| *other == place);
+        for (name, range) in before.into_iter().filter(|piece| !after.contains(piece)) {
+            let same = after.iter().find(|(_, other)| *other == range);
             renamed.insert(name, same.map(|(name, _)| name.clone()).unwrap_or_default());
         }
     }

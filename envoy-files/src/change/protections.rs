@@ -36,6 +36,7 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
     let new = &report.new.config.rules[to];
     let written = &report.old.written["rules"][from];
     let outcomes = &report.new.written["rules"][to]["outcomes"];
+
     if report.old.config.on_unmatched == OnUnmatched::Reject
         && report.new.config.on_unmatched == OnUnmatched::Pass
     {
@@ -47,6 +48,7 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
             instead,
         );
     }
+
     let mut dropped = |field: &str, value: Value, what: &str| {
         let instead = restore(new, field, &value);
         report.add(Lint::ProtectionDropped, &format!("rules[{to}].{field}"), what, &instead);
@@ -103,12 +105,14 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
         // Users observe in order to fit the remaining fields to their traffic.
         return;
     }
+
     if old.key.required && passes_without_key(new) && old.key.is_session == new.key.is_session {
         dropped("key.required", json!(true), "requests without a key pass unguarded");
     }
     if old.client.missing == MissingClient::Reject && new.client.missing != MissingClient::Reject {
         dropped("client.missing", json!("reject"), "callers without a name are let in");
     }
+
     for (field, old_us, new_us) in [
         ("ttl_s", old.terms.ttl_us, new.terms.ttl_us),
         ("held_ttl_s", old.terms.held_ttl_us, new.terms.held_ttl_us),

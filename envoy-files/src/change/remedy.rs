@@ -45,13 +45,18 @@ impl Remedies {
             let instead = format!("keep the name `{name}` for the same piece of the path");
             return self.without_fix.push(Finding { instead, ..finding });
         }
-        let (before, after) = (&old.written["rules"][moved.from], &self.fixed["rules"][to]);
+
+        let before = &old.written["rules"][moved.from];
+        let after = &self.fixed["rules"][to];
         let has_orders = !before["once_per"].is_null() && !after["once_per"].is_null();
-        let fields = FIELDS.into_iter().chain(ORDER_FIELDS.into_iter().filter(|_| has_orders));
+        let order_fields: &[&str] = if has_orders { &ORDER_FIELDS } else { &[] };
+        let fields = FIELDS.iter().chain(order_fields).copied();
         let changed = fields.filter(|field| before[field] != after[field]);
         let mut entry: Map<_, _> =
             changed.map(|field| (field.to_owned(), before[field].clone())).collect();
-        let (namespace, earlier) = (&old.written["namespace"], &self.fixed["previous_namespace"]);
+        let namespace = &old.written["namespace"];
+        let earlier = &self.fixed["previous_namespace"];
+
         // The filter also accepts a rule that is written as a JSON array, where we cannot add the field `previous`.
         if !after.is_object() {
             return self.findings.push((finding, Some(to)));
@@ -63,6 +68,7 @@ impl Remedies {
             }
             entry.insert("namespace".to_owned(), namespace.clone());
         }
+
         let mut entries = after["previous"].as_array().cloned().unwrap_or_default();
         let entry = Value::Object(entry);
         if !entries.contains(&entry) {
@@ -73,11 +79,16 @@ impl Remedies {
     }
 
     pub(super) fn finish(self, found: &mut Findings) {
-        self.without_fix.into_iter().for_each(|finding| found.push(finding));
+        for finding in self.without_fix {
+            found.push(finding);
+        }
+
         let error = Config::from_json(self.fixed.to_string().as_bytes()).err();
         for (mut finding, rule) in self.findings {
             let (pointer, parent, field) = match rule {
-                Some(at) => (format!("/rules/{at}/previous"), format!("rules[{at}]"), "previous"),
+                Some(index) => {
+                    (format!("/rules/{index}/previous"), format!("rules[{index}]"), "previous")
+                }
                 None => (
                     "/previous_namespace".to_owned(),
                     "the configuration".to_owned(),

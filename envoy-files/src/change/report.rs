@@ -38,7 +38,8 @@ impl Report<'_> {
 /// How long the keys of these rules are kept.
 pub(super) fn retention(rules: &[&Rule]) -> String {
     let longest = |of: fn(&&Rule) -> u64| duration(rules.iter().map(of).max().unwrap_or_default());
-    let (ttl, held) = (longest(|it| it.terms.ttl_us), longest(|it| it.terms.held_ttl_us));
+    let ttl = longest(|rule| rule.terms.ttl_us);
+    let held = longest(|rule| rule.terms.held_ttl_us);
     format!("{ttl} (`ttl_s`), or {held} if held (`held_ttl_s`)")
 }
 

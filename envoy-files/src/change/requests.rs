@@ -42,19 +42,19 @@ pub(super) struct Moves {
 type Examples = BTreeMap<([Handling; 2], Renamed), String>;
 
 pub(super) fn moves(report: &mut Report<'_>) -> Moves {
-    let (old, new) = (report.old, report.new);
+    let old = report.old;
+    let new = report.new;
     let configs = [&old.config, &new.config];
+
     // If only one of the two configurations includes Envoy's routes, assume that the routes have not changed.
-    let (before, after) = (old.routing.as_ref(), new.routing.as_ref());
+    let before = old.routing.as_ref();
+    let after = new.routing.as_ref();
     let mut routings = [before.or(after), after.or(before)];
-    if routings
-        .iter()
-        .flatten()
-        .flat_map(|routing| &routing.choices)
-        .all(|route| route.rule.is_none())
-    {
+    let mut routes = routings.into_iter().flatten().flat_map(|routing| &routing.choices);
+    if routes.all(|route| route.rule.is_none()) {
         routings = [None, None];
     }
+
     let examples = by_request(configs, routings);
     let is_decided = examples.is_some();
     if !is_decided {
@@ -63,9 +63,10 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
             "check that each request keeps its rule, or simplify `path_regex` and `match.when`";
         report.add(Lint::ChangeNotJudged, "rules", what, instead);
     }
+
     let mut examples = examples.unwrap_or_default();
-    for (at, rule) in old.config.rules.iter().enumerate() {
-        let is_reached = examples.keys().any(|([from, _], _)| *from == Handling::Rule(at));
+    for (index, rule) in old.config.rules.iter().enumerate() {
+        let is_reached = examples.keys().any(|([from, _], _)| *from == Handling::Rule(index));
         if !is_decided || (before.is_none() && rule.matches.paths.is_empty() && !is_reached) {
             by_name(configs, rule, &mut examples);
             if is_decided && after.is_some() {
@@ -76,6 +77,7 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
             }
         }
     }
+
     let mut moves = Moves::default();
     for (([from, to], renamed), example) in examples {
         if let Handling::Rule(from) = from {
@@ -90,14 +92,14 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
 /// Removes duplicate methods and puts `POST` first, because findings show the first method that matches.
 fn post_first<'a>(methods: impl IntoIterator<Item = &'a String>) -> Vec<&'a String> {
     let mut methods = Vec::from_iter(BTreeSet::from_iter(methods));
-    methods.sort_by_key(|it| *it != "POST");
+    methods.sort_by_key(|method| *method != "POST");
     methods
 }
 
 fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
     for method in post_first(&rule.matches.methods) {
         let target = Target::new(vec![method.as_bytes()], b"", b"/");
-        let pair = configs.map(|it| handling(it, Some(&rule.name), &target));
+        let pair = configs.map(|config| handling(config, Some(&rule.name), &target));
         examples
             .entry((pair, Renamed::new()))
             .or_insert_with(|| format!("`{method}` on a route of this rule"));
@@ -107,15 +109,16 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
 fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
     let matches = || configs.iter().flat_map(|config| &config.rules).map(|rule| &rule.matches);
     let choices = || routings.iter().flatten().flat_map(|routing| &routing.choices);
-    let of_routes = choices().filter_map(|it| Some(it.path.as_ref()?.to_string()));
+    let of_routes = choices().filter_map(|route| Some(route.path.as_ref()?.to_string()));
     let paths = examples::of(&matches().flat_map(examples::patterns).chain(of_routes).collect())?;
-    let methods = post_first(matches().flat_map(|it| &it.methods));
+    let methods = post_first(matches().flat_map(|of_rule| &of_rule.methods));
     // `*.example.com` can serve as an example host for that wildcard, because no exact host contains `*`.
-    let hosts = matches().flat_map(|it| &it.hosts).map(|host| match host {
+    let hosts = matches().flat_map(|of_rule| &of_rule.hosts).map(|host| match host {
         Host::Exact(name) => name.clone(),
         Host::Below(end) => format!("*{end}"),
     });
-    let domains = choices().flat_map(|it| &it.domains).filter_map(|it| it.split(':').next());
+    let domains =
+        choices().flat_map(|route| &route.domains).filter_map(|domain| domain.split(':').next());
     let hosts: BTreeSet<_> = hosts.chain(domains.chain([OTHER_HOST]).map(str::to_owned)).collect();
 
     let mut examples = Examples::new();
@@ -124,12 +127,15 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
             routings.map(|side| side.map(|routing| routing.of_host(host)).unwrap_or_default());
         for path in &paths {
             let mut routes = routes.clone();
-            routes.iter_mut().for_each(|side| side.retain(|route| route.has_path(path)));
+            for side in &mut routes {
+                side.retain(|route| route.has_path(path));
+            }
             // Without a route, no request reached the upstream.
             if routings[0].is_some() && routes[0].is_empty() {
                 continue;
             }
-            let conditions = routes.iter().flatten().map(|it| it.condition.as_deref());
+
+            let conditions = routes.iter().flatten().map(|route| route.condition.as_deref());
             for condition in conditions.collect::<BTreeSet<_>>().union(&[None].into()).copied() {
                 for method in &methods {
                     let request = Request { method, host, path, condition };
@@ -154,6 +160,7 @@ impl Request<'_> {
         let conditions = sides
             .iter()
             .flat_map(|(config, all)| all.iter().filter_map(|candidate| candidate.when(config)));
+
         let mut pairs = BTreeMap::new();
         for values in parts::examples(&conditions.collect::<Vec<_>>())? {
             let [from, to] = sides.each_ref().map(|(config, all)| {
@@ -163,11 +170,13 @@ impl Request<'_> {
             });
             pairs.entry([*from?, *to?]).or_insert(values);
         }
+
         for ([from, to], values) in pairs {
-            let rules = from.rule(configs[0]).zip(to.rule(configs[1]));
-            let renamed =
-                rules.map(|(old, new)| parts::renamed(&old.matches, &new.matches, self.path));
-            examples.entry(([from, to], renamed.unwrap_or_default())).or_insert_with(|| {
+            let renamed = match (from.rule(configs[0]), to.rule(configs[1])) {
+                (Some(old), Some(new)) => parts::renamed(&old.matches, &new.matches, self.path),
+                _ => Renamed::new(),
+            };
+            examples.entry(([from, to], renamed)).or_insert_with(|| {
                 let values =
                     values.iter().map(|(part, value)| format!(" with `{part}` = `{value}`"));
                 format!("{self}{}", values.collect::<Vec<_>>().join(" and"))
@@ -189,6 +198,9 @@ impl Request<'_> {
 impl fmt::Display for Request<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "`{} {}{}`", self.method, self.host, self.path)?;
-        self.condition.map_or(Ok(()), |it| write!(f, " on the route {it}"))
+        if let Some(condition) = self.condition {
+            write!(f, " on the route {condition}")?;
+        }
+        Ok(())
     }
 }

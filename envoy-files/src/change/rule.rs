@@ -4,20 +4,23 @@
 use latchkey_core::config::{Config, MissingClient, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
 
+use super::naming::Loss;
 use super::report::retention;
 use super::requests::Move;
 use super::{Lint, Report, naming, orders, protections, sessions};
 use crate::read::Handling;
 
-const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
+const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which \
+                       lack the new fingerprint";
 
 /// What happens to requests without a rule under `"on_unmatched": "reject"`.
 pub(crate) const REJECTED_NOW: &str = "retries get 403. No rule matches now";
 
 const ONLY_NEW_KEYS: &str = "no change. Rely on the new value only for new keys";
 
-const KEEP_ASKING: &str = "give all servers `--ask` for this rule for as long as a gateway or a stored key has `ask`. \
-    Your service must be able to answer for earlier keys too. Keys under `hold` still need a person";
+const KEEP_ASKING: &str = "give all servers `--ask` for this rule for as long as a gateway or a \
+                           stored key has `ask`. Your service must be able to answer for earlier \
+                           keys too. Keys under `hold` still need a person";
 
 pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     let old = &report.old.config.rules[moved.from];
@@ -27,6 +30,7 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
         moved.example,
         retention(&[old])
     );
+
     let mut change = RuleChange { old, moved, keys, report };
     let keep = "keep a rule for these requests until their keys expire";
     match moved.to {
@@ -57,8 +61,8 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
         }
         Handling::UnknownRule => {
             let what = "retries get 500. Their route names a rule that does not exist";
-            let instead = "keep the rule's name. If the routes change too, pass Envoy's configurations to \
-                           `--envoy` and `--against`";
+            let instead = "keep the rule's name. If the routes change too, pass Envoy's \
+                           configurations to `--envoy` and `--against`";
             change.add(Lint::KeysRefused, "rules", what, instead);
         }
     }
@@ -66,19 +70,35 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
 
 /// Notes the first rule that older servers refuse, unless the old rules needed such new servers too.
 pub(super) fn servers_first(report: &mut Report<'_>) {
-    let too_old = |rule: &Rule| match rule.cooldown_s {
-        0 => (rule.key.is_session || rule.statuses.redefines_success()).then_some("0.5.0"),
-        _ => Some("0.6.0"),
-    };
-    let newest = |config: &Config| config.rules.iter().filter_map(too_old).max();
-    let (before, after) = (newest(&report.old.config), newest(&report.new.config));
-    let first = report.new.config.rules.iter().position(|rule| too_old(rule) == after);
-    if let Some((at, release)) = first.zip(after).filter(|_| after > before) {
-        let what = format!(
-            "the rule `{}` needs servers after {release}",
-            report.new.config.rules[at].name
+    let newest = |config: &Config| config.rules.iter().filter_map(last_refusing_release).max();
+    let before = newest(&report.old.config);
+    let after = newest(&report.new.config);
+    if after <= before {
+        return;
+    }
+
+    let rules = &report.new.config.rules;
+    if let Some(release) = after
+        && let Some(index) = rules.iter().position(|rule| last_refusing_release(rule) == after)
+    {
+        let what = format!("the rule `{}` needs servers after {release}", rules[index].name);
+        report.add(
+            Lint::ServersFirst,
+            &format!("rules[{index}]"),
+            what,
+            "upgrade all servers first",
         );
-        report.add(Lint::ServersFirst, &format!("rules[{at}]"), what, "upgrade all servers first");
+    }
+}
+
+/// The newest release whose servers refuse this rule.
+fn last_refusing_release(rule: &Rule) -> Option<&'static str> {
+    if rule.cooldown_s != 0 {
+        Some("0.6.0")
+    } else if rule.key.is_session || rule.statuses.redefines_success() {
+        Some("0.5.0")
+    } else {
+        None
     }
 }
 
@@ -102,7 +122,8 @@ impl RuleChange<'_, '_> {
             (RuleMode::Observe, RuleMode::Observe) => {}
             (RuleMode::Observe, RuleMode::Enforce) => {
                 let what = "retries of observed requests get 409. The rule now enforces";
-                let instead = "switch all gateways quickly, and keep `namespace`, `client` and `key` in this step";
+                let instead = "switch all gateways quickly, and keep `namespace`, `client` and \
+                               `key` in this step";
                 self.add(Lint::EnforcedNow, &mode, what, instead);
             }
             (RuleMode::Enforce, RuleMode::Observe) => {
@@ -111,13 +132,13 @@ impl RuleChange<'_, '_> {
                 self.add(Lint::KeysForgotten, &mode, what, &instead);
             }
             (RuleMode::Enforce, RuleMode::Enforce) => {
-                self.names(new, to);
-                self.terms(new, to);
+                self.compare_namings(new, to);
+                self.compare_terms(new, to);
             }
         }
     }
 
-    fn names(&mut self, new: &Rule, to: usize) {
+    fn compare_namings(&mut self, new: &Rule, to: usize) {
         let mut olds = naming::before(&self.report.old.config, self.moved);
         let news = naming::all(&self.report.new.config, new);
         if new.client.missing == MissingClient::Reject {
@@ -132,19 +153,24 @@ impl RuleChange<'_, '_> {
                 );
             }
             // No `previous` helps anonymous clients, so compare only the keys of clients that have a name.
-            olds.iter_mut().for_each(|it| it.client.missing = MissingClient::Reject);
+            for old in &mut olds {
+                old.client.missing = MissingClient::Reject;
+            }
         }
+
         let stored =
             olds.iter().flat_map(|old| old.fingerprints.iter().map(move |recipe| (old, recipe)));
         let mut losses = stored.map(|(old, recipe)| naming::loss(old, recipe, &news));
-        if let Some((lint, field, mut what)) = losses.next().flatten() {
+        if let Some(Loss { lint, field, mut what }) = losses.next().flatten() {
             if lint == Lint::KeysForgotten && orders::finds(&news, &olds[0]) {
                 what = format!(
-                    "retries of declined keys may run again, but no order is paid twice. You change `{field}`"
+                    "retries of declined keys may run again, but no order is paid twice. You \
+                     change `{field}`"
                 );
             } else if field != "key.header" && naming::finds_marks(&self.old.previous, &news) {
                 what = what.replace("run again", "get 503 at first, and later run again");
             }
+
             let field = if field == "namespace" {
                 field.to_owned()
             } else {
@@ -156,15 +182,17 @@ impl RuleChange<'_, '_> {
             finding.keys = Some(self.keys.clone());
             self.report.remedies.add(finding, self.report.old, self.moved, to);
         }
-        if let Some((_, field, _)) = losses.flatten().next() {
+
+        if let Some(Loss { field, .. }) = losses.flatten().next() {
             let what = format!("keys with an earlier `{field}` are no longer recognised");
-            let instead = "keep `previous`, `previous_namespace` and `fingerprint.previous` until their keys \
-                           expire. If you change another field, add its old value to each entry of `previous`";
+            let instead = "keep `previous`, `previous_namespace` and `fingerprint.previous` until \
+                           their keys expire. If you change another field, add its old value to \
+                           each entry of `previous`";
             self.add(Lint::PreviousRemoved, &format!("rules[{to}].previous"), &what, instead);
         }
     }
 
-    fn terms(&mut self, new: &Rule, to: usize) {
+    fn compare_terms(&mut self, new: &Rule, to: usize) {
         let limit = new.request_body_max_bytes;
         if limit < self.old.request_body_max_bytes {
             let what = format!("retries with bodies of more than {limit} bytes get 413");
@@ -176,8 +204,9 @@ impl RuleChange<'_, '_> {
                 instead,
             );
         }
+
         let outcomes = [&self.old.statuses, &new.statuses];
-        if outcomes.iter().any(|it| it.redefines_success())
+        if outcomes.iter().any(|statuses| statuses.redefines_success())
             && outcomes[0].checksum() != outcomes[1].checksum()
         {
             let what = "stored responses keep the meaning that the old `outcomes` gave them";
@@ -185,7 +214,9 @@ impl RuleChange<'_, '_> {
                 "no change. If the old rule took a decline for a payment, reopen that order";
             self.add(Lint::KeysKeepOldTerms, &format!("rules[{to}].outcomes"), what, instead);
         }
-        let (before, after) = (self.old.terms, new.terms);
+
+        let before = self.old.terms;
+        let after = new.terms;
         let terms = [
             ("ttl_s", before.ttl_us != after.ttl_us, "old"),
             ("held_ttl_s", before.held_ttl_us != after.held_ttl_us, "old"),

@@ -9,7 +9,8 @@ use super::{Lint, Report, naming};
 
 /// Compares the old rule of `moved` with the new rule `to`. At least one of them has sessions.
 pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>) {
-    let (old, new) = (&report.old.config.rules[moved.from], &report.new.config.rules[to]);
+    let old = &report.old.config.rules[moved.from];
+    let new = &report.new.config.rules[to];
     let field = format!("rules[{to}]");
     if old.mode == RuleMode::Observe {
         return;
@@ -19,8 +20,10 @@ pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>
         let instead = "keep the old rule, unless your service itself refuses a later repeat";
         return report.add_for(keys, Lint::UnguardedNow, &field, what, instead);
     }
+
     let before = &naming::before(&report.old.config, moved)[0];
     let after = &naming::all(&report.new.config, new)[0];
+
     let (when, instead) = if new.mode == RuleMode::Observe {
         ("from now on", restore(new, "mode", &"enforce".into()))
     } else if !new.key.is_session && new.once_per.is_none() {
@@ -34,6 +37,7 @@ pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>
     } else {
         return;
     };
+
     let what = format!("requests of one session can overlap {when}, such as {}", moved.example);
     report.add(Lint::SessionsOverlap, &field, what, &instead);
 }

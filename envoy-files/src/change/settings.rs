@@ -9,24 +9,31 @@ use crate::finding::Finding;
 
 /// How long a filter's keys last, in words. `None` if it only observes.
 fn lifetime(old: &Version<'_>) -> Option<String> {
-    let rules: Vec<_> = old.config.rules.iter().filter(|it| it.mode == RuleMode::Enforce).collect();
-    (!rules.is_empty()).then(|| format!("of all rules. They last up to {}", retention(&rules)))
+    let rules: Vec<_> =
+        old.config.rules.iter().filter(|rule| rule.mode == RuleMode::Enforce).collect();
+    if rules.is_empty() {
+        return None;
+    }
+    Some(format!("of all rules. They last up to {}", retention(&rules)))
 }
 
 pub(super) fn filter_gone(old: &Version<'_>, gateway: &Gateway<'_>, found: &mut Findings) {
     let Some(lifetime) = lifetime(old) else { return };
-    let place = gateway.place("", old.guard.as_ref().map(|it| it.manager.listener_name()));
+    let place = gateway.place("", old.guard.as_ref().map(|guard| guard.manager.listener_name()));
     let what = "retries run again, because the filter is gone".to_owned();
-    let instead = "keep the filter. If you want to remove Latchkey, first decide the stuck keys, and tell \
-                   your clients that a retry will run again. docs/removing.md has the steps";
+    let instead = "keep the filter. If you want to remove Latchkey, first decide the stuck keys, \
+                   and tell your clients that a retry will run again. docs/removing.md has the \
+                   steps";
     let finding = Finding::new(Lint::UnguardedNow, place, what, instead.to_owned());
     found.push(Finding { keys: Some(lifetime), ..finding });
 }
 
 pub(super) fn check(report: &mut Report<'_>) {
     let Some(lifetime) = lifetime(report.old) else { return };
-    let (old, new) = (&report.old.config, &report.new.config);
-    for (at, SecretRef { id, env }) in old.secrets.iter().enumerate() {
+    let old = &report.old.config;
+    let new = &report.new.config;
+
+    for (index, SecretRef { id, env }) in old.secrets.iter().enumerate() {
         let what = match new.secrets.iter().find(|secret| secret.id == *id) {
             Some(kept) if kept.env == *env => continue,
             Some(kept) => {
@@ -34,11 +41,12 @@ pub(super) fn check(report: &mut Report<'_>) {
             }
             None => format!("retries get 503 if their keys use the removed secret `{id}`"),
         };
-        let lint = if at == 0 { Lint::KeysRefused } else { Lint::PreviousRemoved };
+        let lint = if index == 0 { Lint::KeysRefused } else { Lint::PreviousRemoved };
         let entry = serde_json::json!({ "id": id, "env": env });
         let instead = format!("keep {entry} until its keys expire. A new secret needs a new `id`");
         report.add_for(&lifetime, lint, "secrets", what, &instead);
     }
+
     if let Some(SecretRef { id, .. }) = new.secrets.first()
         && old.secrets.iter().all(|secret| secret.id != *id)
     {
@@ -47,6 +55,7 @@ pub(super) fn check(report: &mut Report<'_>) {
         let instead = "add the secret last on all gateways. Then move it to the front";
         report.add(Lint::KeysRefused, "secrets[0]", what, instead);
     }
+
     let has_other_store = old.state.cluster != new.state.cluster;
     spelling_of_paths(&lifetime, report);
     if has_other_store {
@@ -69,12 +78,14 @@ fn spelling_of_paths(lifetime: &str, report: &mut Report<'_>) {
     };
     let (what, instead) = match (changes_paths(report.old), changes_paths(report.new)) {
         (Some(true), Some(false)) => (
-            "Envoy no longer normalises paths, so routes and services get `//` as the client has sent it",
+            "Envoy no longer normalises paths, so routes and services get `//` as the client has \
+             sent it",
             "no change, unless your clients send such paths. Their retries are still replayed",
         ),
         (Some(false), Some(true)) => (
             "Envoy now normalises paths, so the retry of a path such as `/v1//payments` gets 422",
-            "no change, unless your clients send such paths. Then wait until their keys have expired",
+            "no change, unless your clients send such paths. Then wait until their keys have \
+             expired",
         ),
         (Some(_) | None, Some(_) | None) => return,
     };

@@ -52,22 +52,26 @@ impl<'a> Version<'a> {
             };
             Ok(Self { routing: Routing::new(gateway, &guard), guard: Some(guard), ..version })
         };
-        gateway.guards().into_iter().filter(|it| gateway.may_run(it)).map(read).collect()
+        gateway.guards().into_iter().filter(|guard| gateway.may_run(guard)).map(read).collect()
     }
 
     /// The indexes of the filters in `news` that get this old filter's requests.
     pub(crate) fn successors(&self, news: &[Self], gateway: Option<&Gateway<'_>>) -> Vec<usize> {
-        let Some((old, gateway)) = self.guard.as_ref().zip(gateway) else {
+        let (Some(old), Some(gateway)) = (&self.guard, gateway) else {
             return (0..news.len()).collect();
         };
+
         // Search all connection managers, because the most similar one may have lost its Latchkey filter.
         let best = gateway.managers.iter().map(|manager| manager.similarity(old.manager)).max();
-        let guards = news.iter().enumerate().filter_map(|(at, it)| Some((at, it.guard.as_ref()?)));
+        let guards = news
+            .iter()
+            .enumerate()
+            .filter_map(|(index, version)| Some((index, version.guard.as_ref()?)));
         let (named, others): (Vec<_>, Vec<_>) = guards
             .filter(|(_, new)| Some(new.manager.similarity(old.manager)) == best)
             .partition(|(_, new)| new.filter().name() == old.filter().name());
         let chosen = if named.is_empty() { others } else { named };
-        chosen.into_iter().map(|(at, _)| at).collect()
+        chosen.into_iter().map(|(index, _)| index).collect()
     }
 }
 

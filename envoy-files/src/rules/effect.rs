@@ -22,8 +22,10 @@ pub(super) fn check(
         let what = format!("`{field}` has no effect, because {why}");
         found.add(Lint::SettingWithoutEffect, place(&format!(".{field}")), what, instead);
     };
-    let compares = rule.recipes().iter().any(|it| it.body != BodyMode::Ignore);
-    if let Some(recipe) = rule.fingerprints.first().filter(|it| it.body == BodyMode::Ignore) {
+
+    let compares = rule.recipes().iter().any(|recipe| recipe.body != BodyMode::Ignore);
+    if let Some(recipe) = rule.fingerprints.first().filter(|recipe| recipe.body == BodyMode::Ignore)
+    {
         let remove = "remove it";
         for (field, is_empty, instead) in [
             ("headers", recipe.headers.is_empty(), "name the headers in `key.parts`"),
@@ -39,7 +41,8 @@ pub(super) fn check(
             }
         }
     }
-    let is_written = |pointer| written.pointer(pointer).is_some_and(|it| !it.is_null());
+
+    let is_written = |pointer| written.pointer(pointer).is_some_and(|value| !value.is_null());
     let has_status = compares && rule.responses.errors != ErrorFormat::Events;
     if is_written("/on_mismatch/status") && rule.mismatch_status != 422 && !has_status {
         let why =
@@ -52,8 +55,9 @@ pub(super) fn check(
     if is_written("/on_conflict/wait") && config.limits.waiters_max == 0 {
         add("on_conflict.wait", "`limits.waiters_max` is 0", "raise that limit, or use `reject`");
     }
-    let passes_some =
-        passes_without_key(rule) || rule.clients().any(|it| it.missing == MissingClient::Bypass);
+
+    let passes_some = passes_without_key(rule)
+        || rule.clients().any(|client| client.missing == MissingClient::Bypass);
     if rule.unkeyed_retries == UnkeyedRetries::Keep && !passes_some {
         add("unkeyed_retries", "no request passes this rule unguarded", "remove it");
     }

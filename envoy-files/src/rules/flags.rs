@@ -8,8 +8,9 @@ use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
 use crate::rules::{has_shared_client, with_waits};
 
-const UNCLEAR_ORDERS: &str = "another rule already has `once_per`, so write this one into rules.json. Rules that \
-    pay the same orders need the same name in `orders`, and a rule for refunds needs another";
+const UNCLEAR_ORDERS: &str = "another rule already has `once_per`, so write this one into \
+                              rules.json. Rules that pay the same orders need the same name in \
+                              `orders`, and a rule for refunds needs another";
 
 /// The values of the flags.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +63,7 @@ impl OrderFlags {
         if self.is_empty() {
             return Ok(rules.clone());
         }
+
         let config = rules.config()?;
         let rule = &config.rules[at];
         let written = &rules.json()["rules"][at];
@@ -70,6 +72,7 @@ impl OrderFlags {
             let reason = "--once-per: has a comma. Repeat the flag for each part".to_owned();
             return Err(InputError::whole(Document::COMMAND_LINE, reason));
         }
+
         let mut fields = self.path_fields(written);
         fields.extend(self.client_fields(rule, written)?);
         fields.extend(self.fields());
@@ -86,6 +89,7 @@ impl OrderFlags {
                 fields.push(("open_to_strangers", false.into()));
             }
         }
+
         let mut changes = Vec::new();
         for (field, value) in fields {
             let path = format!("rules[{at}].{field}");
@@ -95,6 +99,7 @@ impl OrderFlags {
                 changes.push(Change::remove(path));
             }
         }
+
         let text = edit::apply(rules, &changes)?;
         // Under this name, an error names the flag.
         Document { name: Document::COMMAND_LINE.to_owned(), text: text.clone() }.config()?;
@@ -147,13 +152,15 @@ impl OrderFlags {
         if !matches!(rule.client.name, ClientName::Fixed(_)) {
             fields.push(("client", json!({ "fixed": Self::SHARED_CLIENT })));
         }
+
         let mut headers = rule.fingerprints[0].headers.clone();
         for credential in &self.credentials {
             let name = match credential.parse() {
                 Ok(Part::Header(name)) => name,
                 Ok(cookie @ Part::Cookie(_)) => cookie.to_string(),
                 Ok(_) | Err(_) => {
-                    let reason = "--credential: name one header or cookie, such as `header:authorization` or `cookie:sessionid`";
+                    let reason = "--credential: name one header or cookie, such as \
+                        `header:authorization` or `cookie:sessionid`";
                     return Err(InputError::whole(Document::COMMAND_LINE, reason.to_owned()));
                 }
             };
@@ -161,6 +168,7 @@ impl OrderFlags {
                 headers.push(name);
             }
         }
+
         let mut fingerprint = written["fingerprint"].clone();
         fingerprint["headers"] = headers.into();
         fields.push(("fingerprint", fingerprint));

@@ -19,20 +19,26 @@ pub(super) fn check(
 ) {
     let Some(recipe) = rule.fingerprints.first() else { return };
     let name = &rule.name;
-    if let Some(item) = one_item(rule).filter(|_| recipe.body == BodyMode::Ignore) {
+    if let Some(item) = one_item(rule)
+        && recipe.body == BodyMode::Ignore
+    {
         let what = format!("the rule `{name}` names a whole batch by `{item}`");
         let instead =
             format!(r#"`"parts": ["body", "body:{item}"]`. Keep the old `key` in `previous`"#);
         found.add(Lint::KeyNamesOneItem, place(".key"), what, instead);
     }
-    let final_refusal = rule.statuses.finals.iter().find(|it| WRONG_SIGNATURE.contains(it));
-    if let Some(status) = final_refusal.filter(|_| rule.terms_for("").allows_forged_events()) {
+
+    let final_refusal = rule.statuses.finals.iter().find(|status| WRONG_SIGNATURE.contains(status));
+    if let Some(status) = final_refusal
+        && rule.terms_for("").allows_forged_events()
+    {
         let what = format!("the rule `{name}` stores a {status}, which a forged event may get");
         let instead = format!("`outcomes.final` without {status}");
         found.add(Lint::ForgeryIsFinal, place(".outcomes"), what, instead);
     }
+
     let reads_forms =
-        [Format::Form, Format::Multipart].iter().any(|it| recipe.normalize.contains(it));
+        [Format::Form, Format::Multipart].iter().any(|format| recipe.normalize.contains(format));
     // A plain form cannot send a header.
     let is_for_browsers = reads_forms && !rule.is_for_events() && rule.key.headers.is_empty();
     if is_for_browsers && written["store"]["set_cookie"].is_null() {
@@ -46,19 +52,20 @@ pub(super) fn check(
 
 /// The path of a field in one item of an array, if the rest of that array is no part of the key.
 fn one_item(rule: &Rule) -> Option<String> {
-    let index = |path: &[String]| path.iter().position(|step| step.parse::<usize>().is_ok());
+    let first_index = |path: &[String]| path.iter().position(|step| step.parse::<usize>().is_ok());
     // An earlier list of parts can take all longer batches, as that of Adyen does.
     let mut longer_batches: Vec<&[String]> = Vec::new();
     let mut paths = Vec::from_iter(rule.key.body.as_deref());
     for form in &rule.key.forms {
         for path in form.iter().filter_map(Part::path) {
-            let Some(at) = index(path) else { continue };
-            if !form.contains(&Part::Body) && !longer_batches.contains(&&path[..at]) {
+            let Some(step) = first_index(path) else { continue };
+            if !form.contains(&Part::Body) && !longer_batches.contains(&&path[..step]) {
                 paths.push(path);
-            } else if path[at] == "1" {
-                longer_batches.push(&path[..at]);
+            } else if path[step] == "1" {
+                longer_batches.push(&path[..step]);
             }
         }
     }
-    paths.into_iter().find(|path| index(path).is_some()).map(|path| path.join("."))
+
+    paths.into_iter().find(|path| first_index(path).is_some()).map(|path| path.join("."))
 }

@@ -19,27 +19,30 @@ pub(super) fn check(
     if rule.once_per.is_none() {
         return;
     }
+
     let name = &rule.name;
     if has_shared_client(rule) {
         let mut what = format!(
-            "callers of the rule `{name}` share one client name, so whoever guesses an order's number can \
-             block that order"
+            "callers of the rule `{name}` share one client name, so whoever guesses an order's \
+             number can block that order"
         );
         let mut instead =
             "random order numbers that your service makes, or a client name for each shopper"
                 .to_owned();
         if !compares_credential(rule) {
-            what += ". A stranger who repeats its request gets the stored response, without a key or your service's login";
+            what += ". A stranger who repeats its request gets the stored response, without a key \
+                     or your service's login";
             instead += &format!(". {OWN_LOGINS}");
         }
         found.add(Lint::OrderNumbersGuessable, place(".once_per"), what, instead);
     }
+
     // Whoever writes `ttl_s` has thought about it.
     if written["ttl_s"].is_null() {
         let days = rule.terms.ttl_us / DAY_US;
         let what = format!("the rule `{name}` keeps each order and its responses for {days} days");
-        let instead = "no change if your store has room. Otherwise a lower `ttl_s`, after which an order \
-                       can be paid again";
+        let instead = "no change if your store has room. Otherwise a lower `ttl_s`, after which an \
+                       order can be paid again";
         found.add(Lint::OrdersNeedStorage, place(".once_per"), what, instead);
     }
 }

@@ -17,7 +17,8 @@ pub(super) fn check(
     place: &dyn Fn(&str) -> Place,
     found: &mut Findings,
 ) {
-    bare_words(rule, written, place, found);
+    check_bare_words(rule, written, place, found);
+
     let name = &rule.name;
     for path in &rule.matches.paths {
         if let PathMatch::Exact(path) | PathMatch::Prefix(path) = path
@@ -28,16 +29,21 @@ pub(super) fn check(
             found.add(Lint::RuleUnreached, place(".match"), what, instead);
         }
     }
-    if let Some(part) = rule.once_per.iter().flat_map(|it| &it.parts).find(|it| is_session(it)) {
+
+    if let Some(part) =
+        rule.once_per.iter().flat_map(|order| &order.parts).find(|part| is_session(part))
+    {
         let what =
             format!("the rule `{name}` names its orders by `{part}`, which seems to be a session");
         let instead = "the order's own number, or `one_at_a_time` in place of `once_per`";
         found.add(Lint::OrderIsSession, place(".once_per"), what, instead);
     }
-    invisible_texts(rule, place, found);
+
+    check_invisible_texts(rule, place, found);
     if rule.key.is_session {
         return;
     }
+
     for status in [200, 201] {
         if let Some(Word::Declined | Word::NotDone | Word::Retryable) = rule.statuses.word(status) {
             let what =
@@ -51,17 +57,16 @@ pub(super) fn check(
 }
 
 /// Validation already refuses such characters in names.
-fn invisible_texts(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+fn check_invisible_texts(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     let mut texts = Vec::new();
     for path in &rule.matches.paths {
-        texts.push((
-            ".match",
-            match path {
-                PathMatch::Exact(path) | PathMatch::Prefix(path) => path.as_str(),
-                PathMatch::Regex(regex) => regex.pattern(),
-            },
-        ));
+        let text = match path {
+            PathMatch::Exact(path) | PathMatch::Prefix(path) => path.as_str(),
+            PathMatch::Regex(regex) => regex.pattern(),
+        };
+        texts.push((".match", text));
     }
+
     let of_outcomes =
         rule.statuses.conditions.iter().map(|(_, condition)| (".outcomes", condition));
     for (field, condition) in
@@ -70,6 +75,7 @@ fn invisible_texts(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findi
         let choices = condition.parts.iter().flat_map(|(_, choices)| choices);
         texts.extend(choices.filter_map(|choice| Some((field, choice.text()?))));
     }
+
     for (field, text) in texts {
         let is_path_with_space = field == ".match" && text.contains(' ');
         if text.trim() != text || is_path_with_space || text.contains(is_invisible) {
@@ -118,7 +124,12 @@ fn is_session(part: &Part) -> bool {
     }
 }
 
-fn bare_words(rule: &Rule, written: &Value, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+fn check_bare_words(
+    rule: &Rule,
+    written: &Value,
+    place: &dyn Fn(&str) -> Place,
+    found: &mut Findings,
+) {
     let key = &written["key"];
     for (field, value) in [
         (".once_per", &written["once_per"]),
@@ -133,6 +144,7 @@ fn bare_words(rule: &Rule, written: &Value, place: &dyn Fn(&str) -> Place, found
             found.add(Lint::BareWord, place(field), what, instead);
         }
     }
+
     if let (Some(word), [header, field]) = (written["label"].as_str(), &rule.label[..]) {
         let what = format!(
             "the rule `{}` reads `{word}` as a header, or else as a field of the body",

@@ -13,6 +13,7 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
     if !holds || rule.key.upstream != UpstreamKey::Derived {
         return;
     }
+
     let requests = if is_in_other_headers(&rule.key) {
         "requests that have their key in another place"
     } else if guards_without_key_and_body(rule) {
@@ -20,6 +21,7 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
     } else {
         return;
     };
+
     let what = format!("the rule `{}` adds `Idempotency-Key` to {requests}", rule.name);
     let instead =
         r#"`"upstream": "operation"` in `key`, unless your service needs `Idempotency-Key`"#;

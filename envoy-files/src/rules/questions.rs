@@ -11,6 +11,7 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
     if rule.terms.on_ambiguous != OnAmbiguous::Ask {
         return;
     }
+
     let name = &rule.name;
     // A fixed or anonymous client alone does not show that requests have no authentication.
     let strangers = rule.terms_for("").strangers;
@@ -20,6 +21,7 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
         let instead = r#"`"on_ambiguous": "reexecute"` for webhooks, or `"open_to_strangers": false` if an earlier filter authenticates them"#;
         found.add(Lint::AskOpenToStrangers, place(".on_ambiguous"), what, instead);
     }
+
     if rule.terms.attempts_max == 1 {
         let what = format!("the rule `{name}` asks your service, and allows only one attempt");
         found.add(Lint::AskWithOneAttempt, place(".retry.attempts_max"), what, "2 or more");

@@ -5,9 +5,10 @@ use latchkey_core::config::{Execute, Match, Part, PathMatch, Rule, RuleMode};
 use latchkey_core::http::classify::Word;
 use latchkey_core::http::condition::Choice;
 
+use super::covering::{covers, covers_host, covers_path, has_path};
 use super::logins::compares_credential;
 use super::orders::has_shared_client;
-use super::{covers, covers_host, covers_path, has_path, passes_without_key};
+use super::passes_without_key;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
@@ -18,16 +19,20 @@ pub(super) fn check(
     place: &dyn Fn(&str) -> Place,
     found: &mut Findings,
 ) {
-    let (Some(part), name) = (rule.one_at_a_time(), &rule.name) else { return };
+    let Some(part) = rule.one_at_a_time() else { return };
+    let name = &rule.name;
+
     if !part.is_credential() && has_shared_client(rule) && !compares_credential(rule) {
         let what = format!("only `{part}` keeps the callers of the rule `{name}` apart");
         let instead = "a value that is random and secret, such as the session's cookie";
         found.add(Lint::SessionGuessable, place(".one_at_a_time"), what, instead);
     }
+
     if rule.execute == Execute::Attached {
         let what = format!("the rule `{name}` has `one_at_a_time`, and runs attached");
         found.add(Lint::SessionAttached, place(".execute"), what, "a detached mode");
     }
+
     if matches!(part, Part::Cookie(cookie) if changes_with_each_response(cookie)) {
         let what = format!(
             "the rule `{name}` has the session in `{part}`, which may change with each response"
@@ -35,6 +40,7 @@ pub(super) fn check(
         let instead = "a cookie whose value stays the same during a purchase";
         found.add(Lint::SessionCookieChanges, place(".one_at_a_time"), what, instead);
     }
+
     if let Some(next) = refusing_rule(rule, later) {
         let what = format!(
             "a request without `{part}` skips the rule `{name}`, and the rule `{}` can refuse it",
@@ -44,8 +50,9 @@ pub(super) fn check(
             format!("narrow the rule `{}`, unless such requests have its key and order", next.name);
         found.add(Lint::SessionMissingRefused, place(".one_at_a_time"), what, instead);
     }
+
     if rule.cooldown_s > 0 {
-        cooldown(rule, place, found);
+        check_cooldown(rule, place, found);
     } else if rule.on_conflict.wait_ms > 0 && may_get_webhooks(rule, part) {
         let what = format!(
             "the rule `{name}` takes two equal requests with one `{part}` for a double click"
@@ -63,7 +70,7 @@ fn may_get_webhooks(rule: &Rule, session: &Part) -> bool {
         && rule.matches.methods.iter().any(|method| method != "GET")
 }
 
-fn cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     let Rule { name, statuses, matches, .. } = rule;
     if statuses.declined.is_empty()
         && statuses.conditions.iter().all(|(word, _)| *word != Word::Declined)
@@ -74,6 +81,7 @@ fn cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
         let instead = "`outcomes.declined`, with the status or the condition of a declined card";
         found.add(Lint::CooldownRefusesHonest, place(".cooldown_s"), what, instead);
     }
+
     let is_several = |path: &PathMatch| match path {
         PathMatch::Prefix(_) => true,
         PathMatch::Regex(regex) if regex.template().is_none() => {
@@ -84,11 +92,13 @@ fn cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
         }
         PathMatch::Regex(_) | PathMatch::Exact(_) => false,
     };
+
     if matches.paths.len() > 1 || matches.paths.iter().any(is_several) {
         let what = format!(
             "the rule `{name}` has a cooldown and several paths, so one step can block the next"
         );
-        let instead = "a rule with a cooldown and `match.path_exact` for the path that pays, and a rule without one for the others";
+        let instead = "a rule with a cooldown and `match.path_exact` for the path that pays, and a \
+                       rule without one for the others";
         found.add(Lint::CooldownRefusesHonest, place(".paths"), what, instead);
     }
 }
@@ -143,6 +153,7 @@ fn overlap(one: &Match, other: &Match) -> bool {
         outer.hosts.is_empty()
             || outer.hosts.iter().any(|by| inner.hosts.iter().any(|host| covers_host(by, host)))
     };
+
     let is_exact = |choice: &Choice| matches!(choice, Choice::Text(_) | Choice::Number(_));
     let excludes_other = |(part, choices): &(Part, Vec<Choice>)| {
         other.when.iter().flat_map(|when| &when.parts).any(|(same, others)| {
@@ -151,6 +162,7 @@ fn overlap(one: &Match, other: &Match) -> bool {
                 && !choices.iter().any(|choice| others.contains(choice))
         })
     };
+
     one.methods.iter().any(|method| other.methods.contains(method))
         && (shares_path(one, other) || shares_path(other, one))
         && (has_host(one, other) || has_host(other, one))

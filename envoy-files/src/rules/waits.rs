@@ -19,11 +19,13 @@ pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
     if before.key.is_session && !has_time {
         return None;
     }
+
     let old_timeout_ms = match before.execute {
         Execute::Detached { timeout_ms, .. } => u64::from(timeout_ms),
         Execute::Attached => EXECUTE_TIMEOUT_DEFAULT_MS.into(),
     };
     let timeout_ms = written["execute"]["timeout_ms"].as_u64().unwrap_or(old_timeout_ms);
+
     let wait_ms = (timeout_ms + MARGIN_MS).min(WAIT_MAX_MS.into());
     let old_wait_ms = u64::from(before.on_conflict.wait_ms);
     let rises = timeout_ms > old_timeout_ms && (old_timeout_ms..wait_ms).contains(&old_wait_ms);
@@ -34,9 +36,10 @@ pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
 pub(crate) fn with_waits(before: &Config, rules: &Document) -> Result<Document, InputError> {
     let written: Value = serde_json::from_str(&rules.text).unwrap_or_default();
     let mut changes = Vec::new();
-    for (at, rule) in before.rules.iter().enumerate() {
-        if let Some(wait_ms) = new_wait_ms(rule, &written["rules"][at]) {
-            changes.push(Change::set(format!("rules[{at}].on_conflict.wait.timeout_ms"), wait_ms));
+    for (index, rule) in before.rules.iter().enumerate() {
+        if let Some(wait_ms) = new_wait_ms(rule, &written["rules"][index]) {
+            changes
+                .push(Change::set(format!("rules[{index}].on_conflict.wait.timeout_ms"), wait_ms));
         }
     }
     if changes.is_empty() {

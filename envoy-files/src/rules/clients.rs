@@ -1,0 +1,122 @@
+//! `latchkey check`: finds mistakes in how a rule identifies clients.
+
+use latchkey_core::config::{ClientName, ClientRule, MissingClient, Rule};
+
+use super::logins::{OWN_LOGINS, leaves_logins_to_service};
+use crate::finding::{Findings, Place};
+use crate::lint::Lint;
+
+/// How the names of headers with credentials end, without `-` and `_`. Clients renew credentials.
+/// The filter hides more names, but a new warning would fail `--strict` for files that passed.
+const CREDENTIALS: [&str; 9] = [
+    "authorization",
+    "cookie",
+    "apikey",
+    "accesskey",
+    "authkey",
+    "subscriptionkey",
+    "token",
+    "secret",
+    "password",
+];
+
+/// Headers that describe one request or its connection, and not its client.
+const OF_ONE_REQUEST: [&str; 4] = ["x-request-id", "traceparent", "x-forwarded-for", "x-real-ip"];
+
+/// Checks the rule's `client`, and those in its `previous`.
+pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+    check_client(rule, &rule.client, place, found);
+
+    for (index, old) in rule.previous.iter().enumerate() {
+        // Entries repeat a client that has not changed.
+        if rule.clients().take(index + 1).all(|known| *known != old.client) {
+            let place = |field: &str| place(&format!(".previous[{index}]{field}"));
+            check_client(rule, &old.client, &place, found);
+        }
+    }
+}
+
+fn check_client(
+    rule: &Rule,
+    client: &ClientRule,
+    place: &dyn Fn(&str) -> Place,
+    found: &mut Findings,
+) {
+    if let ClientName::Header(header) = &client.name
+        && let Some(change) = how_it_changes(header)
+    {
+        let what = format!("`{header}` names the clients, and {change}");
+        let instead = format!(
+            "a stable name: a header that the authentication filter sets, or `jwt_claim`. \
+             {OWN_LOGINS}"
+        );
+        found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
+    }
+
+    // One sender for each rule is how events are meant to be set up.
+    if let ClientName::Fixed(name) = &client.name
+        && !rule.is_for_events()
+        && !leaves_logins_to_service(rule)
+        // `order-numbers-guessable` says more.
+        && (rule.once_per.is_none() || *client != rule.client)
+    {
+        let what = format!("all clients of the rule `{}` are `{name}`", rule.name);
+        let instead = format!(
+            "no change if there is one client, otherwise `client.header` or `client.jwt_claim`. \
+             {OWN_LOGINS}"
+        );
+        found.add(Lint::ClientsAreOne, place(".client.fixed"), what, instead);
+    }
+
+    if client.missing == MissingClient::Anonymous && !rule.key.is_session {
+        let what = "all clients without a name count as one client";
+        let instead = if rule.once_per.is_some() {
+            r#"`"missing": "reject"`, unless guests must be able to pay"#
+        } else {
+            r#"`"missing": "reject"`, or `bypass` if they need no guard"#
+        };
+        found.add(Lint::ClientsAnonymous, place(".client.missing"), what, instead);
+    }
+}
+
+/// Why one client does not always send the same value in `header`, if that is known.
+fn how_it_changes(header: &str) -> Option<&'static str> {
+    let joined = header.replace(['-', '_'], "");
+    if CREDENTIALS.iter().any(|suffix| joined.ends_with(suffix)) {
+        Some("changes with each new credential")
+    } else if OF_ONE_REQUEST.contains(&header) {
+        Some("a retry can have another value")
+    } else {
+        None
+    }
+}
+
+/// Two sources can give the same name to different clients. You choose fixed names yourself.
+pub(super) fn check_shared_names(
+    earlier: &[Rule],
+    rule: &Rule,
+    place: &dyn Fn(&str) -> Place,
+    found: &mut Findings,
+) {
+    let is_sent = |client: &&ClientRule| !matches!(client.name, ClientName::Fixed(_));
+    let shares = |other: &&Rule| {
+        let has_other_source = |client: &ClientRule| {
+            rule.clients()
+                .filter(is_sent)
+                .any(|own| own.realm == client.realm && own.name != client.name)
+        };
+        !other.key.is_session && other.clients().filter(is_sent).any(has_other_source)
+    };
+
+    if let Some(other) = earlier.iter().find(shares) {
+        let what = format!(
+            "the rules `{}` and `{}` take their clients' names from different sources",
+            other.name, rule.name
+        );
+        let instead = format!(
+            r#"`"realm": {:?}`, unless these are the same clients. For stored keys, keep the old `client` in `previous` until they have expired"#,
+            rule.name.replace(':', "-")
+        );
+        found.add(Lint::ClientNamesShared, place(".client"), what, instead);
+    }
+}

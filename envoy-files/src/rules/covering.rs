@@ -1,0 +1,70 @@
+//! Decides whether one rule's `match` covers another's, that is, matches all of its requests.
+
+use latchkey_core::config::{Host, Match, PathMatch, Target};
+
+/// Whether `outer` matches every request that `inner` matches.
+pub(crate) fn covers(outer: &Match, inner: &Match) -> bool {
+    let is_covered = |path| outer.paths.iter().any(|by| covers_path(by, path, outer.ignore_case));
+    let hosts = outer.hosts.is_empty()
+        || (!inner.hosts.is_empty()
+            && inner.hosts.iter().all(|host| outer.hosts.iter().any(|by| covers_host(by, host))));
+    inner.methods.iter().all(|method| outer.methods.contains(method))
+        && hosts
+        && covers_condition(outer, inner)
+        && (outer.ignore_case || !inner.ignore_case)
+        && !inner.paths.is_empty()
+        && inner.paths.iter().all(is_covered)
+}
+
+/// Whether `inner` asks for each part that `outer` asks for, with no other choices.
+fn covers_condition(outer: &Match, inner: &Match) -> bool {
+    outer.when.iter().flat_map(|when| &when.parts).all(|(part, allowed)| {
+        let mut asked = inner.when.iter().flat_map(|when| &when.parts);
+        asked.any(|(own, choices)| {
+            own == part && choices.iter().all(|choice| allowed.contains(choice))
+        })
+    })
+}
+
+pub(super) fn covers_host(outer: &Host, inner: &Host) -> bool {
+    match (outer, inner) {
+        (Host::Exact(outer), Host::Exact(inner)) => outer == inner,
+        (Host::Exact(_), Host::Below(_)) => false,
+        (Host::Below(end), Host::Exact(inner)) => inner.len() > end.len() && inner.ends_with(end),
+        (Host::Below(end), Host::Below(inner)) => inner.ends_with(end),
+    }
+}
+
+pub(super) fn has_path(listed: &PathMatch, path: &str) -> bool {
+    let only = Match {
+        methods: vec!["POST".to_owned()],
+        paths: vec![listed.clone()],
+        ..Match::NONE.clone()
+    };
+    only.matches(&Target::new(vec![b"POST"], b"", path.as_bytes()))
+}
+
+pub(super) fn covers_path(outer: &PathMatch, inner: &PathMatch, ignore_case: bool) -> bool {
+    // If case does not matter, the outer path is in lower case.
+    let folded =
+        |inner: &str| if ignore_case { inner.to_ascii_lowercase() } else { inner.to_owned() };
+    // A template is its own example, because `{cart}` fits any name, and no fixed text.
+    let has = |path: &str| has_path(outer, path);
+    match (outer, inner) {
+        (PathMatch::Prefix(outer), PathMatch::Prefix(inner) | PathMatch::Exact(inner)) => {
+            folded(inner).starts_with(outer)
+        }
+        (PathMatch::Prefix(outer), PathMatch::Regex(inner)) => {
+            folded(inner.template().unwrap_or("/")).starts_with(outer)
+        }
+        (PathMatch::Exact(outer), PathMatch::Exact(inner)) => *outer == folded(inner),
+        (PathMatch::Regex(outer), PathMatch::Exact(inner)) => {
+            outer.template().is_some() && has(inner)
+        }
+        (PathMatch::Regex(outer), PathMatch::Regex(inner)) => {
+            outer == inner || outer.template().and(inner.template()).is_some_and(has)
+        }
+        (PathMatch::Exact(_), PathMatch::Prefix(_) | PathMatch::Regex(_))
+        | (PathMatch::Regex(_), PathMatch::Prefix(_)) => false,
+    }
+}
