@@ -24,7 +24,7 @@ impl Endpoint {
 
 /// Whether this host is the machine itself.
 pub(crate) fn is_local(host: &str) -> bool {
-    host.parse().map_or(host == "localhost", |it: IpAddr| it.is_loopback())
+    host.parse().map_or(host == "localhost", |address: IpAddr| address.is_loopback())
 }
 
 impl FromStr for Endpoint {
@@ -33,13 +33,16 @@ impl FromStr for Endpoint {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (host, port) = text.rsplit_once(':').ok_or(EndpointError)?;
         let port = port.parse().ok().filter(|port| *port != 0).ok_or(EndpointError)?;
-        let literal = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-        let is_name = |it: &str| {
+        let literal = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+        let is_name = |name: &str| {
             let ascii = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-            !it.is_empty() && it.bytes().all(ascii)
+            !name.is_empty() && name.bytes().all(ascii)
         };
+
         let host = match literal {
-            Some(it) => it.parse::<std::net::Ipv6Addr>().map_err(|_| EndpointError)?.to_string(),
+            Some(address) => {
+                address.parse::<std::net::Ipv6Addr>().map_err(|_| EndpointError)?.to_string()
+            }
             None if is_name(host) => host.to_owned(),
             None => return Err(EndpointError),
         };

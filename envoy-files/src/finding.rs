@@ -82,9 +82,9 @@ impl Findings {
         what: impl Into<String>,
         instead: impl Into<String>,
     ) {
-        let is_same = |it: &Finding| it.lint == lint && it.place == place;
+        let is_same = |known: &Finding| known.lint == lint && known.place == place;
         // What is wrong now replaces what would be wrong after a switch.
-        self.all.retain(|it| !(it.is_after_switch && is_same(it)));
+        self.all.retain(|known| !(known.is_after_switch && is_same(known)));
         if !self.all.iter().any(is_same) {
             self.all.push(Finding::new(lint, place, what.into(), instead.into()));
         }
@@ -93,7 +93,11 @@ impl Findings {
     /// Adds what would be wrong if the rules that observe were switched to enforce.
     pub(crate) fn add_after_switch(&mut self, later: Self) {
         for finding in later.all {
-            if !self.all.iter().any(|it| it.lint == finding.lint && it.place == finding.place) {
+            if !self
+                .all
+                .iter()
+                .any(|known| known.lint == finding.lint && known.place == finding.place)
+            {
                 self.all.push(Finding { is_after_switch: true, ..finding });
             }
         }
@@ -123,7 +127,7 @@ impl Findings {
 
     /// Drops the findings of this kind.
     pub(crate) fn remove(&mut self, lint: Lint) {
-        self.all.retain(|it| it.lint != lint);
+        self.all.retain(|finding| finding.lint != lint);
     }
 
     /// Removes the findings that match, and returns them.
@@ -135,7 +139,7 @@ impl Findings {
 
     /// Replaces the advice of each finding of these kinds.
     pub(crate) fn advise(&mut self, lints: &[Lint], instead: &str) {
-        for finding in self.all.iter_mut().filter(|it| lints.contains(&it.lint)) {
+        for finding in self.all.iter_mut().filter(|finding| lints.contains(&finding.lint)) {
             instead.clone_into(&mut finding.instead);
         }
     }
@@ -154,13 +158,13 @@ impl Findings {
     /// The number of findings with this severity.
     #[must_use]
     pub fn count(&self, severity: Severity) -> usize {
-        self.all.iter().filter(|it| it.severity() == severity).count()
+        self.all.iter().filter(|finding| finding.severity() == severity).count()
     }
 
     /// 1 if there are errors, or warnings in `strict` mode.
     pub fn exit_code(&self, strict: bool) -> u8 {
         let limit = if strict { Severity::Warning } else { Severity::Error };
-        u8::from(self.all.iter().any(|it| it.severity() <= limit))
+        u8::from(self.all.iter().any(|finding| finding.severity() <= limit))
     }
 }
 

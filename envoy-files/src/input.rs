@@ -104,20 +104,26 @@ impl Document {
             Some("toml") => Some("The server's settings belong to `latchkey serve --config`"),
             Some(_) | None => None,
         };
-        if let Some(advice) = advice.filter(|_| !self.text.trim_start().starts_with('{')) {
+
+        if let Some(advice) = advice
+            && !self.text.trim_start().starts_with('{')
+        {
             let reason = format!("the filter's configuration is JSON. {advice}");
             return Err(InputError::whole(&self.name, reason));
         }
+
         if self.name.ends_with(".har") {
             return Err(InputError::whole(
                 &self.name,
                 "this is a recording. Pass it with --requests".to_owned(),
             ));
         }
+
         if let Some(line) = line_of_comment(&self.text) {
             let reason = "JSON has no comments. Remove this one".to_owned();
             return Err(InputError { line: Some(line), ..InputError::whole(&self.name, reason) });
         }
+
         Config::from_json(self.text.as_bytes())
             .map_err(|error| InputError::config(self, "", &error))
     }
@@ -130,11 +136,11 @@ impl Document {
     /// Returns the place of a field.
     pub(crate) fn places(&self) -> impl Fn(&str) -> Place {
         // The filter accepts some JSON that is not valid YAML. There are no line numbers then.
-        let yaml = self.yaml().ok().filter(|_| self.name != Self::COMMAND_LINE);
+        let yaml = if self.name == Self::COMMAND_LINE { None } else { self.yaml().ok() };
         move |path| Place {
             document: self.name.clone(),
             path: path.to_owned(),
-            line: yaml.as_ref().and_then(|it| it.line(path)),
+            line: yaml.as_ref().and_then(|yaml| yaml.line(path)),
             listener: None,
         }
     }
@@ -181,6 +187,7 @@ impl InputError {
                 ..Self::whole(&document.name, error.reason.clone())
             };
         }
+
         let line = yaml.and_then(|yaml| match (at, &field) {
             ("", None) => None,
             ("", Some(field)) => yaml.line(field),
@@ -202,7 +209,8 @@ pub(crate) fn admin_client() -> ureq::Agent {
 
 /// The line of the first comment in a text that should be JSON.
 fn line_of_comment(text: &str) -> Option<u64> {
-    let (mut line, mut is_in_string) = (1, false);
+    let mut line = 1;
+    let mut is_in_string = false;
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         match (character, is_in_string) {

@@ -25,12 +25,12 @@ pub struct Network {
 
 impl Network {
     fn bytes_per_ms(self) -> Option<u64> {
-        self.mbit_per_s.map(|it| u64::from(it.get()) * 125)
+        self.mbit_per_s.map(|speed| u64::from(speed.get()) * 125)
     }
 
     fn transfer_ms(self, rule: &Rule) -> u64 {
         let bytes = u64::from(rule.store.response_body_max_bytes);
-        self.bytes_per_ms().map_or(0, |it| bytes.div_ceil(it))
+        self.bytes_per_ms().map_or(0, |speed| bytes.div_ceil(speed))
     }
 
     fn needed_ms(self, rule: &Rule, transfer_ms: u64) -> u64 {
@@ -39,7 +39,8 @@ impl Network {
 
     /// The advice that lets responses pass within `timeout_ms`, if any can.
     fn smaller_responses(self, config: &Config, timeout_ms: u64) -> Option<String> {
-        let fits = |ms: &u64| config.rules.iter().all(|it| self.needed_ms(it, *ms) <= timeout_ms);
+        let fits =
+            |ms: &u64| config.rules.iter().all(|rule| self.needed_ms(rule, *ms) <= timeout_ms);
         self.responses_within((1..timeout_ms).rfind(fits)?)
     }
 
@@ -55,8 +56,8 @@ impl Network {
         found: &mut Findings,
     ) {
         let round_trip_ms = u64::from(self.round_trip_ms);
-        let transfer_ms = config.rules.iter().map(|it| self.transfer_ms(it)).max().unwrap_or(0);
-        let needed = config.rules.iter().map(|it| self.needed_ms(it, self.transfer_ms(it)));
+        let transfer_ms = config.rules.iter().map(|rule| self.transfer_ms(rule)).max().unwrap_or(0);
+        let needed = config.rules.iter().map(|rule| self.needed_ms(rule, self.transfer_ms(rule)));
         let needed_ms = needed.max().unwrap_or(0);
         let set_ms = config.state.timeout_ms;
         if u64::from(set_ms) < needed_ms {
@@ -66,14 +67,16 @@ impl Network {
             });
             found.add(Lint::StateTimeoutTooShort, place("state.timeout_ms"), what, instead);
         }
-        let (write_ms, lives_ms) = (round_trip_ms + transfer_ms, WRITE_LIVES_US / 1_000);
+
+        let write_ms = round_trip_ms + transfer_ms;
+        let lives_ms = WRITE_LIVES_US / 1_000;
         if write_ms >= lives_ms {
             let what =
                 format!("a write takes up to {write_ms} ms, and expires after {lives_ms} ms");
             let smaller = lives_ms
                 .checked_sub(round_trip_ms + 1)
                 .and_then(|ms| self.responses_within(ms * 2 / 3));
-            let or = smaller.map(|it| format!(", or set {it}")).unwrap_or_default();
+            let or = smaller.map(|setting| format!(", or set {setting}")).unwrap_or_default();
             let instead = format!("run the servers next to the store{or}");
             found.add(Lint::WriteTooSlow, place("state"), what, instead);
         }
@@ -84,18 +87,19 @@ impl Network {
         let timeout_ms = needed_ms.next_multiple_of(100).min(TIMEOUT_MAX_MS.into());
         let mut values = vec![format!("`state.timeout_ms` to {timeout_ms}")];
         let lease_ms = timeout_ms * LEASE_MIN_STATE_TIMEOUTS;
-        if config.rules.iter().any(|it| it.terms.lease_us < lease_ms * 1_000) {
+        if config.rules.iter().any(|rule| rule.terms.lease_us < lease_ms * 1_000) {
             values.push(format!("`lease_ms` to {lease_ms} or more"));
         }
         if timeout_ms < needed_ms {
             values.push(self.smaller_responses(config, timeout_ms)?);
         }
+
         let smaller = self.smaller_responses(config, config.state.timeout_ms.into());
         Some(format!(
             "set {}. If the store's URL has `timeout_ms`, it needs {}{}",
             values.join(", and "),
             store_timeout_ms(timeout_ms),
-            smaller.map(|it| format!(". Or only set {it}")).unwrap_or_default()
+            smaller.map(|setting| format!(". Or only set {setting}")).unwrap_or_default()
         ))
     }
 
@@ -104,8 +108,9 @@ impl Network {
         // TCP takes one round trip, and TLS 1.2 two more. A health check may have to connect first.
         let handshake = if has_tls(cluster) { 3 } else { 1 };
         let checks = cluster.items("health_checks");
-        let checks = checks.iter().map(|it| (it, "timeout", "a health check", handshake + 1));
+        let checks = checks.iter().map(|check| (check, "timeout", "a health check", handshake + 1));
         let connect = (cluster, "connect_timeout", "a new connection", handshake);
+
         for (node, field, step, round_trips) in checks.chain([connect]) {
             // A quarter more, for jitter.
             let needed_ms = u64::from(self.round_trip_ms) * round_trips * 5 / 4;

@@ -97,7 +97,7 @@ impl<'a> Node<'a> {
 
     /// The items of a list in this field.
     pub(crate) fn items(&self, fields: &str) -> Vec<Self> {
-        self.at(fields).map(|it| it.list()).unwrap_or_default()
+        self.at(fields).map(|node| node.list()).unwrap_or_default()
     }
 
     /// Like [`Self::items`], for a list that may stay unreadable, because no guarantee depends on it.
@@ -108,7 +108,7 @@ impl<'a> Node<'a> {
     /// The items of this list.
     pub(crate) fn list(&self) -> Vec<Self> {
         let items = self.read(Expected::List, self.value.as_array()).into_iter().flatten();
-        let item = |(at, value)| self.child(value, format!("{}[{at}]", self.path));
+        let item = |(index, value)| self.child(value, format!("{}[{index}]", self.path));
         items.enumerate().map(item).collect()
     }
 
@@ -126,7 +126,7 @@ impl<'a> Node<'a> {
     pub(crate) fn fields(&self) -> Vec<(String, Self)> {
         let mut fields = Vec::new();
         let all = self.read(Expected::Map, self.value.as_object());
-        for name in all.into_iter().flat_map(|it| it.keys()) {
+        for name in all.into_iter().flat_map(|map| map.keys()) {
             let Some(field) = self.get(name) else { continue };
             if name != "@type" && !field.value.as_array().is_some_and(Vec::is_empty) {
                 fields.push((snake_case(name), field));
@@ -143,7 +143,7 @@ impl<'a> Node<'a> {
     fn own_text(&self) -> Option<&'a str> {
         let text = self.value.as_str();
         // A script has braces and dollars of its own.
-        if text.is_none_or(|it| has_placeholder(it) && !it.contains('\n')) {
+        if text.is_none_or(|text| has_placeholder(text) && !text.contains('\n')) {
             self.note(Expected::Text);
         }
         text
@@ -173,7 +173,7 @@ impl<'a> Node<'a> {
     pub(crate) fn variant(&self, fields: &str) -> Option<String> {
         let node = self.at(fields)?;
         let name = || node.own_text().map(str::to_ascii_uppercase);
-        node.value.as_u64().map(|it| it.to_string()).or_else(name)
+        node.value.as_u64().map(|number| number.to_string()).or_else(name)
     }
 
     /// A duration, as `1.5s` or `{ seconds: 1, nanos: 500000000 }`, in ms.
@@ -201,7 +201,7 @@ impl<'a> Node<'a> {
 
     /// The message in the field `typed_config`, if it has this type.
     pub(crate) fn typed_config_of(&self, kind: &str) -> Option<Self> {
-        self.get("typed_config").filter(|it| it.kind() == Some(kind))?;
+        self.get("typed_config").filter(|config| config.kind() == Some(kind))?;
         self.typed_config()
     }
 }
@@ -210,9 +210,12 @@ impl<'a> Node<'a> {
 pub(crate) fn has_placeholder(text: &str) -> bool {
     let is_variable = |rest: &str| {
         let name = rest.as_bytes().first_chunk::<2>();
-        name.is_some_and(|it| it.iter().all(|sign| sign.is_ascii_uppercase() || *sign == b'_'))
+        name.is_some_and(|start| {
+            start.iter().all(|sign| sign.is_ascii_uppercase() || *sign == b'_')
+        })
     };
-    PLACEHOLDERS.iter().any(|it| text.contains(it)) || text.split('$').skip(1).any(is_variable)
+    PLACEHOLDERS.iter().any(|start| text.contains(start))
+        || text.split('$').skip(1).any(is_variable)
 }
 
 fn number(value: &Value) -> Option<u64> {

@@ -69,7 +69,9 @@ pub fn human(findings: &Findings) -> String {
     let mut text = String::new();
     for finding in findings.all() {
         let Finding { lint, place, what, keys, instead, fix, is_after_switch } = finding;
-        let (severity, id, why) = (finding.severity().name(), lint.id(), lint.why());
+        let severity = finding.severity().name();
+        let id = lint.id();
+        let why = lint.why();
         let when = match (is_after_switch, lint.severity()) {
             (false, _) => "",
             (true, Severity::Error) => "  when: after you switch to enforce. It is an error then\n",
@@ -78,14 +80,17 @@ pub fn human(findings: &Findings) -> String {
             }
             (true, Severity::Note) => "  when: after you switch to enforce\n",
         };
-        let keys = keys.as_ref().map(|it| format!("  keys: {it}\n")).unwrap_or_default();
+
+        let keys = keys.as_ref().map(|keys| format!("  keys: {keys}\n")).unwrap_or_default();
         let docs = lint.docs();
         let label = if fix.is_some() { "fix" } else { "instead" };
         let _infallible = writeln!(
             text,
-            "{severity}[{id}]: {what}\n  at: {place}\n{when}{keys}  why: {why}\n  {label}: {instead}\n  docs: {docs}\n"
+            "{severity}[{id}]: {what}\n  at: {place}\n{when}{keys}  why: {why}\n  {label}: \
+             {instead}\n  docs: {docs}\n"
         );
     }
+
     if findings.keeps_keys {
         text += "Stored keys are kept, as far as the configurations show.\n";
     }

@@ -76,13 +76,13 @@ pub(crate) enum Coverage {
 impl RouteList {
     pub(crate) fn new(all: Vec<ListedRoute>) -> Self {
         let count = all.len();
-        let routes = most_important(all, JSON_ROUTES_MAX, |it| it.coverage);
+        let routes = most_important(all, JSON_ROUTES_MAX, |route| route.coverage);
         Self { routes_omitted: count - routes.len(), routes }
     }
 
     /// Takes back that routes are guarded or observed, because the running Envoy does not do what it should.
     pub(crate) fn doubt(&mut self) {
-        for route in self.routes.iter_mut().filter(|it| it.coverage < Coverage::Unguarded) {
+        for route in self.routes.iter_mut().filter(|route| route.coverage < Coverage::Unguarded) {
             route.coverage = Coverage::NotJudged;
         }
     }
@@ -93,7 +93,7 @@ fn most_important<T>(routes: Vec<T>, max: usize, coverage: fn(&T) -> Coverage) -
     let mut routes: Vec<_> = routes.into_iter().enumerate().collect();
     routes.sort_by_key(|(_, route)| coverage(route));
     routes.truncate(max);
-    routes.sort_by_key(|(at, _)| *at);
+    routes.sort_by_key(|(index, _)| *index);
     routes.into_iter().map(|(_, route)| route).collect()
 }
 
@@ -101,7 +101,8 @@ fn most_important<T>(routes: Vec<T>, max: usize, coverage: fn(&T) -> Coverage) -
 /// that form says what is guarded in place of "partly".
 impl fmt::Display for RouteList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = most_important(self.routes.iter().collect(), TEXT_ROUTES_MAX, |it| it.coverage);
+        let shown =
+            most_important(self.routes.iter().collect(), TEXT_ROUTES_MAX, |route| route.coverage);
         for routes in shown.chunk_by(|one, other| one.listener == other.listener) {
             match routes[0].listener.as_str() {
                 "" => writeln!(f, "Routes of a listener without a name:")?,
@@ -121,6 +122,7 @@ impl fmt::Display for RouteList {
             }
             writeln!(f)?;
         }
+
         match self.routes.len() - shown.len() + self.routes_omitted {
             0 => Ok(()),
             more => {

@@ -69,15 +69,18 @@ impl Yaml {
     pub(crate) fn join(mut parts: impl Iterator<Item = (String, Self)>) -> Self {
         let mut joined = parts.next().map(|(_, first)| first).unwrap_or_default();
         let mut values = Vec::new();
-        for (at, (name, part)) in parts.enumerate() {
+        for (index, (name, part)) in parts.enumerate() {
             let positions = part.positions.into_iter();
-            joined
-                .positions
-                .extend(positions.map(|(path, it)| (format!("{FILES}[{at}].{path}"), it)));
+            joined.positions.extend(
+                positions.map(|(path, position)| (format!("{FILES}[{index}].{path}"), position)),
+            );
             joined.file_names.push(name);
             values.push(part.value);
         }
-        if let Some(fields) = joined.value.as_object_mut().filter(|_| !values.is_empty()) {
+
+        if let Some(fields) = joined.value.as_object_mut()
+            && !values.is_empty()
+        {
             fields.insert(FILES.to_owned(), values.into());
         }
         joined
@@ -85,7 +88,9 @@ impl Yaml {
 
     /// The same document, if all of it stands on one line of its file.
     pub(crate) fn on_line(mut self, line: u64) -> Self {
-        self.positions.values_mut().for_each(|it| *it = Position { line, starts: line, lines: 0 });
+        for position in self.positions.values_mut() {
+            *position = Position { line, starts: line, lines: 0 };
+        }
         self
     }
 
@@ -121,13 +126,17 @@ fn placed(
     positions: &mut BTreeMap<String, Position>,
 ) -> Value {
     let at = tree.referenced;
-    let scalar = matches!(tree.value, Tree::Scalar(_));
-    let lines = source(text, at).filter(|_| scalar).map_or(0, |it| it.lines().count());
+    let is_scalar = matches!(tree.value, Tree::Scalar(_));
+    let lines = match source(text, at) {
+        Some(written) if is_scalar => written.lines().count(),
+        Some(_) | None => 0,
+    };
     let position = Position {
         line: named_on.unwrap_or_else(|| at.line()),
         starts: at.line(),
         lines: lines as u64,
     };
+
     let value = match tree.value {
         Tree::Scalar(Value::Number(number)) if number.is_f64() => {
             decimal(text, tree.defined, number)
@@ -135,24 +144,26 @@ fn placed(
         Tree::Scalar(value) => value,
         Tree::List(items) => {
             let items = items.into_iter().enumerate();
-            let items =
-                items.map(|(at, it)| placed(text, it, None, format!("{path}[{at}]"), positions));
+            let items = items.map(|(index, item)| {
+                placed(text, item, None, format!("{path}[{index}]"), positions)
+            });
             Value::Array(items.collect())
         }
         Tree::Map(entries) => {
             let mut map = Map::new();
-            for (name, it) in entries {
+            for (name, field) in entries {
                 let below = if path.is_empty() {
                     name.value.clone()
                 } else {
                     format!("{path}.{}", name.value)
                 };
-                let value = placed(text, it, Some(name.referenced.line()), below, positions);
+                let value = placed(text, field, Some(name.referenced.line()), below, positions);
                 map.insert(name.value, value);
             }
             Value::Object(map)
         }
     };
+
     positions.insert(path, position);
     value
 }
@@ -189,25 +200,25 @@ impl<'de> Visitor<'de> for TreeVisitor {
         Ok(Tree::Scalar(Value::Null))
     }
 
-    fn visit_bool<E>(self, it: bool) -> Result<Tree, E> {
-        Ok(Tree::Scalar(Value::Bool(it)))
+    fn visit_bool<E>(self, value: bool) -> Result<Tree, E> {
+        Ok(Tree::Scalar(Value::Bool(value)))
     }
 
-    fn visit_i64<E>(self, it: i64) -> Result<Tree, E> {
-        Ok(Tree::Scalar(it.into()))
+    fn visit_i64<E>(self, value: i64) -> Result<Tree, E> {
+        Ok(Tree::Scalar(value.into()))
     }
 
-    fn visit_u64<E>(self, it: u64) -> Result<Tree, E> {
-        Ok(Tree::Scalar(it.into()))
+    fn visit_u64<E>(self, value: u64) -> Result<Tree, E> {
+        Ok(Tree::Scalar(value.into()))
     }
 
-    fn visit_f64<E>(self, it: f64) -> Result<Tree, E> {
+    fn visit_f64<E>(self, value: f64) -> Result<Tree, E> {
         // JSON has no infinity.
-        Ok(Tree::Scalar(Number::from_f64(it).map_or(Value::Null, Value::Number)))
+        Ok(Tree::Scalar(Number::from_f64(value).map_or(Value::Null, Value::Number)))
     }
 
-    fn visit_str<E>(self, it: &str) -> Result<Tree, E> {
-        Ok(Tree::Scalar(Value::String(it.to_owned())))
+    fn visit_str<E>(self, value: &str) -> Result<Tree, E> {
+        Ok(Tree::Scalar(Value::String(value.to_owned())))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Tree, A::Error> {

@@ -75,17 +75,19 @@ impl Draft {
         if path.is_empty() {
             return self.change_here(change);
         }
+
         let names: Vec<&str> = self.members().into_iter().filter_map(|(name, _)| name).collect();
         let (step, rest) = first_step(path, &names).ok_or("invalid path")?;
         let removes = change.action == Action::Remove;
         if self.is_null() && !removes {
             self.content = Content::Map(Vec::new());
         }
+
         match (&mut self.content, step) {
             (Content::Map(fields), Step::Field(name)) => {
                 match fields.iter().position(|(existing, _)| *existing == name) {
-                    Some(at) if removes && rest.is_empty() => drop(fields.remove(at)),
-                    Some(at) => fields[at].1.change_at(rest, change)?,
+                    Some(position) if removes && rest.is_empty() => drop(fields.remove(position)),
+                    Some(position) => fields[position].1.change_at(rest, change)?,
                     None if removes => {}
                     None => {
                         let mut field = Self::new(&Value::Null);
@@ -97,8 +99,8 @@ impl Draft {
             }
             (Content::List(items), Step::Item(index)) => {
                 match items.iter().position(|item| item.origin == Some(index)) {
-                    Some(at) if removes && rest.is_empty() => drop(items.remove(at)),
-                    Some(at) => items[at].change_at(rest, change)?,
+                    Some(position) if removes && rest.is_empty() => drop(items.remove(position)),
+                    Some(position) => items[position].change_at(rest, change)?,
                     None if removes => {}
                     None => return Err("the list has no such item"),
                 }

@@ -48,12 +48,14 @@ impl<'a> Editor<'a> {
             }
             (Kind::Map(_) | Kind::List(_), _) => false,
         };
+
         if !keeps_text {
             for child in &syntax.children {
                 self.forget_anchors(child);
             }
             self.splices.replace(syntax, slot, draft);
         }
+
         if let Some(anchor) = &syntax.anchor {
             let new = draft.value();
             if new != *old {
@@ -90,7 +92,8 @@ impl<'a> Editor<'a> {
         let drafts: BTreeMap<&str, &Draft> =
             wanted.iter().map(|(name, draft)| (name.as_str(), draft)).collect();
         let own_fields = syntax.children.iter().filter(|child| !child.merges);
-        let written: BTreeSet<&str> = own_fields.filter_map(|it| it.name.as_deref()).collect();
+        let written: BTreeSet<&str> =
+            own_fields.filter_map(|child| child.name.as_deref()).collect();
         // `<<` has to go if it could bring back a field that is not wanted.
         let merged = self.merged(syntax, old).filter(|merged| {
             let mut names = merged.keys().map(String::as_str).chain(written.iter().copied());

@@ -19,7 +19,7 @@ impl<'a> Lines<'a> {
 
     /// The line break at this position.
     pub(super) fn line_break(self, at: usize) -> Option<&'static str> {
-        ["\r\n", "\n"].into_iter().find(|it| self.0[at..].starts_with(it))
+        ["\r\n", "\n"].into_iter().find(|ending| self.0[at..].starts_with(ending))
     }
 
     pub(super) fn previous_end(self, at: usize) -> Option<usize> {

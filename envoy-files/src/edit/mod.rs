@@ -50,6 +50,7 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
     if text.trim_end().contains('\r') && !text.contains('\n') {
         return Err(invalid("its lines end with CR alone. Save it with LF or CRLF".to_owned()));
     }
+
     let yaml = Yaml::read(text).map_err(invalid)?;
     let syntax = Syntax::read(text).map_err(invalid)?;
     let refusal = |change: &Change, reason: &str| InputError {

@@ -17,7 +17,9 @@ pub(crate) fn path_of_name(parent: &str, name: &str) -> String {
 }
 
 pub(crate) fn path_of_steps(steps: &[Step]) -> String {
-    let is_word = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
+    let is_word = |name: &str| {
+        name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_')
+    };
     steps.iter().fold(String::new(), |path, step| match step {
         Step::Item(index) => format!("{path}[{index}]"),
         Step::Field(name) if !is_word(name) || name.is_empty() => path_of_name(&path, name),
@@ -37,13 +39,16 @@ pub(super) fn first_step<'a>(path: &'a str, names: &[&str]) -> Option<(Step, &'a
         let (index, rest) = indexed.split_once(']')?;
         return Some((Step::Item(index.parse().ok()?), rest));
     }
+
     let path = path.strip_prefix('.').unwrap_or(path);
     let starts_path = |name: &str| {
         path.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
     };
-    if let Some(name) = names.iter().filter(|it| starts_path(it)).max_by_key(|it| it.len()) {
+    if let Some(name) = names.iter().filter(|name| starts_path(name)).max_by_key(|name| name.len())
+    {
         return Some((Step::Field((*name).to_owned()), &path[name.len()..]));
     }
+
     let (name, rest) = path.split_at(path.find(['.', '[']).unwrap_or(path.len()));
     let camel = lower_camel(name);
     let name = if names.contains(&camel.as_str()) { camel } else { name.to_owned() };

@@ -35,7 +35,9 @@ struct Piece<'a> {
 /// `Yaml::read` must have accepted the text.
 pub(crate) fn string_at(text: &str, steps: &[Step]) -> Option<StringPlace> {
     let body = text.trim_start_matches(BYTE_ORDER_MARK);
-    let (root, mark) = (Syntax::read(body).ok()?, text.len() - body.len());
+    let root = Syntax::read(body).ok()?;
+    let mark = text.len() - body.len();
+
     let Syntax { kind, content, .. } = Piece::whole(body, &root).at(steps)?.syntax;
     let Kind::Scalar(style) = kind else { return None };
     let range = content.start + mark..content.end + mark;
@@ -44,13 +46,15 @@ pub(crate) fn string_at(text: &str, steps: &[Step]) -> Option<StringPlace> {
 
 /// The smallest pieces of `wanted` that `text` spells in another way. Both have the same value.
 pub(crate) fn spellings(text: &str, wanted: &str) -> Vec<Spelling> {
-    let [text, wanted] = [text, wanted].map(|it| it.trim_start_matches(BYTE_ORDER_MARK));
+    let [text, wanted] = [text, wanted].map(|text| text.trim_start_matches(BYTE_ORDER_MARK));
     let mut found = Vec::new();
     if let (Ok(one), Ok(other)) = (Syntax::read(text), Syntax::read(wanted)) {
         compare(&Piece::whole(text, &one), &Piece::whole(wanted, &other), &[], &mut found);
     }
     if has_only_crlf(wanted) {
-        found.iter_mut().for_each(|it| it.text = it.text.replace("\r\n", "\n"));
+        for spelling in &mut found {
+            spelling.text = spelling.text.replace("\r\n", "\n");
+        }
     }
     found
 }
@@ -62,12 +66,16 @@ pub(crate) fn respell(text: &str, spelling: &Spelling) -> Option<String> {
     let range = Piece::whole(body, &root).at(&spelling.steps)?.range;
     let comments = body[range.clone()].lines().filter_map(|line| line.split_once("# "));
     let mut comments = comments.map(|(_, comment)| comment);
-    let keeps_comments =
-        comments.all(|it| it.starts_with("Latchkey") || spelling.text.contains(it));
+    if !comments.all(|comment| comment.starts_with("Latchkey") || spelling.text.contains(comment)) {
+        return None;
+    }
+
     let mark = text.len() - body.len();
     let own = spelling.text.replace('\n', if has_only_crlf(text) { "\r\n" } else { "\n" });
     let new = [&text[..range.start + mark], &own, &text[range.end + mark..]].concat();
-    (keeps_comments && Yaml::read(&new).ok()?.value == Yaml::read(text).ok()?.value).then_some(new)
+
+    let keeps_value = Yaml::read(&new).ok()?.value == Yaml::read(text).ok()?.value;
+    keeps_value.then_some(new)
 }
 
 /// Git converts line ends, so a spelling does not keep those of its file.
@@ -79,7 +87,9 @@ fn compare(piece: &Piece<'_>, wanted: &Piece<'_>, steps: &[Step], found: &mut Ve
     if piece.own_text() == wanted.own_text() {
         return;
     }
-    let (members, wanted_members) = (piece.members(), wanted.members());
+
+    let members = piece.members();
+    let wanted_members = wanted.members();
     let has_same_names =
         members.iter().map(|(step, _)| step).eq(wanted_members.iter().map(|(step, _)| step));
     if !has_same_names || piece.gaps(&members) != wanted.gaps(&wanted_members) {
@@ -102,7 +112,7 @@ impl<'a> Piece<'a> {
 
     fn at(self, steps: &[Step]) -> Option<Self> {
         steps.iter().try_fold(self, |piece, step| {
-            piece.members().into_iter().find(|(it, _)| it == step).map(|(_, member)| member)
+            piece.members().into_iter().find(|(own, _)| own == step).map(|(_, member)| member)
         })
     }
 
@@ -119,7 +129,8 @@ impl<'a> Piece<'a> {
 
     /// Its text before, between and after its members.
     fn gaps(&self, members: &[(Step, Self)]) -> Vec<Option<&'a str>> {
-        let (mut gaps, mut start) = (Vec::new(), self.range.start);
+        let mut gaps = Vec::new();
+        let mut start = self.range.start;
         for (_, member) in members {
             gaps.push(self.text.get(start..member.range.start));
             start = member.range.end;

@@ -33,9 +33,11 @@ impl Style {
         } else {
             " ".repeat(first_step(lines, root, Kind::Map(Layout::Block)).unwrap_or(2).max(1))
         };
+
         let has_crlf = text.split_once('\n').is_some_and(|(line, _)| line.ends_with('\r'));
         let colon = root.children.first().and_then(|child| child.after_sign);
         let compact = json && colon.is_some_and(|after| !text[after..].starts_with(' '));
+
         Self {
             newline: if has_crlf { "\r\n" } else { "\n" },
             space: if compact { "" } else { " " },
@@ -80,7 +82,7 @@ impl Style {
     pub(super) fn block_members(&self, draft: &Draft, column: usize) -> String {
         let members = draft.members().into_iter();
         let members: Vec<_> =
-            members.map(|(name, it)| self.block_member(name, it, column)).collect();
+            members.map(|(name, member)| self.block_member(name, member, column)).collect();
         members.join(&new_line(column))
     }
 
@@ -89,10 +91,11 @@ impl Style {
             && string.contains('\n')
             && !string.starts_with(char::is_whitespace)
             && !string.ends_with("\n\n")
-            && !string.contains(|sign| sign != '\n' && needs_escape(sign));
+            && !string.contains(|character| character != '\n' && needs_escape(character));
         if !fits {
             return None;
         }
+
         let mut text = if string.ends_with('\n') { " |" } else { " |-" }.to_owned();
         for line in string.lines() {
             text += &new_line(if line.is_empty() { 0 } else { column });
@@ -122,14 +125,17 @@ impl Style {
             Content::List(_) => ('[', ']'),
             Content::Map(_) => ('{', '}'),
         };
+
         let inner = indentation.map(|outer| format!("{outer}{}", self.step));
         let members = draft.members().into_iter();
-        let members: Vec<_> =
-            members.map(|(name, it)| self.flow_member(name, it, inner.as_deref())).collect();
+        let members: Vec<_> = members
+            .map(|(name, member)| self.flow_member(name, member, inner.as_deref()))
+            .collect();
         if members.is_empty() {
             return format!("{open}{close}");
         }
-        if let Some((outer, inner)) = indentation.zip(inner) {
+
+        if let (Some(outer), Some(inner)) = (indentation, inner) {
             let members = members.join(&format!(",\n{inner}"));
             return format!("{open}\n{inner}{members}\n{outer}{close}");
         }
@@ -150,11 +156,11 @@ pub(super) fn new_line(column: usize) -> String {
 /// A string that is valid in both YAML and JSON.
 pub(crate) fn double_quoted(string: &str) -> String {
     let mut text = String::new();
-    for sign in Value::from(string).to_string().chars() {
-        if needs_escape(sign) {
-            text += &format!("\\u{:04x}", u32::from(sign));
+    for character in Value::from(string).to_string().chars() {
+        if needs_escape(character) {
+            text += &format!("\\u{:04x}", u32::from(character));
         } else {
-            text.push(sign);
+            text.push(character);
         }
     }
     text
@@ -164,19 +170,22 @@ pub(super) fn single_quoted(string: &str) -> Option<String> {
     (!string.contains(needs_escape)).then(|| format!("'{}'", string.replace('\'', "''")))
 }
 
-fn needs_escape(sign: char) -> bool {
-    sign.is_control()
-        || matches!(sign, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+fn needs_escape(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
 /// Whether every parser reads it as this string without quotes, also in brackets.
 fn is_plain(string: &str) -> bool {
-    let is_word = string.starts_with(|sign: char| sign.is_ascii_alphabetic() || sign == '/')
+    let is_word = string
+        .starts_with(|character: char| character.is_ascii_alphabetic() || character == '/')
         && !KEYWORDS.contains(&string.to_ascii_lowercase().as_str());
     let is_duration =
-        string.starts_with(|sign: char| sign.is_ascii_digit()) && string.ends_with('s');
+        string.starts_with(|character: char| character.is_ascii_digit()) && string.ends_with('s');
     (is_word || is_duration)
-        && string.chars().all(|sign| sign.is_ascii_alphanumeric() || "_-./".contains(sign))
+        && string
+            .chars()
+            .all(|character| character.is_ascii_alphanumeric() || "_-./".contains(character))
 }
 
 /// How far the first value of this kind is indented below its name.
@@ -184,7 +193,7 @@ fn first_step(lines: Lines<'_>, root: &Syntax, kind: Kind) -> Option<usize> {
     let mut step = None;
     root.walk(&mut |parent| {
         if step.is_none() && parent.kind == Kind::Map(Layout::Block) {
-            step = parent.children.iter().find(|it| it.value.kind == kind).map(|field| {
+            step = parent.children.iter().find(|child| child.value.kind == kind).map(|field| {
                 lines.column(field.value.content.start).saturating_sub(lines.column(field.start))
             });
         }

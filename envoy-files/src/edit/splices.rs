@@ -93,7 +93,9 @@ impl<'a> Splices<'a> {
     /// Writes another value. Its anchor stays, and so does a comment at the end of the line.
     pub(super) fn replace(&mut self, old: &Syntax, slot: Slot<'_>, draft: &Draft) {
         let whole = old.head..old.content.end;
-        let anchor = old.anchor.as_ref().map(|it| format!("{} ", it.text)).unwrap_or_default();
+        let anchor =
+            old.anchor.as_ref().map(|anchor| format!("{} ", anchor.text)).unwrap_or_default();
+
         if let Some(quoted) = quoted_like(old, draft) {
             return self.splices.push((whole, anchor + &quoted));
         }
@@ -121,12 +123,14 @@ impl<'a> Splices<'a> {
         let column = self.lines.column(child.start);
         // In `- &a name: x`, the anchor would belong to the name.
         let after_dash = child.name.is_none() && old.anchor.is_none();
-        let anchor = old.anchor.as_ref().map(|it| format!(" {}", it.text)).unwrap_or_default();
+        let anchor =
+            old.anchor.as_ref().map(|anchor| format!(" {}", anchor.text)).unwrap_or_default();
         let value = if child.name.is_none() && !after_dash && !draft.members().is_empty() {
             new_line(column + 2) + &self.style.block_members(draft, column + 2)
         } else {
             self.style.block_value(draft, column, after_dash)
         };
+
         let (first_line, other_lines) = value.split_at(value.find('\n').unwrap_or(value.len()));
         let start = child.after_sign.unwrap_or(old.head);
         let line_end = self.lines.end(start);
@@ -162,6 +166,7 @@ impl<'a> Splices<'a> {
         let column = self.lines.column(first.start);
         // As in `- name: a`, where the line of the first field cannot go or move.
         let shares_line = !self.lines.follows_break(parent.content.start);
+
         let mut previous: Option<&Child> = None;
         for member in members {
             match member {
@@ -199,8 +204,9 @@ impl<'a> Splices<'a> {
     /// Each member owns the comma after it. The last one has a comma only if the old last one had.
     fn in_flow(&mut self, parent: &Syntax, first: &Child, members: &[Member<'_>]) {
         let trailing_comma =
-            parent.children.last().is_some_and(|it| self.after_comma(it).is_some());
+            parent.children.last().is_some_and(|child| self.after_comma(child).is_some());
         let last = members.iter().rposition(|member| !matches!(member, Member::Removed(_)));
+
         let mut previous: Option<&Child> = None;
         for (index, member) in members.iter().enumerate() {
             let needs_comma = trailing_comma || Some(index) != last;
@@ -217,8 +223,8 @@ impl<'a> Splices<'a> {
                 Member::New { name, draft } => {
                     let neighbor = previous.unwrap_or(first);
                     let indentation = self.own_indentation(neighbor);
-                    let gap =
-                        indentation.map_or(self.style.space.to_owned(), |it| format!("\n{it}"));
+                    let gap = indentation
+                        .map_or(self.style.space.to_owned(), |spaces| format!("\n{spaces}"));
                     let text = self.style.flow_member(*name, draft, indentation);
                     let comma = if needs_comma { "," } else { "" };
                     if previous.is_none() {

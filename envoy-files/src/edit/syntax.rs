@@ -182,6 +182,7 @@ impl Reader<'_> {
                 }
                 return Some(children);
             }
+
             let start = self.lines.next_token(self.at);
             children.push(if matches!(kind, Kind::Map(_)) {
                 self.field(start, &event, span)?
@@ -194,7 +195,8 @@ impl Reader<'_> {
     }
 
     fn field(&mut self, start: usize, key: &Event<'_>, span: Span) -> Option<Child> {
-        if self.lines.0[start..].strip_prefix('?').is_some_and(|it| it.starts_with(WHITESPACE)) {
+        if self.lines.0[start..].strip_prefix('?').is_some_and(|rest| rest.starts_with(WHITESPACE))
+        {
             self.take('?');
         }
         self.value(key, span)?;

@@ -50,11 +50,13 @@ pub(crate) enum Source {
 impl Command<'_> {
     /// A command that is not listed here counts as the first listener's, as nearly all are.
     pub(crate) fn source(&self) -> Source {
-        let names_execution = || EXECUTION_ARGUMENTS.iter().any(|it| self.argument.contains(it));
+        let names_execution =
+            || EXECUTION_ARGUMENTS.iter().any(|word| self.argument.contains(word));
         match self.name {
             name if REQUEST_HEADER.contains(&name) => {
                 // The router sets `x-envoy-original-path` when it rewrites the path.
-                let is_there = |it: &str| is_forwarded(it) || it.starts_with("x-envoy-original-");
+                let is_there =
+                    |name: &str| is_forwarded(name) || name.starts_with("x-envoy-original-");
                 let headers = self.argument.to_ascii_lowercase();
                 if headers.split('?').all(is_there) {
                     Source::Request
@@ -64,7 +66,7 @@ impl Command<'_> {
             }
             name if REQUEST.contains(&name) => Source::Request,
             name if PROCESS.contains(&name) => Source::Process,
-            name if EXECUTION.iter().any(|it| name.starts_with(it)) => Source::Execution,
+            name if EXECUTION.iter().any(|prefix| name.starts_with(prefix)) => Source::Execution,
             "METADATA" if names_execution() => Source::Execution,
             "CEL" | "TYPED_CEL" | "COALESCE" if names_execution() => Source::Both,
             _ => Source::FirstListener,
@@ -97,18 +99,18 @@ pub(crate) fn commands_within(value: &Value) -> Vec<Command<'_>> {
     }
 }
 
-/// Returns `format`, with each command replaced by what `with` returns for it.
+/// Returns `format`, with each command replaced by what `replacement` returns for it.
 pub(crate) fn replace_commands<'a>(
     format: &'a str,
-    mut with: impl FnMut(Command<'a>) -> Option<String>,
+    mut replacement: impl FnMut(Command<'a>) -> Option<String>,
 ) -> String {
     let mut replaced = String::new();
     let mut rest = format;
-    while let Some(at) = rest.find('%') {
-        replaced += &rest[..at];
-        rest = &rest[at..];
+    while let Some(offset) = rest.find('%') {
+        replaced += &rest[..offset];
+        rest = &rest[offset..];
         let length = if let Some(command) = first_command(rest) {
-            replaced += with(command).as_deref().unwrap_or(command.text);
+            replaced += replacement(command).as_deref().unwrap_or(command.text);
             command.text.len()
         } else {
             // `%%` is a percent sign.
@@ -123,23 +125,32 @@ pub(crate) fn replace_commands<'a>(
 
 /// Reads `%NAME(argument):length%`. As in Envoy, the first bracket that can end the argument does.
 fn first_command(text: &str) -> Option<Command<'_>> {
-    let is_in_name = |it: char| it.is_ascii_uppercase() || it.is_ascii_digit() || it == '_';
+    let is_in_name = |character: char| {
+        character.is_ascii_uppercase() || character.is_ascii_digit() || character == '_'
+    };
     let after_name = text.strip_prefix('%')?.trim_start_matches(is_in_name);
     let name = &text[1..text.len() - after_name.len()];
+
     let (argument, rest) = match after_name.strip_prefix('(') {
         Some(inside) => inside
             .match_indices(')')
-            .find_map(|(at, _)| Some((&inside[..at], after_end(&inside[at + 1..])?)))?,
+            .find_map(|(offset, _)| Some((&inside[..offset], after_end(&inside[offset + 1..])?)))?,
         None => ("", after_end(after_name)?),
     };
-    (!name.is_empty()).then(|| Command { text: &text[..text.len() - rest.len()], name, argument })
+
+    if name.is_empty() {
+        return None;
+    }
+    Some(Command { text: &text[..text.len() - rest.len()], name, argument })
 }
 
 /// What follows an optional `:length` and the closing `%`.
 fn after_end(text: &str) -> Option<&str> {
     let digits = text.strip_prefix(':');
     digits
-        .map_or(text, |it| it.trim_start_matches(|it: char| it.is_ascii_digit()))
+        .map_or(text, |length| {
+            length.trim_start_matches(|character: char| character.is_ascii_digit())
+        })
         .strip_prefix('%')
 }
 

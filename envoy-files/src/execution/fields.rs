@@ -94,7 +94,8 @@ impl Level {
             | (Host, "routes")
             | (Route, "match" | "route")
             | (Action, "weighted_clusters") => Role::Nested,
-            // Each listener draws its own weighted cluster, so its filters would not fit the draw.
+            // Not for a weighted cluster: each listener chooses its own, so the first listener's
+            // filters could get the settings of another cluster than the one that is called.
             (Config | Host | Route, "metadata" | "typed_per_filter_config")
             | (Config, "internal_only_headers" | "cluster_specifier_plugins")
             | (Host | Action, "rate_limits" | "cors")
@@ -127,9 +128,9 @@ pub(crate) fn messages<'a>(route: &Route<'a>) -> Vec<(Level, Node<'a>)> {
         (Level::Host, route.host.clone()),
         (Level::Route, route.node.clone()),
     ];
-    all.extend(route.node.get("route").map(|it| (Level::Action, it)));
+    all.extend(route.node.get("route").map(|action| (Level::Action, action)));
     let weighted = route.node.items("route.weighted_clusters.clusters");
-    all.extend(weighted.into_iter().map(|it| (Level::WeightedCluster, it)));
+    all.extend(weighted.into_iter().map(|cluster| (Level::WeightedCluster, cluster)));
     all
 }
 
@@ -157,7 +158,7 @@ pub(crate) fn first_effect<'a>(route: &Route<'a>) -> Option<Node<'a>> {
 /// The conditions of a route that look at the client's connection or at what filters have found.
 pub(crate) fn first_listener_conditions<'a>(route: &Node<'a>) -> Vec<Node<'a>> {
     let conditions = ["match.tls_context", "match.dynamic_metadata", "match.filter_state"];
-    conditions.iter().filter_map(|it| route.at(it)).collect()
+    conditions.iter().filter_map(|field| route.at(field)).collect()
 }
 
 /// Whether an item of a `hash_policy` chooses the host by the client's address.

@@ -1,4 +1,4 @@
-//! Which routes can report a timeout to outlier detection, and still wait for the answer. Only hedging does that.
+//! Which routes can report a timeout to outlier detection, and still wait for the response. Only hedging does that.
 
 use crate::node::Node;
 use crate::read::{Gateway, NOT_INTERNAL, Route, http_options};
@@ -17,8 +17,10 @@ pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
         [filter, _codec] => filter.text("name") != Some(NOT_INTERNAL),
         filters => !filters.is_empty(),
     };
+
     let is_unsafe =
         |cluster| has_retry_policy(cluster) || http_options(cluster).is_some_and(has_filters);
+
     choices.iter().all(|choice| choice.get("cluster_header").is_none())
         && route.clusters().into_iter().all(is_static)
         && !gateway.clusters_of(route).into_iter().any(is_unsafe)

@@ -16,7 +16,8 @@ pub(super) struct Address(Vec<Value>);
 
 impl Address {
     pub(super) fn of(root: &Value, steps: &[Step]) -> Self {
-        let (mut value, mut address) = (root, Vec::new());
+        let mut value = root;
+        let mut address = Vec::new();
         for step in steps {
             address.push(match step {
                 Step::Field(name) => name.as_str().into(),
@@ -29,7 +30,8 @@ impl Address {
 
     /// The steps to this place, and its value. `None` if its parent is missing.
     pub(super) fn find<'v>(&self, root: &'v Value) -> Option<(Vec<Step>, Option<&'v Value>)> {
-        let (mut value, mut steps) = (Some(root), Vec::new());
+        let mut value = Some(root);
+        let mut steps = Vec::new();
         for part in &self.0 {
             let parent = value?;
             let step = if let Some(name) = part.as_str() {
@@ -38,7 +40,7 @@ impl Address {
                 Step::Item(index.try_into().ok()?)
             } else {
                 let (field, wanted) = part.as_object()?.iter().next()?;
-                Step::Item(parent.as_array()?.iter().position(|it| it[field] == *wanted)?)
+                Step::Item(parent.as_array()?.iter().position(|item| item[field] == *wanted)?)
             };
             value = child(parent, &step);
             steps.push(step);
@@ -56,9 +58,11 @@ impl Address {
 
     /// The listener or cluster on the way.
     pub(super) fn resource(&self) -> Self {
-        let list =
-            self.0.iter().position(|it| it == "listeners" || it == "clusters" || it == "resources");
-        Self(self.0.iter().take(list.map_or(0, |at| at + 2)).cloned().collect())
+        let list = self
+            .0
+            .iter()
+            .position(|part| part == "listeners" || part == "clusters" || part == "resources");
+        Self(self.0.iter().take(list.map_or(0, |index| index + 2)).cloned().collect())
     }
 
     pub(super) fn is_in_listener(&self, name: &str) -> bool {
@@ -77,14 +81,14 @@ fn child<'v>(parent: &'v Value, step: &Step) -> Option<&'v Value> {
 }
 
 fn identity(list: &Value, index: usize) -> Value {
-    let is_telling = |field: &&str| {
+    let is_unique = |field: &&str| {
         let own = &list[index][field];
         let mut all = list.as_array().into_iter().flatten();
         // Removing Latchkey also removes the names that it gave to routes.
         !own.is_null()
-            && !own.as_str().is_some_and(|it| it.starts_with(GIVEN_ROUTE_NAME))
-            && all.position(|it| it[field] == *own) == Some(index)
+            && !own.as_str().is_some_and(|name| name.starts_with(GIVEN_ROUTE_NAME))
+            && all.position(|item| item[field] == *own) == Some(index)
     };
-    let field = IDENTITIES.into_iter().find(is_telling);
+    let field = IDENTITIES.into_iter().find(is_unique);
     field.map_or(index.into(), |field| json!({ field: list[index][field] }))
 }

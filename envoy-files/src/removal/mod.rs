@@ -33,6 +33,7 @@ pub(crate) fn remove(source: &Source, listener: Option<&str>) -> Result<Removal,
     let changes = parts::removals(&gateway, &source.yaml.value, listener, &mut |address, _| {
         record.keeps(address)
     });
+
     let (source, left) = record.restore(&source.changed(&changes)?, listener)?;
     Ok(Removal { source, has_record, left })
 }
@@ -40,9 +41,11 @@ pub(crate) fn remove(source: &Source, listener: Option<&str>) -> Result<Removal,
 /// `new` with a record of what it has replaced in the user's part of `old`.
 pub(crate) fn with_record(old: &Source, new: Source) -> Result<Source, InputError> {
     let gateway = Gateway::new(&new.file().name, &new.yaml);
-    let Some(path) = record::path(&gateway).filter(|_| !new.has_same_text(old)) else {
+    let Some(path) = record::path(&gateway) else { return Ok(new) };
+    if new.has_same_text(old) {
         return Ok(new);
-    };
+    }
+
     let old_gateway = Gateway::new(&old.file().name, &old.yaml);
     let is_own = old_gateway.guards().is_empty() && Record::read(&old_gateway)?.is_none();
     let own = if is_own { old.clone() } else { remove(old, None)?.source };

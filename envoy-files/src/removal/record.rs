@@ -59,13 +59,17 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, 
 
 /// The names of the clusters in which the filters keep their keys. Their other settings may be invalid.
 pub(super) fn state_clusters(gateway: &Gateway<'_>) -> Vec<String> {
-    let filters = gateway.managers.iter().flat_map(|it| &it.filters);
+    let filters = gateway.managers.iter().flat_map(|manager| &manager.filters);
     let of_filters = filters.filter_map(|filter| {
         let rules = filter.our_rules()?;
         Some(rules["state"]["cluster"].as_str().unwrap_or(DEFAULT_STATE_CLUSTER).to_owned())
     });
-    let with_record = gateway.clusters().iter().filter(|it| it.at(FIELD).is_some());
-    with_record.filter_map(|it| it.text("name")).map(str::to_owned).chain(of_filters).collect()
+    let with_record = gateway.clusters().iter().filter(|cluster| cluster.at(FIELD).is_some());
+    with_record
+        .filter_map(|cluster| cluster.text("name"))
+        .map(str::to_owned)
+        .chain(of_filters)
+        .collect()
 }
 
 /// The path for the record. `None` if the state's cluster comes from a control plane.
@@ -76,16 +80,18 @@ pub(super) fn path(gateway: &Gateway<'_>) -> Option<String> {
 
 impl Record {
     pub(super) fn read(gateway: &Gateway<'_>) -> Result<Option<Self>, InputError> {
-        let Some(field) = gateway.clusters().iter().find_map(|it| it.at(FIELD)) else {
+        let Some(field) = gateway.clusters().iter().find_map(|cluster| cluster.at(FIELD)) else {
             return Ok(None);
         };
+
         let text = field.value().as_str().unwrap_or("?");
         let entries =
             serde_json::Deserializer::from_str(text).into_iter().collect::<Result<_, _>>();
         let Ok(entries) = entries else {
             let place = gateway.place(field.path(), None);
-            let reason = "`undo` is damaged, or from a newer version of Latchkey. Restore it from version \
-                          control, or delete it. Without it, `--remove` leaves raised limits as they are";
+            let reason = "`undo` is damaged, or from a newer version of Latchkey. Restore it from \
+                          version control, or delete it. Without it, `--remove` leaves raised \
+                          limits as they are";
             let error = InputError::whole(&place.document, reason.to_owned());
             return Err(InputError { line: place.line, ..error });
         };
@@ -93,19 +99,19 @@ impl Record {
     }
 
     pub(super) fn text(&self) -> String {
-        let lines = self.entries.iter().filter_map(|it| serde_json::to_string(it).ok());
+        let lines = self.entries.iter().filter_map(|entry| serde_json::to_string(entry).ok());
         lines.map(|line| line + "\n").collect()
     }
 
     pub(super) fn keeps(&self, address: &Address) -> bool {
-        self.entries.iter().any(|it| matches!(it, Entry::Keep(kept) if kept == address))
+        self.entries.iter().any(|entry| matches!(entry, Entry::Keep(kept) if kept == address))
     }
 
     /// Notes that a part stays, if the user's `own` configuration has it. Returns whether it does.
     pub(super) fn keep_if_in(&mut self, own: &Value, address: &Address, value: &Value) -> bool {
         let found = address.find(own).and_then(|(_, found)| found);
         // Latchkey's items shift the indexes.
-        let is_own = found.is_some_and(|it| !address.ends_with_index() || it == value);
+        let is_own = found.is_some_and(|found| !address.ends_with_index() || found == value);
         if is_own {
             self.entries.push(Entry::Keep(address.clone()));
         }
@@ -116,9 +122,10 @@ impl Record {
     pub(super) fn compare(&mut self, stripped: &Source, own: &Source) -> Result<(), InputError> {
         let values = [&stripped.yaml.value, &own.yaml.value];
         self.compare_values(values, &[], values.map(Some));
+
         let (restored, _) = self.restore(stripped, None)?;
         let mut spellings = restored.spellings(own);
-        spellings.retain(|it| it.text.len() <= SPELLING_BYTES_MAX);
+        spellings.retain(|spelling| spelling.text.len() <= SPELLING_BYTES_MAX);
         for Spelling { steps, text } in spellings.into_iter().take(SPELLINGS_MAX) {
             self.entries.push(Entry::Text { at: Address::of(&own.yaml.value, &steps), was: text });
         }
@@ -130,19 +137,20 @@ impl Record {
         match values {
             [to, was] if to == was => {}
             [Some(Value::Object(to)), Some(Value::Object(was))] => {
-                for name in to.keys().chain(was.keys().filter(|it| !to.contains_key(*it))) {
+                for name in to.keys().chain(was.keys().filter(|name| !to.contains_key(*name))) {
                     let values = [to.get(name), was.get(name)];
                     self.compare_values(roots, &below(Step::Field(name.clone())), values);
                 }
             }
             [Some(Value::Array(to)), Some(Value::Array(was))] if to.len() == was.len() => {
-                for at in 0..to.len() {
-                    self.compare_values(roots, &below(Step::Item(at)), [to.get(at), was.get(at)]);
+                for index in 0..to.len() {
+                    let values = [to.get(index), was.get(index)];
+                    self.compare_values(roots, &below(Step::Item(index)), values);
                 }
             }
             [to, was] => {
                 let at = Address::of(roots[0], steps);
-                let mentions = Some(mentions(roots[1], &at, to)).filter(|it| *it > 0);
+                let mentions = Some(mentions(roots[1], &at, to)).filter(|count| *count > 0);
                 self.entries.push(Entry::Set { at, to: to.cloned(), was: was.cloned(), mentions });
             }
         }
@@ -155,15 +163,18 @@ impl Record {
         stripped: &Source,
         listener: Option<&str>,
     ) -> Result<(Source, Vec<String>), InputError> {
-        let is_meant = |at: &Address| listener.is_none_or(|it| at.is_in_listener(it));
+        let is_meant = |at: &Address| listener.is_none_or(|name| at.is_in_listener(name));
         let root = &stripped.yaml.value;
-        let (mut changes, mut left) = (Vec::new(), Vec::new());
+
+        let mut changes = Vec::new();
+        let mut left = Vec::new();
         for entry in &self.entries {
             let Entry::Set { at, to, was, mentions: before } = entry else { continue };
             let found = at.find(root);
             if !is_meant(at) || found.as_ref().is_some_and(|(_, now)| *now == was.as_ref()) {
                 continue;
             }
+
             let is_unused = mentions(root, at, to.as_ref()) <= before.unwrap_or_default();
             match (found.filter(|(_, now)| *now == to.as_ref() && is_unused), was) {
                 (Some((steps, _)), Some(was)) => {
@@ -173,10 +184,14 @@ impl Record {
                 (None, _) => left.push(at.last_field().to_owned()),
             }
         }
+
         let restored = stripped.changed(&changes)?;
         let spellings = self.entries.iter().filter_map(|entry| {
             let Entry::Text { at, was } = entry else { return None };
-            let (steps, _) = at.find(&restored.yaml.value).filter(|_| is_meant(at))?;
+            if !is_meant(at) {
+                return None;
+            }
+            let (steps, _) = at.find(&restored.yaml.value)?;
             Some(Spelling { steps, text: was.clone() })
         });
         Ok((restored.respelled(spellings.take(SPELLINGS_MAX).collect())?, left))
@@ -188,15 +203,19 @@ fn mentions(root: &Value, at: &Address, name: Option<&Value>) -> usize {
     fn count(value: &Value, name: &str) -> usize {
         match value {
             Value::String(text) => usize::from(text.contains(name)),
-            Value::Array(items) => items.iter().map(|it| count(it, name)).sum(),
+            Value::Array(items) => items.iter().map(|item| count(item, name)).sum(),
             Value::Object(fields) => {
                 let others = fields.iter().filter(|(field, _)| *field != PAYLOAD);
-                others.map(|(_, it)| count(it, name)).sum()
+                others.map(|(_, field)| count(field, name)).sum()
             }
             Value::Null | Value::Bool(_) | Value::Number(_) => 0,
         }
     }
-    let name = name.and_then(Value::as_str).filter(|_| at.last_field() == PAYLOAD);
-    let listener = at.resource().find(root).and_then(|(_, listener)| listener);
-    listener.zip(name).map_or(0, |(listener, name)| count(listener, name))
+
+    if at.last_field() != PAYLOAD {
+        return 0;
+    }
+    let Some(name) = name.and_then(Value::as_str) else { return 0 };
+    let Some((_, Some(listener))) = at.resource().find(root) else { return 0 };
+    count(listener, name)
 }

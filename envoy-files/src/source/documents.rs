@@ -57,13 +57,14 @@ impl Contents {
             contents.parts.push((Part::whole(file, Kind::Dump), dump));
             return Ok(contents);
         }
+
         for range in documents(&file.text) {
             let text = &file.text[range.clone()];
-            let place = || Part::new(file, range.clone(), Wrapping::None);
+            let unread_part = || Part::new(file, range.clone(), Wrapping::None);
             // Only a part needs the empty lines. A file can have thousands of other documents.
-            let yaml = Yaml::read(text).or_else(|_| place().read())?;
+            let yaml = Yaml::read(text).or_else(|_| unread_part().read())?;
             if let Some(kind) = Kind::of(&yaml.value) {
-                let part = Part { kind, ..place() };
+                let part = Part { kind, ..unread_part() };
                 let yaml = if range.start == 0 { yaml } else { part.read()? };
                 contents.parts.push((part, yaml));
                 continue;
@@ -87,13 +88,15 @@ impl Contents {
         // An alias has no place of its own, and changes with its anchor.
         let Some(place) = string_at(&file.text[outer.clone()], steps) else { return Ok(()) };
         let range = outer.start + place.range.start..outer.start + place.range.end;
-        let header = file.text[range.clone()].find('\n').filter(|_| place.is_literal);
+        let header = if place.is_literal { file.text[range.clone()].find('\n') } else { None };
+
         let (mut part, yaml) = if let Some(length) = header {
             let start = range.start + length + 1;
             let range =
                 start..start + file.text[start..range.end].trim_end_matches(['\r', '\n']).len();
-            let lines = file.text[range.clone()].lines().filter(|it| !it.trim().is_empty());
-            let indentation = lines.map(|it| it.len() - it.trim_start_matches(' ').len()).min();
+            let lines = file.text[range.clone()].lines().filter(|line| !line.trim().is_empty());
+            let indentation =
+                lines.map(|line| line.len() - line.trim_start_matches(' ').len()).min();
             let part = Part::new(file, range, Wrapping::Block(indentation.unwrap_or_default()));
             let yaml = part.read()?;
             (part, yaml)
@@ -104,8 +107,10 @@ impl Contents {
             let yaml = part.read().map_err(|error| InputError { line: Some(line), ..error })?;
             (part, yaml.on_line(line))
         };
+
         if let (Some(kind), Some(Step::Field(key))) = (Kind::of(&yaml.value), steps.last()) {
-            (part.kind, part.key) = (kind, Some(key.clone()));
+            part.kind = kind;
+            part.key = Some(key.clone());
             self.parts.push((part, yaml));
         }
         Ok(())
@@ -129,6 +134,7 @@ impl Part {
             }
             Wrapping::None | Wrapping::Quoted => text += own,
         }
+
         let document = Document { name: file.name.clone(), text };
         Self { kind: Kind::Bootstrap, document, key: None, line, range, wrapping }
     }
@@ -152,35 +158,53 @@ impl Part {
 }
 
 fn each_filled_line(text: &str, change: impl Fn(&str) -> String) -> String {
-    let line = |it: &str| if it.trim().is_empty() { it.to_owned() } else { change(it) };
-    text.split_inclusive('\n').map(line).collect()
+    let changed = |line: &str| if line.trim().is_empty() { line.to_owned() } else { change(line) };
+    text.split_inclusive('\n').map(changed).collect()
 }
 
 /// The documents that have a value. YAML allows `---` and `...` at the start of a line only as markers.
 fn documents(text: &str) -> Vec<Range<usize>> {
     let is_marker = |line: &str, marker: &str| {
         let rest = line.strip_prefix(marker);
-        rest.is_some_and(|it| it.is_empty() || it.starts_with(char::is_whitespace))
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace))
     };
-    let (mut ranges, mut start, mut end, mut has_value) = (Vec::new(), 0, 0, false);
+
+    let mut ranges = Vec::new();
+    let mut start = 0;
+    let mut end = 0;
+    let mut has_value = false;
     let mut has_marker = false;
     for line in text.split_inclusive(['\r', '\n']) {
-        let signs = line.trim_start_matches('\u{feff}');
-        let (starts, ends) = (is_marker(signs, "---"), is_marker(signs, "..."));
+        let content = line.trim_start_matches('\u{feff}');
+        let starts = is_marker(content, "---");
+        let ends = is_marker(content, "...");
+
         if starts && (has_value || has_marker) {
-            ranges.extend(has_value.then_some(start..end));
-            (start, has_value) = (end, false);
+            if has_value {
+                ranges.push(start..end);
+            }
+            start = end;
+            has_value = false;
         }
         has_marker |= starts;
-        let rest = if starts || ends { &signs[3..] } else { signs }.trim();
+
+        let rest = if starts || ends { &content[3..] } else { content }.trim();
         has_value |= !rest.is_empty() && !rest.starts_with(['#', '%']);
         end += line.len();
+
         if ends {
-            ranges.extend(has_value.then_some(start..end));
-            (start, has_value, has_marker) = (end, false, false);
+            if has_value {
+                ranges.push(start..end);
+            }
+            start = end;
+            has_value = false;
+            has_marker = false;
         }
     }
-    ranges.extend(has_value.then_some(start..end));
+
+    if has_value {
+        ranges.push(start..end);
+    }
     ranges
 }
 
@@ -188,9 +212,10 @@ fn documents(text: &str) -> Vec<Range<usize>> {
 fn entries(document: &Value) -> Vec<(Vec<Step>, &str)> {
     let field = |name: &str| Step::Field(name.to_owned());
     let mut objects = vec![(Vec::new(), document)];
-    for (at, item) in document["items"].as_array().into_iter().flatten().enumerate() {
-        objects.push((vec![field("items"), Step::Item(at)], item));
+    for (index, item) in document["items"].as_array().into_iter().flatten().enumerate() {
+        objects.push((vec![field("items"), Step::Item(index)], item));
     }
+
     let mut entries = Vec::new();
     for (steps, object) in objects {
         let data = match object["kind"].as_str() {
@@ -199,19 +224,23 @@ fn entries(document: &Value) -> Vec<(Vec<Step>, &str)> {
             _ => continue,
         };
         for (key, entry) in object[data].as_object().into_iter().flatten() {
-            // A script or a note can mention these words too, but does not start a line with them.
-            let starts_field = |line: &str| {
-                let line = line.trim_start_matches([' ', '\t', '{', '"', '\'']);
-                ENVOY_WORDS[..4].iter().chain(&["resources"]).any(|it| line.starts_with(it))
-            };
-            let is_envoys = |text: &&str| {
-                ENVOY_WORDS.iter().any(|it| text.contains(it))
-                    && (text.starts_with('{') || text.lines().any(starts_field))
-            };
-            if let Some(text) = entry.as_str().filter(is_envoys) {
+            if let Some(text) = entry.as_str()
+                && may_be_envoys(text)
+            {
                 entries.push(([&steps[..], &[field(data), field(key)]].concat(), text));
             }
         }
     }
     entries
+}
+
+fn may_be_envoys(entry: &str) -> bool {
+    // A script or a note can mention these words too, but does not start a line with them.
+    let starts_field = |line: &str| {
+        let line = line.trim_start_matches([' ', '\t', '{', '"', '\'']);
+        ENVOY_WORDS[..4].iter().chain(&["resources"]).any(|word| line.starts_with(word))
+    };
+
+    ENVOY_WORDS.iter().any(|word| entry.contains(word))
+        && (entry.starts_with('{') || entry.lines().any(starts_field))
 }

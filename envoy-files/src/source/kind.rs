@@ -27,10 +27,11 @@ impl Kind {
         let root = Node::root(value);
         // Kustomize and Helm have `resources` too, but without types.
         let is_typed = |list: &str| {
-            let items = value[list].as_array().filter(|_| value["kind"].is_null());
-            items.is_some_and(|all| all.iter().all(|it| it.get("@type").is_some()))
+            let Some(items) = value[list].as_array() else { return false };
+            value["kind"].is_null() && items.iter().all(|item| item.get("@type").is_some())
         };
-        if BOOTSTRAP_FIELDS.iter().any(|it| root.get(it).is_some()) {
+
+        if BOOTSTRAP_FIELDS.iter().any(|field| root.get(field).is_some()) {
             Some(Self::Bootstrap)
         } else if is_typed("configs") {
             Some(Self::Dump)
@@ -46,35 +47,44 @@ pub(super) fn unparsable(document: &Document, reason: String) -> InputError {
         // Quotes and comments hide a placeholder from the parser.
         let code = line.split('#').next().unwrap_or_default();
         let mut unquoted = code.split(['"', '\'']).step_by(2);
-        unquoted.any(|it| has_placeholder(it) || STATEMENTS.iter().any(|sign| it.contains(sign)))
+        unquoted.any(|piece| {
+            has_placeholder(piece) || STATEMENTS.iter().any(|sign| piece.contains(sign))
+        })
     };
+
     // `${PORT}` is valid YAML in most places, so it is the cause only if the parser names its line.
-    let is_cause = |(at, line): &(usize, &str)| {
-        let is_named = reason.contains(&format!("line {},", at + 1));
+    let is_cause = |(index, line): &(usize, &str)| {
+        let is_named = reason.contains(&format!("line {},", index + 1));
         is_template(line) && (is_named || !line.contains('$') || line.contains("{{"))
     };
-    let Some((at, _)) = document.text.lines().enumerate().find(is_cause) else {
+    let Some((index, _)) = document.text.lines().enumerate().find(is_cause) else {
         return InputError::whole(&document.name, reason);
     };
-    let reason = "this is a template, and not yet YAML. Render it first, for example with `helm template` \
-                  or `envsubst`, and pass the result. Then copy the changes of `--diff` into your template";
-    InputError { line: Some(at as u64 + 1), ..InputError::whole(&document.name, reason.to_owned()) }
+
+    let reason = "this is a template, and not yet YAML. Render it first, for example with `helm \
+                  template` or `envsubst`, and pass the result. Then copy the changes of `--diff` \
+                  into your template";
+    InputError {
+        line: Some(index as u64 + 1),
+        ..InputError::whole(&document.name, reason.to_owned())
+    }
 }
 
 /// The error for a file that only has these documents, of which none is Envoy's.
 pub(super) fn foreign(file: &Document, documents: &[Value]) -> InputError {
-    let has = |field: &str| documents.iter().any(|it| it.get(field).is_some());
+    let has = |field: &str| documents.iter().any(|document| document.get(field).is_some());
     let reason = if documents.is_empty() {
         "it is empty. Pass Envoy's configuration"
     } else if has("apiVersion") {
-        "it has resources of Kubernetes, but no ConfigMap with Envoy's configuration. For Envoy Gateway \
-         or Istio, print manifests with `latchkey envoy-config --for`, and check the running Envoy"
+        "it has resources of Kubernetes, but no ConfigMap with Envoy's configuration. For Envoy \
+         Gateway or Istio, print manifests with `latchkey envoy-config --for`, and check the \
+         running Envoy"
     } else if has("rules") {
-        "this looks like the filter's configuration, and not like Envoy's. Pass it to `latchkey check` \
-         without `--envoy`, or to `latchkey envoy-config` with `--config`"
+        "this looks like the filter's configuration, and not like Envoy's. Pass it to `latchkey \
+         check` without `--envoy`, or to `latchkey envoy-config` with `--config`"
     } else {
-        "this is not Envoy's configuration, because it has no `static_resources`, `dynamic_resources` or \
-         list of `resources`. Pass the file that Envoy starts with"
+        "this is not Envoy's configuration, because it has no `static_resources`, \
+         `dynamic_resources` or list of `resources`. Pass the file that Envoy starts with"
     };
     InputError::whole(&file.name, reason.to_owned())
 }

@@ -45,13 +45,14 @@ impl Source {
 
     fn of_files(files: Vec<Document>) -> Result<Self, InputError> {
         let mut found = Vec::new();
-        for (at, file) in files.iter().enumerate() {
+        for (index, file) in files.iter().enumerate() {
             let Contents { parts, others } = Contents::of(file)?;
             if parts.is_empty() {
                 return Err(kind::foreign(file, &others));
             }
-            found.extend(parts.into_iter().map(|(part, yaml)| ((at, part), yaml)));
+            found.extend(parts.into_iter().map(|(part, yaml)| ((index, part), yaml)));
         }
+
         found.sort_by_key(|((_, part), _)| part.kind == Kind::Resources);
         let (mut parts, yamls): (Vec<_>, Vec<_>) = without_unused(found).into_iter().unzip();
         if let [(_, first), (_, second), ..] = &mut parts[..]
@@ -59,6 +60,7 @@ impl Source {
         {
             return Err(several(first, second));
         }
+
         let names = parts.iter().map(|(_, part)| part.document.name.clone());
         let yaml = Yaml::join(names.zip(yamls));
         Ok(Self { files, parts, yaml, statistics: None })
@@ -81,11 +83,14 @@ impl Source {
     /// Whether a file for discovery has a resource of this type.
     pub(crate) fn has_resource(&self, kind: &str) -> bool {
         let files = Node::root(&self.yaml.value).items(FILES);
-        files.iter().flat_map(|it| it.items("resources")).any(|it| it.kind() == Some(kind))
+        files
+            .iter()
+            .flat_map(|file| file.items("resources"))
+            .any(|resource| resource.kind() == Some(kind))
     }
 
     pub(crate) fn has_same_text(&self, other: &Self) -> bool {
-        self.files.iter().map(|it| &it.text).eq(other.files.iter().map(|it| &it.text))
+        self.files.iter().map(|file| &file.text).eq(other.files.iter().map(|file| &file.text))
     }
 
     /// Gives an error about a field the file and the line of that field.
@@ -93,10 +98,11 @@ impl Source {
         if error.document != self.file().name || error.path.is_empty() {
             return error;
         }
+
         let field = error.path.split(": ").next().unwrap_or_default();
         let document = self.yaml.file_of(field).unwrap_or(&error.document).to_owned();
         let line = self.yaml.line(field).or(error.line);
-        let others = error.others.into_iter().map(|it| self.locate(it)).collect();
+        let others = error.others.into_iter().map(|other| self.locate(other)).collect();
         InputError { document, line, others, ..error }
     }
 
@@ -104,11 +110,12 @@ impl Source {
     pub(crate) fn changed(&self, changes: &[Change]) -> Result<Self, InputError> {
         let mut of_parts = vec![Vec::new(); self.parts.len()];
         for change in changes {
-            let (at, path) = part_of(&change.path);
-            if let Some(own) = of_parts.get_mut(at) {
+            let (index, path) = part_of(&change.path);
+            if let Some(own) = of_parts.get_mut(index) {
                 own.push(Change { path: path.to_owned(), ..change.clone() });
             }
         }
+
         let mut texts = Vec::new();
         for ((_, part), changes) in self.parts.iter().zip(of_parts) {
             let document = &part.document;
@@ -125,9 +132,9 @@ impl Source {
     /// The pieces of `wanted` that this configuration spells in another way. Both have the same value.
     pub(crate) fn spellings(&self, wanted: &Self) -> Vec<Spelling> {
         let mut all = Vec::new();
-        for (at, ((_, own), (_, wanted))) in self.parts.iter().zip(&wanted.parts).enumerate() {
+        for (index, ((_, own), (_, wanted))) in self.parts.iter().zip(&wanted.parts).enumerate() {
             for mut spelling in edit::spellings(&own.document.text, &wanted.document.text) {
-                if let Some(file) = at.checked_sub(1) {
+                if let Some(file) = index.checked_sub(1) {
                     spelling.steps.splice(..0, [Step::Field(FILES.to_owned()), Step::Item(file)]);
                 }
                 all.push(spelling);
@@ -141,15 +148,15 @@ impl Source {
         let mut texts: Vec<String> =
             self.parts.iter().map(|(_, part)| part.document.text.clone()).collect();
         for Spelling { steps, text } in spellings {
-            let (at, steps) = match &steps[..] {
+            let (index, steps) = match &steps[..] {
                 [Step::Field(name), Step::Item(file), rest @ ..] if name == FILES => {
                     (file.saturating_add(1), rest)
                 }
                 all => (0, all),
             };
             let spelling = Spelling { steps: steps.to_vec(), text };
-            if let Some(new) = texts.get(at).and_then(|it| edit::respell(it, &spelling)) {
-                texts[at] = new;
+            if let Some(new) = texts.get(index).and_then(|old| edit::respell(old, &spelling)) {
+                texts[index] = new;
             }
         }
         self.with_texts(&texts)
@@ -163,9 +170,10 @@ impl Source {
         }
         // From the end of each file, so that the earlier ranges stay right.
         changed.sort_by_key(|((_, part), _)| std::cmp::Reverse(part.range.start));
+
         let mut files = self.files.clone();
-        for ((at, part), text) in changed {
-            files[*at].text.replace_range(part.range.clone(), &part.wrap(text));
+        for ((index, part), text) in changed {
+            files[*index].text.replace_range(part.range.clone(), &part.wrap(text));
         }
         Self::of_files(files)
     }
@@ -182,23 +190,25 @@ fn part_of(path: &str) -> (usize, &str) {
 
 /// Leaves out the entries of a ConfigMap that Envoy does not load, such as `lds-old.yaml`.
 fn without_unused(mut found: Vec<((usize, Part), Yaml)>) -> Vec<((usize, Part), Yaml)> {
-    if found.len() == 1 || found.first().is_none_or(|((_, it), _)| it.kind != Kind::Bootstrap) {
+    if found.len() == 1 || found.first().is_none_or(|((_, part), _)| part.kind != Kind::Bootstrap) {
         return found;
     }
+
     let texts: Vec<String> = found.iter().map(|(_, yaml)| yaml.value.to_string()).collect();
     let is_loaded = |key: &String| {
         let paths = [format!("/{key}\""), format!("\"{key}\"")];
-        texts.iter().any(|text| paths.iter().any(|it| text.contains(it)))
+        texts.iter().any(|text| paths.iter().any(|path| text.contains(path)))
     };
-    found
-        .retain(|((_, it), _)| it.kind != Kind::Resources || it.key.as_ref().is_none_or(is_loaded));
+    found.retain(|((_, part), _)| {
+        part.kind != Kind::Resources || part.key.as_ref().is_none_or(is_loaded)
+    });
     found
 }
 
 fn several(first: &Part, second: &Part) -> InputError {
     let reason = format!(
-        "this is a second configuration of Envoy, after the one at {}:{}. Put each into a file of its own, \
-         and pass one at a time",
+        "this is a second configuration of Envoy, after the one at {}:{}. Put each into a file of \
+         its own, and pass one at a time",
         first.document.name, first.line
     );
     let line = Some(second.line as u64);

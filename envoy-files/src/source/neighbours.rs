@@ -24,14 +24,17 @@ pub fn read_resources(
 ) -> Result<Vec<(PathBuf, Document)>, InputError> {
     let mut paths = named.to_vec();
     let read = |paths: &[PathBuf]| -> Result<Vec<Document>, InputError> {
-        paths.iter().map(|it| Document::read(it)).collect()
+        paths.iter().map(|path| Document::read(path)).collect()
     };
     let source = Source::new(envoy, &read(&paths)?)?;
     let root = Node::root(&source.yaml.value);
+
     for (config, kind) in [(LISTENERS, "Listener"), (CLUSTERS, "Cluster")] {
-        let Some(loaded) = loaded_path(&root, config).filter(|_| !source.has_resource(kind)) else {
+        let Some(loaded) = loaded_path(&root, config) else { continue };
+        if source.has_resource(kind) {
             continue;
-        };
+        }
+
         match next_to(file, loaded) {
             Some(path) if paths.contains(&path) => {}
             Some(path) => paths.push(path),
@@ -46,6 +49,7 @@ pub fn read_resources(
             None => {}
         }
     }
+
     let documents = read(&paths)?;
     Ok(paths.into_iter().zip(documents).collect())
 }
@@ -54,14 +58,16 @@ impl Source {
     /// Reads Envoy's configuration as [`Document::read_envoy`] does, with its files of resources.
     pub(crate) fn read(file: &Path, named: &[PathBuf]) -> Result<Self, InputError> {
         let envoy = Document::read_envoy(file)?;
-        let address = file.to_str().filter(|it| it.starts_with("http://"));
+        let address = file.to_str().filter(|text| text.starts_with("http://"));
         let source =
             Self { statistics: address.and_then(Statistics::read), ..Self::new(&envoy, &[])? };
+
         // A dump can be large, so we do not read it again without need.
         if named.is_empty() && Node::root(&source.yaml.value).get("dynamic_resources").is_none() {
             return Ok(source);
         }
-        let resources = read_resources(file, &envoy, named)?.into_iter().map(|(_, it)| it);
+        let resources =
+            read_resources(file, &envoy, named)?.into_iter().map(|(_, document)| document);
         Self::new(&envoy, &resources.collect::<Vec<_>>())
     }
 }
@@ -73,10 +79,15 @@ fn loaded_path<'a>(root: &Node<'a>, config: &str) -> Option<&'a str> {
 
 /// The longest end of Envoy's path that exists in the folder of `file`.
 fn next_to(file: &Path, loaded: &str) -> Option<PathBuf> {
-    let folder = file.parent().filter(|_| file.is_file())?;
-    let is_name = |it: &Component<'_>| matches!(it, Component::Normal(_));
+    if !file.is_file() {
+        return None;
+    }
+
+    let folder = file.parent()?;
+    let is_name = |component: &Component<'_>| matches!(component, Component::Normal(_));
     let mut names: Vec<_> = Path::new(loaded).components().rev().take_while(is_name).collect();
     names.reverse();
-    let mut ends = (0..names.len()).map(|at| folder.join(names[at..].iter().collect::<PathBuf>()));
-    ends.find(|it| it.is_file())
+    let mut ends =
+        (0..names.len()).map(|first| folder.join(names[first..].iter().collect::<PathBuf>()));
+    ends.find(|path| path.is_file())
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::input::admin_client;
 
-/// The filter's gauge with the Unix time of the server's last answer. It is 0 after a failed call.
+/// The filter's gauge with the Unix time of the server's last response. It is 0 after a failed call.
 pub(crate) const STATE_REACHED_AT: &str = "wasmcustom.latchkey_state_reached_at";
 
 /// A regular expression for the names, in the form of a query.
@@ -42,13 +42,15 @@ impl Statistics {
         let date = response
             .headers()
             .get("date")
-            .and_then(|it| httpdate::parse_http_date(it.to_str().ok()?).ok());
+            .and_then(|value| httpdate::parse_http_date(value.to_str().ok()?).ok());
+
         let now_s = date.unwrap_or_else(SystemTime::now).duration_since(UNIX_EPOCH).ok()?.as_secs();
         let text = response.body_mut().read_to_string().ok()?;
         let mut values = BTreeMap::new();
-        for (name, value) in text.lines().filter_map(|it| it.rsplit_once(": ")) {
+        for (name, value) in text.lines().filter_map(|line| line.rsplit_once(": ")) {
             values.extend(value.parse().map(|value: u64| (name.to_owned(), value)));
         }
+
         // Every Envoy has this one, unless it hides its statistics.
         values
             .contains_key("listener_manager.total_listeners_draining")
