@@ -11,7 +11,7 @@ use tracing::warn;
 use crate::config::Config;
 
 /// The permissions of users who do not own a file, nor belong to its group.
-const OTHERS: u32 = 0o007;
+const OTHERS_PERMISSIONS: u32 = 0o007;
 
 /// Checks the store's file, the file of secrets and the listeners at the start.
 pub(super) async fn warn_if_exposed(config: &Config) {
@@ -49,7 +49,8 @@ pub(super) fn describe(config: &Config) -> ServerSetup {
 
 /// Warns if other users can read or write a file with secrets.
 pub(super) async fn warn_if_open(file: &Path) {
-    if tokio::fs::metadata(file).await.is_ok_and(|it| it.permissions().mode() & OTHERS != 0) {
+    let Ok(metadata) = tokio::fs::metadata(file).await else { return };
+    if metadata.permissions().mode() & OTHERS_PERMISSIONS != 0 {
         warn!(?file, "other users can read this secret: run chmod o= on the file");
     }
 }

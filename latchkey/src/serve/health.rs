@@ -28,18 +28,24 @@ pub(crate) struct PingCounts {
 /// The result of the last ping.
 #[derive(Debug)]
 pub(crate) struct StoreHealth {
-    last: Mutex<Last>,
+    state: Mutex<State>,
     pub(crate) losses: Losses,
 }
 
 #[derive(Debug)]
-struct Last {
+struct State {
     pings: PingCounts,
     envoy_checked_at: Option<Instant>,
     answered_at: Instant,
     failure: Option<String>,
-    /// For each [`Writes`], since when they fail although pings do not, and why.
-    failing: [Option<(Instant, String)>; 2],
+    /// For each kind of [`Writes`], its failure while pings succeed.
+    write_failures: [Option<WriteFailure>; 2],
+}
+
+#[derive(Debug)]
+struct WriteFailure {
+    since: Instant,
+    why: String,
 }
 
 /// What a store that answers may still reject.
@@ -67,12 +73,12 @@ impl StoreHealth {
     #[must_use]
     pub(crate) fn up() -> Self {
         Self {
-            last: Mutex::new(Last {
+            state: Mutex::new(State {
                 pings: PingCounts::default(),
                 envoy_checked_at: None,
                 answered_at: Instant::now(),
                 failure: None,
-                failing: [None, None],
+                write_failures: [None, None],
             }),
             losses: Losses::default(),
         }
@@ -80,56 +86,59 @@ impl StoreHealth {
 
     /// Records the result of a ping.
     pub(crate) fn note(&self, ping: Result<(), String>, now: Instant) -> Change {
-        let mut last = self.last();
-        if ping.is_ok() {
-            last.pings.answered += 1;
-        } else {
-            last.pings.failed += 1;
-        }
+        let mut state = self.state();
         match ping {
             Ok(()) => {
-                let silent = now.saturating_duration_since(last.answered_at);
-                last.answered_at = now;
-                match last.failure.take() {
+                state.pings.answered += 1;
+                let silent = now.saturating_duration_since(state.answered_at);
+                state.answered_at = now;
+                match state.failure.take() {
                     Some(_) => Change::Up(silent),
                     None => Change::None,
                 }
             }
-            Err(why) => match last.failure.replace(why) {
-                Some(_) => Change::None,
-                None => Change::Down,
-            },
+            Err(why) => {
+                state.pings.failed += 1;
+                match state.failure.replace(why) {
+                    Some(_) => Change::None,
+                    None => Change::Down,
+                }
+            }
         }
     }
 
     pub(crate) fn note_check_by_envoy(&self) {
-        self.last().envoy_checked_at = Some(Instant::now());
+        self.state().envoy_checked_at = Some(Instant::now());
     }
 
     /// Whether a running Envoy knows this server, even if it sends its calls to another.
     pub(crate) fn is_checked_by_envoy(&self) -> bool {
-        self.last().envoy_checked_at.is_some_and(|at| at.elapsed() < ENVOY_CHECKS_WITHIN)
+        self.state().envoy_checked_at.is_some_and(|at| at.elapsed() < ENVOY_CHECKS_WITHIN)
     }
 
     pub(crate) fn ping_counts(&self) -> PingCounts {
-        self.last().pings
+        self.state().pings
     }
 
     /// Records why a write failed, or that it did not.
     pub(crate) fn note_write(&self, writes: Writes, failure: Option<String>, now: Instant) {
-        let mut last = self.last();
-        let failure = failure.filter(|_| last.failure.is_none());
-        let failing = &mut last.failing[writes as usize];
-        let since = failing.as_ref().map_or(now, |(since, _)| *since);
-        *failing = failure.map(|why| (since, why));
+        let mut state = self.state();
+        let is_store_up = state.failure.is_none();
+
+        let slot = &mut state.write_failures[writes as usize];
+        let since = slot.as_ref().map_or(now, |earlier| earlier.since);
+        *slot = match failure {
+            Some(why) if is_store_up => Some(WriteFailure { since, why }),
+            Some(_) | None => None,
+        };
     }
 
     /// Why a store that answers rejects `writes`, if it has done so for a while.
     pub(crate) fn rejects(&self, writes: Writes, now: Instant) -> Option<String> {
-        let last = self.last();
-        let (since, why) = last.failing[writes as usize].as_ref()?;
-        let lasts = last.failure.is_none() && now.saturating_duration_since(*since) > READY;
-        lasts.then(|| format!("writes fail: {why}"))
+        let state = self.state();
+        let WriteFailure { since, why } = state.write_failures[writes as usize].as_ref()?;
+        let persists = state.failure.is_none() && now.saturating_duration_since(*since) > READY;
+        persists.then(|| format!("writes fail: {why}"))
     }
 
     /// Why a store that answers takes no new keys.
@@ -143,7 +152,10 @@ impl StoreHealth {
     /// If they cannot, with the reason.
     pub(crate) fn ready(&self, now: Instant) -> Result<(), String> {
         self.serves_old_keys(now)?;
-        self.rejects(Writes::NewEntries, now).map_or(Ok(()), Err)
+        match self.rejects(Writes::NewEntries, now) {
+            Some(why) => Err(why),
+            None => Ok(()),
+        }
     }
 
     /// Whether retries get their replays, and running requests can end.
@@ -151,21 +163,25 @@ impl StoreHealth {
     /// # Errors
     /// If not, with the reason.
     pub(crate) fn serves_old_keys(&self, now: Instant) -> Result<(), String> {
-        self.rejects(Writes::Changes, now).map_or(Ok(()), Err)?;
-        let last = self.last();
-        if let Some(why) = &last.failure {
+        if let Some(why) = self.rejects(Writes::Changes, now) {
+            return Err(why);
+        }
+
+        let state = self.state();
+        if let Some(why) = &state.failure {
             return Err(why.clone());
         }
-        let age = now.saturating_duration_since(last.answered_at);
+
+        let age = now.saturating_duration_since(state.answered_at);
         if age > READY {
             return Err(format!("the store last answered {} s ago", age.as_secs()));
         }
         Ok(())
     }
 
-    fn last(&self) -> MutexGuard<'_, Last> {
+    fn state(&self) -> MutexGuard<'_, State> {
         // Each field is valid even if a thread panicked.
-        self.last.lock()
+        self.state.lock()
     }
 }
 

@@ -5,7 +5,7 @@
 //! store recovers.
 //!
 //! The first signal stops new connections, and the server answers accepted requests for up to
-//! `DRAIN`. A second signal ends this early.
+//! `DRAIN_TIMEOUT`. A second signal ends this early.
 
 mod background;
 mod error;
@@ -18,6 +18,7 @@ mod signals;
 #[cfg(test)]
 mod tests;
 
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
-use crate::config::{AdminConfig, Config, TlsFiles, process_variables};
+use crate::config::{Config, TlsFiles, process_variables};
 use crate::logs;
 use crate::output::print;
 use crate::store::stamp_file::StampFile;
@@ -51,17 +52,17 @@ pub use error::ServeError;
 
 /// How long the server finishes accepted requests after a signal. A batch takes less, and Kubernetes
 /// (30 s) and systemd (90 s) wait longer.
-const DRAIN: Duration = Duration::from_secs(10);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the server tries to save its last stamp.
-const LAST_STAMP: Duration = Duration::from_secs(3);
+const LAST_STAMP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the runtime waits for its threads at the end.
-const THREADS_END: Duration = Duration::from_secs(1);
+const THREADS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves until a signal stops the server.
 pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
-    refuse_huge_pages();
+    disable_huge_pages();
     let _last_lines = logs::start(&config.logs);
     for variable in crate::config::unknown_variables(&process_variables()) {
         warn!(
@@ -70,14 +71,17 @@ pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
         );
     }
     let limits = Limits::within(allow_many_files());
+
     // The gateway and the store need the other processors.
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let runtime = runtime("state", (processors / 2).max(1))?;
-    let others = self::runtime("admin", 1)?;
+    let state_runtime = build_runtime("state", (processors / 2).max(1))?;
+    let admin_runtime = build_runtime("admin", 1)?;
+
     let file_store = OnceLock::new();
-    let served = runtime.block_on(run(config, limits, others.handle(), &file_store));
-    runtime.shutdown_timeout(THREADS_END);
-    others.shutdown_timeout(THREADS_END);
+    let served = state_runtime.block_on(run(config, limits, admin_runtime.handle(), &file_store));
+
+    state_runtime.shutdown_timeout(THREADS_TIMEOUT);
+    admin_runtime.shutdown_timeout(THREADS_TIMEOUT);
     // Closing a file can take longer than the runtimes wait, and the next start would take that for a crash.
     drop(file_store);
     served
@@ -85,13 +89,13 @@ pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
 
 /// With transparent huge pages, one used byte keeps 2 MiB in memory, which nearly doubles what the server takes.
 /// The allocator's feature `no_thp` would not help on systems that give huge pages to every program.
-fn refuse_huge_pages() {
+fn disable_huge_pages() {
     // If a sandbox forbids this, the server only takes more memory.
     #[cfg(target_os = "linux")]
     let _may_be_forbidden = rustix::thread::disable_transparent_huge_pages(true);
 }
 
-fn runtime(name: &str, threads: usize) -> Result<Runtime, ServeError> {
+fn build_runtime(name: &str, threads: usize) -> Result<Runtime, ServeError> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder
         .worker_threads(threads)
@@ -102,60 +106,88 @@ fn runtime(name: &str, threads: usize) -> Result<Runtime, ServeError> {
 }
 
 /// Serves until the first signal, and finishes requests until the second. Everything except claims
-/// runs on `others`, so that it does not slow claims. If the store is a file, `file_store` keeps it open.
+/// runs on `admin_runtime`, so that it does not slow claims. If the store is a file, `file_store` keeps it open.
 async fn run(
     config: &Config,
     limits: Limits,
-    others: &Handle,
+    admin_runtime: &Handle,
     file_store: &OnceLock<Arc<Driver>>,
 ) -> Result<(), ServeError> {
     let mut signals = Signals::new().map_err(ServeError::Runtime)?;
-    let state = config.listen.map(|at| Socket::bind(ListenerKind::State, at)).transpose()?;
-    let metrics =
-        config.metrics_listen.map(|at| Socket::bind(ListenerKind::Metrics, at)).transpose()?;
-    let admin = config.admin.as_ref();
-    let admin_socket = admin.map(|it| Socket::bind(ListenerKind::Admin, it.listen)).transpose()?;
-    let opened = tokio::select! {
+    let admin_address = config.admin.as_ref().map(|admin| admin.listen);
+    let state_socket = bind(ListenerKind::State, config.listen)?;
+    let metrics_socket = bind(ListenerKind::Metrics, config.metrics_listen)?;
+    let admin_socket = bind(ListenerKind::Admin, admin_address)?;
+
+    let store = tokio::select! {
         opened = open_to_serve(config) => opened?,
         () = signals.next() => return Ok(()),
     };
-    let has_tokens = opened.has_tokens;
     if config.store.file().is_some() {
-        file_store.get_or_init(|| opened.driver.clone());
+        file_store.get_or_init(|| store.driver.clone());
     }
-    if let Some(admin) = admin.filter(|it| !it.listen.ip().is_loopback() && !has_tokens) {
-        return Err(ServeError::AdminOpen { address: admin.listen });
+
+    let has_tokens = store.has_tokens;
+    if let Some(address) = admin_address
+        && !address.ip().is_loopback()
+        && !has_tokens
+    {
+        return Err(ServeError::AdminOpen { address });
     }
     exposure::warn_if_exposed(config).await;
-    if admin.is_some_and(|it| matches!(it.settings.secrets, GatewaySecrets::None)) {
-        info!("operators can release keys, but neither resolve nor read them: set LATCHKEY_SECRET");
-    }
-    if admin.is_none() && !config.webhooks.asked.is_empty() {
-        info!(
-            "this process asks no questions. Give the process with `only = admin` the same `ask`"
-        );
-    }
+    log_missing_features(config);
+
+    // Only gateways have to show a certificate of their own.
     let for_gateways = config.tls.clone().map(CertificateSource::read).transpose()?;
     let for_others = config.tls.as_ref().map(TlsFiles::without_caller_authority);
     let for_others = for_others.map(CertificateSource::read).transpose()?;
     let certificate_for_gateways = for_gateways.as_ref().map(CertificateSource::certificate);
     let certificate_for_others = for_others.as_ref().map(CertificateSource::certificate);
     let sources = for_gateways.into_iter().chain(for_others).collect();
-    let server = Server::start(opened, config, certificate_for_gateways.clone(), sources, others);
+
+    let server =
+        Server::start(store, config, certificate_for_gateways.clone(), sources, admin_runtime);
     let listeners = Listeners {
-        state: state.map(|it| it.listen(limits.gateways, certificate_for_gateways)).transpose()?,
-        metrics: metrics
-            .map(|it| it.listen(limits.scrapers, certificate_for_others.clone()))
-            .transpose()?,
-        admin: admin_socket
-            .map(|it| it.listen(limits.operators, certificate_for_others))
-            .transpose()?,
+        state: listen(state_socket, limits.gateways, certificate_for_gateways)?,
+        metrics: listen(metrics_socket, limits.scrapers, certificate_for_others.clone())?,
+        admin: listen(admin_socket, limits.operators, certificate_for_others)?,
     };
     // With port 0, only the listener knows its address.
     server.setup.lock().listen = listeners.state.as_ref().map(|state| state.address().to_string());
-    let sign_in_link = server.admin.as_ref().filter(|_| !has_tokens).map(AdminPlane::sign_in_link);
+
+    let sign_in_link = match &server.admin {
+        Some(admin) if !has_tokens => Some(admin.sign_in_link()),
+        Some(_) | None => None,
+    };
     listeners.announce(sign_in_link.as_deref(), logs::is_output_json(&config.logs));
-    server.serve(listeners, signals, others).await
+
+    server.serve(listeners, signals, admin_runtime).await
+}
+
+/// A listener that is off has no address, and gets no socket.
+fn bind(kind: ListenerKind, address: Option<SocketAddr>) -> Result<Option<Socket>, ServeError> {
+    address.map(|address| Socket::bind(kind, address)).transpose()
+}
+
+fn listen(
+    socket: Option<Socket>,
+    connections_max: u32,
+    certificate: Option<Certificate>,
+) -> Result<Option<Listener>, ServeError> {
+    socket.map(|socket| socket.listen(connections_max, certificate)).transpose()
+}
+
+fn log_missing_features(config: &Config) {
+    if let Some(admin) = &config.admin
+        && matches!(admin.settings.secrets, GatewaySecrets::None)
+    {
+        info!("operators can release keys, but neither resolve nor read them: set LATCHKEY_SECRET");
+    }
+    if config.admin.is_none() && !config.webhooks.asked.is_empty() {
+        info!(
+            "this process asks no questions. Give the process with `only = admin` the same `ask`"
+        );
+    }
 }
 
 /// The listeners of this server.
@@ -188,10 +220,11 @@ impl Listeners {
                 lines += &format!("latchkey: sign in, once, at {url}{sign_in_link}\n");
             }
         }
+
         if as_json {
             lines = lines
                 .lines()
-                .map(|it| format!("{}\n", json!({ "level": "INFO", "message": it })))
+                .map(|line| format!("{}\n", json!({ "level": "INFO", "message": line })))
                 .collect();
         }
         print(&lines);
@@ -218,16 +251,16 @@ impl Server {
         config: &Config,
         certificate: Option<Certificate>,
         certificate_sources: Vec<CertificateSource>,
-        others: &Handle,
+        admin_runtime: &Handle,
     ) -> Self {
         let endpoint = Endpoint::with(driver.clone(), config.tokens.clone(), config.statistics)
             .with_asked_rules(config.webhooks.asked.clone());
         let health = Arc::new(StoreHealth::up());
-        let plane = |admin: &AdminConfig| {
+        let admin = config.admin.as_ref().map(|admin| {
             let plane = AdminPlane::new(driver.clone(), endpoint.clone(), admin.settings.clone());
             if config.listen.is_some() { plane } else { plane.without_gateways() }
-        };
-        let admin = config.admin.as_ref().map(plane);
+        });
+
         let context = background::Context {
             driver: driver.clone(),
             endpoint: endpoint.clone(),
@@ -241,8 +274,11 @@ impl Server {
             setup: Arc::new(Mutex::new(exposure::describe(config))),
             certificate_sources,
         };
+
         let mut tasks = JoinSet::new();
-        let task_statuses = background::start(background::TASKS, &context, others, &mut tasks);
+        let task_statuses =
+            background::start(background::TASKS, &context, admin_runtime, &mut tasks);
+
         Self {
             endpoint,
             health,
@@ -260,10 +296,11 @@ impl Server {
         mut self,
         listeners: Listeners,
         mut signals: Signals,
-        others: &Handle,
+        admin_runtime: &Handle,
     ) -> Result<(), ServeError> {
         let Listeners { state, metrics, admin } = listeners;
         let (stop, mut stop_state) = watch::channel(false);
+
         let connections = state
             .as_ref()
             .map_or_else(|| Connections::new(ListenerKind::State, 0), Listener::connections);
@@ -274,14 +311,15 @@ impl Server {
                 None => stopped(&mut stop_state).await,
             }
         });
-        // These also serve while the state endpoint stops.
+
+        // The other listeners also serve while the state endpoint stops.
         let mut serve_until_end = |listener: Listener, routes: Router| {
-            let (never, stopped) = watch::channel(false);
+            let (never_sent, stopped) = watch::channel(false);
             let serving = async move {
                 listener.serve(routes, stopped).await;
-                drop(never);
+                drop(never_sent);
             };
-            self.tasks.spawn_on(serving, others);
+            self.tasks.spawn_on(serving, admin_runtime);
         };
         if let Some(listener) = metrics {
             let metrics = Metrics::new(
@@ -296,27 +334,33 @@ impl Server {
             .noting_scrapes_in(self.setup);
             serve_until_end(listener, metrics_routes(metrics));
         }
-        if let Some((listener, plane)) = admin.zip(self.admin) {
+        if let Some(listener) = admin
+            && let Some(plane) = self.admin
+        {
             serve_until_end(listener, compressed(plane.router()));
         }
+
         tokio::select! {
             () = signals.next() => info!("stopping: answering what was accepted"),
             address = self.driver.moved() => return Err(ServeError::Moved(address.to_owned())),
             ended = self.tasks.join_next() => return Err(task_ended(ended)),
             ended = &mut serving => return Err(task_ended(Some(ended))),
         }
+
         let _ = stop.send(true);
         self.endpoint.end_streams(true);
         let drained = tokio::select! {
-            drained = tokio::time::timeout(DRAIN, &mut serving) => drained.is_ok(),
+            drained = tokio::time::timeout(DRAIN_TIMEOUT, &mut serving) => drained.is_ok(),
             () = signals.next() => false,
         };
+
         // Without the store, the statistics and reports of the last seconds are lost.
         let _ = tokio::time::timeout(FLUSH_INTERVAL, self.endpoint.flush(true)).await;
         if let Some(file) = &self.stamp_file {
             // Without the store, the file keeps the stamp that it has.
-            let _ = tokio::time::timeout(LAST_STAMP, file.close(&self.driver)).await;
+            let _ = tokio::time::timeout(LAST_STAMP_TIMEOUT, file.close(&self.driver)).await;
         }
+
         if drained {
             info!("stopped");
         } else {

@@ -41,23 +41,19 @@ async fn ready(
     if headers.get("user-agent").is_some_and(|agent| agent == "Envoy/HC") {
         health.note_check_by_envoy();
     }
+
     let ready = match query.as_deref() {
         Some("exclude=full") => health.serves_old_keys(Instant::now()),
         _ => health.ready(Instant::now()),
     };
-    if ready.is_err() {
-        // Envoy now sends its calls elsewhere, but it does not move streams.
-        endpoint.end_streams(false);
-    }
-    match ready {
-        Ok(()) => "the store answers\n".into_response(),
-        Err(why) => {
-            let detail = format!("Not ready: {}.", why.trim_end_matches('.'));
-            // Behind one address for all servers, Envoy's next check can then reach another server.
-            ([("connection", "close")], problem(StatusCode::SERVICE_UNAVAILABLE, &detail))
-                .into_response()
-        }
-    }
+    let Err(why) = ready else { return "the store answers\n".into_response() };
+
+    // Envoy now sends its calls elsewhere, but it does not move streams.
+    endpoint.end_streams(false);
+
+    let detail = format!("Not ready: {}.", why.trim_end_matches('.'));
+    // Behind one address for all servers, Envoy's next check can then reach another server.
+    ([("connection", "close")], problem(StatusCode::SERVICE_UNAVAILABLE, &detail)).into_response()
 }
 
 async fn read_metrics(State(metrics): State<Arc<Metrics>>) -> Response {

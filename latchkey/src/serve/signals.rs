@@ -14,7 +14,8 @@ pub(super) struct Signals {
 impl Signals {
     pub(super) fn new() -> std::io::Result<Self> {
         let terminate = signal(SignalKind::terminate())?;
-        let (interrupt, hangup) = (signal(SignalKind::interrupt())?, signal(SignalKind::hangup())?);
+        let interrupt = signal(SignalKind::interrupt())?;
+        let hangup = signal(SignalKind::hangup())?;
         // Tokio keeps the handler after the drop, so the signal no longer ends the process.
         drop(signal(SignalKind::user_defined1())?);
         Ok(Self { terminate, interrupt, hangup })

@@ -28,8 +28,8 @@ impl Task for BufferWarnings {
                 warn!(
                     buffer,
                     dropped,
-                    "reports or searches miss some requests, because this server gathered more than it \
-                     could write. Keys are not affected. Check the store, or add servers"
+                    "reports or searches miss some requests, because this server gathered more \
+                     than it could write. Keys are not affected. Check the store, or add servers"
                 );
             }
         }

@@ -42,6 +42,7 @@ impl Task for WatchDataLoss {
         let stamped = self.driver.watch().await;
         let failure = stamped.as_ref().err().map(ToString::to_string);
         self.health.note_write(Writes::Changes, failure, Instant::now());
+
         let open_loss = match &stamped {
             Err(damage @ StoreError::Damaged(_)) => {
                 Some(OpenLoss { until_us: u64::MAX, message: damage.to_string() })
@@ -52,8 +53,10 @@ impl Task for WatchDataLoss {
             }),
         };
         self.report(open_loss);
+
         let now = self.driver.moment().now;
         self.endpoint.note_incidents(now, &self.driver.find_repeated().await);
+
         Ok(stamped?)
     }
 }

@@ -19,7 +19,7 @@ pub(super) struct DepositBudgets {
     driver: Arc<Driver>,
     endpoint: Endpoint,
     /// How long the last run took, without its time on the network.
-    work_of_store: Duration,
+    store_time: Duration,
 }
 
 impl Task for DepositBudgets {
@@ -27,7 +27,7 @@ impl Task for DepositBudgets {
         Some(Self {
             driver: context.driver.clone(),
             endpoint: context.endpoint.clone(),
-            work_of_store: Duration::ZERO,
+            store_time: Duration::ZERO,
         })
     }
 
@@ -35,14 +35,14 @@ impl Task for DepositBudgets {
         let began = Instant::now();
         let deposited = self.endpoint.budgets().flush().await;
         let on_network = 2 * Duration::from_micros(self.driver.round_trip_us());
-        self.work_of_store = began.elapsed().saturating_sub(on_network);
+        self.store_time = began.elapsed().saturating_sub(on_network);
         Ok(deposited?)
     }
 
     /// While an old snapshot is open, Postgres keeps every version of an account, and each write makes the next
     /// one slower. Fewer, larger deposits leave the store's time to claims.
     async fn wait(&mut self, timer: &mut Timer) {
-        sleep((self.work_of_store * PAUSE_FACTOR).min(PAUSE_MAX)).await;
+        sleep((self.store_time * PAUSE_FACTOR).min(PAUSE_MAX)).await;
         timer.wait().await;
     }
 }

@@ -47,14 +47,16 @@ impl Task for Ping {
             Ok(pinged) => pinged.map_err(TaskError::from),
             Err(_) => Err(TaskError::timeout(limit)),
         };
+
         self.endpoint.note_ping(pinged.clone().map_err(|error| error.message));
         match pinged {
             Ok(_) => {
-                self.note_answer();
+                self.note_success();
                 Ok(())
             }
             Err(error) => {
                 self.health.note(Err(error.message.clone()), Instant::now());
+
                 // Gateways repeat their calls, so a few late packets cost no request.
                 let is_only_late =
                     began.elapsed() > limit / 2 && self.answered_at.elapsed() < READY;
@@ -75,7 +77,7 @@ impl Ping {
         }
     }
 
-    fn note_answer(&mut self) {
+    fn note_success(&mut self) {
         self.answered_at = Instant::now();
         if let Change::Up(silent) = self.health.note(Ok(()), self.answered_at)
             && !self.logged_reasons.is_empty()

@@ -13,24 +13,26 @@ use super::runner::{Task, TaskError, Timer};
 /// The time limit for finding the keys, if the store hangs.
 const FIND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// If very many keys are open, finding them takes about a tenth of the time, but no pause is longer than this.
+/// The pause is ten times as long as the last run, up to this limit. So even with very many open
+/// keys, finding them takes about a tenth of the time.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) struct AskServices {
     asker: Asker,
     /// How long the last run took.
-    took: Duration,
+    last_run_time: Duration,
 }
 
 impl Task for AskServices {
     fn new(context: &Context) -> Option<Self> {
-        Some(Self { asker: context.admin.as_ref()?.asker()?, took: Duration::ZERO })
+        Some(Self { asker: context.admin.as_ref()?.asker()?, last_run_time: Duration::ZERO })
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
         let began = Instant::now();
         let found = timeout(FIND_TIMEOUT, self.asker.find_keys()).await;
-        self.took = began.elapsed();
+        self.last_run_time = began.elapsed();
+
         match found {
             Ok(found) => Ok(found?),
             Err(_) => Err(TaskError::timeout(FIND_TIMEOUT)),
@@ -38,7 +40,7 @@ impl Task for AskServices {
     }
 
     async fn wait(&mut self, timer: &mut Timer) {
-        let shortest_pause = (10 * self.took).min(LONGEST_PAUSE);
+        let shortest_pause = (10 * self.last_run_time).min(LONGEST_PAUSE);
         let pause = async { tokio::join!(timer.wait(), sleep(shortest_pause)) };
         tokio::select! {
             _ = pause => {}

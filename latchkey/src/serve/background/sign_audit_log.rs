@@ -38,6 +38,7 @@ impl Task for SignAuditLog {
 
     async fn run(&mut self) -> Result<(), TaskError> {
         self.last_secrets = self.digest_of_secrets().await;
+
         let signed = self.log.sign_again().await;
         match &signed {
             Ok(0) => {}
@@ -45,10 +46,12 @@ impl Task for SignAuditLog {
             // An operator who rotates the secret needs this advice also while the store is down.
             Err(error) if !self.has_failed => warn!(
                 %error,
-                "cannot sign the audit log with the first secret. Keep the other secrets until this works"
+                "cannot sign the audit log with the first secret. Keep the other secrets until \
+                 this works"
             ),
             Err(_) => {}
         }
+
         self.has_failed = signed.is_err();
         signed?;
         Ok(())

@@ -37,17 +37,19 @@ impl Task for FollowTimeLimit {
         let Some(limit) = self.driver.time_limit() else { return Ok(()) };
         let gateways_ms = self.endpoint.gateways().timeouts_ms();
         limit.follow(gateways_ms.last().copied().unwrap_or(TIMEOUT_MS));
+
         let round_trip_ms = self.driver.round_trip_us() / 1_000;
         let needed_ms = timeout_needed_ms(PLAIN_ROUND_TRIPS, round_trip_ms, 0);
         let fits = gateways_ms.iter().all(|ms| u64::from(*ms) >= needed_ms)
             && limit.get().as_millis() >= store_timeout_ms(needed_ms).into();
         self.runs_too_short = if fits { 0 } else { self.runs_too_short + 1 };
+
         if self.runs_too_short == RUNS_BEFORE_ERROR {
             let advised_ms = needed_ms.next_multiple_of(100).min(TIMEOUT_MAX_MS.into());
             error!(
-                "the store is {round_trip_ms} ms away, so some requests will get 503. Put this server next to it, \
-                 or set `state.timeout_ms` of the gateways to {advised_ms} or more. If the store's URL has \
-                 `timeout_ms`, it needs {}",
+                "the store is {round_trip_ms} ms away, so some requests will get 503. Put this \
+                 server next to it, or set `state.timeout_ms` of the gateways to {advised_ms} or \
+                 more. If the store's URL has `timeout_ms`, it needs {}",
                 store_timeout_ms(advised_ms)
             );
         }

@@ -38,9 +38,11 @@ impl Task for WriteProbe {
             self.proven_at = Instant::now();
             self.driver.forget_proof_of_space();
         }
+
         let probed = self.driver.probe().await;
         let failure = probed.as_ref().err().map(ToString::to_string);
         self.health.note_write(Writes::NewEntries, failure, Instant::now());
+
         match self.health.unwritable(Instant::now()) {
             Some(why) if !self.was_unwritable => {
                 self.was_unwritable = true;
@@ -52,6 +54,7 @@ impl Task for WriteProbe {
             }
             Some(_) | None => {}
         }
+
         Ok(probed?)
     }
 }

@@ -55,12 +55,16 @@ fn read_tls(files: &TlsFiles) -> Result<Tls, ConfigError> {
 
 /// Returns when a caller's `chain` is revoked. Gateways keep their connections for days.
 pub(super) async fn revoked(mut certificate: Certificate, chain: Vec<CertificateDer<'static>>) {
-    while let (Some((own, others)), Ok(())) = (chain.split_first(), certificate.changed().await) {
-        let verifier = certificate.borrow().verifier.clone();
-        let verified = verifier.map(|it| it.verify_client_cert(own, others, UnixTime::now()));
-        if let Some(Err(rustls::Error::InvalidCertificate(CertificateError::Revoked))) = verified {
-            return warn!("closed a gateway's connection: its certificate is revoked");
+    while let (Some((leaf, intermediates)), Ok(())) =
+        (chain.split_first(), certificate.changed().await)
+    {
+        let Some(verifier) = certificate.borrow().verifier.clone() else { continue };
+        let verified = verifier.verify_client_cert(leaf, intermediates, UnixTime::now());
+        if let Err(rustls::Error::InvalidCertificate(CertificateError::Revoked)) = verified {
+            warn!("closed a gateway's connection: its certificate is revoked");
+            return;
         }
     }
+
     std::future::pending().await
 }

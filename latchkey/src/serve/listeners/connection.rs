@@ -29,10 +29,10 @@ use super::served::{FIRST_REQUEST, Served, stopped};
 
 /// The time limit for later requests. Gateways should close idle connections earlier, so that they never
 /// use one that is closing.
-const IDLE: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How long a client may read nothing of a response.
-const WRITE: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How much is read at once. Without a limit, an unfinished head takes four times its size.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -50,16 +50,17 @@ pub(super) async fn serve_connection(
         debug!(%error, "no TCP_NODELAY");
     }
     let mut stream = TimeoutStream::new(stream);
-    stream.set_write_timeout(Some(WRITE));
+    stream.set_write_timeout(Some(WRITE_TIMEOUT));
+
     let has_request = AtomicBool::new(false);
     tokio::select! {
-        () = shake_hands_and_serve(Box::pin(stream), tls, caller, served, stop, &has_request) => {}
+        () = handshake_and_serve(Box::pin(stream), tls, caller, served, stop, &has_request) => {}
         () = no_request_in_time(&has_request) => debug!("connection closed: no request in time"),
     }
 }
 
 /// Serves a connection after its TLS handshake, if it needs one.
-async fn shake_hands_and_serve(
+async fn handshake_and_serve(
     stream: Pin<Box<TimeoutStream<TcpStream>>>,
     tls: Option<(TlsAcceptor, Certificate)>,
     caller: Arc<Caller>,
@@ -67,29 +68,36 @@ async fn shake_hands_and_serve(
     mut stop: watch::Receiver<bool>,
     has_request: &AtomicBool,
 ) {
-    let Some((tls, files)) = tls else {
+    let Some((acceptor, certificate)) = tls else {
         return serve_http1(stream, caller, served, stop, has_request).await;
     };
+
     let accepted = tokio::select! {
-        accepted = tls.accept(stream) => accepted,
+        accepted = acceptor.accept(stream) => accepted,
         () = stopped(&mut stop) => return,
     };
-    match accepted {
-        Ok(stream) => {
-            let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
-            caller.identify(certificates.first().map(names).unwrap_or_default());
-            if stream.get_ref().1.alpn_protocol() == Some(http2::ALPN) {
-                // HTTP/2 has its own time limit for unauthenticated connections.
-                has_request.store(true, Ordering::Relaxed);
-                return http2::serve(stream, caller, served, stop).await;
-            }
-            let revoked = revoked(files, certificates.to_vec());
-            tokio::select! {
-                () = serve_http1(stream, caller, served, stop, has_request) => {}
-                () = revoked => {}
-            }
+    let stream = match accepted {
+        Ok(stream) => stream,
+        Err(error) => {
+            debug!(%error, "TLS handshake failed");
+            return;
         }
-        Err(error) => debug!(%error, "TLS handshake failed"),
+    };
+
+    let (_, session) = stream.get_ref();
+    let peer_chain = session.peer_certificates().unwrap_or_default();
+    caller.identify(peer_chain.first().map(names).unwrap_or_default());
+
+    if session.alpn_protocol() == Some(http2::ALPN) {
+        // HTTP/2 has its own time limit for unauthenticated connections.
+        has_request.store(true, Ordering::Relaxed);
+        return http2::serve(stream, caller, served, stop).await;
+    }
+
+    let revoked = revoked(certificate, peer_chain.to_vec());
+    tokio::select! {
+        () = serve_http1(stream, caller, served, stop, has_request) => {}
+        () = revoked => {}
     }
 }
 
@@ -108,24 +116,24 @@ async fn serve_http1(
     has_request: &AtomicBool,
 ) {
     let routes = TowerToHyperService::new(served.routes.layer(Extension(caller.clone())));
+    let service = service_fn(async |request| {
+        has_request.store(true, Ordering::Relaxed);
+        let mut response = routes.call(request).await?;
+        // An unauthenticated caller gets only one request, so `FIRST_REQUEST` limits how long it stays.
+        // And a gateway whose certificate was replaced must connect again to show the new one.
+        if !caller.is_known() || response.status() == StatusCode::UNAUTHORIZED {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        Ok::<_, Infallible>(response)
+    });
+
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(IDLE)
+        .header_read_timeout(IDLE_TIMEOUT)
         .max_header_size(served.head_bytes)
         .max_buf_size(BUFFER_BYTES)
-        .serve_connection(
-            TokioIo::new(stream),
-            service_fn(async |request| {
-                has_request.store(true, Ordering::Relaxed);
-                let mut response = routes.call(request).await?;
-                // An unauthenticated caller gets only one request, so `FIRST_REQUEST` limits how long it stays.
-                // And a gateway whose certificate was replaced must connect again to show the new one.
-                if !caller.is_known() || response.status() == StatusCode::UNAUTHORIZED {
-                    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-                }
-                Ok::<_, Infallible>(response)
-            }),
-        );
+        .serve_connection(TokioIo::new(stream), service);
+
     let mut connection = std::pin::pin!(connection);
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,

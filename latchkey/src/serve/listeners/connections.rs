@@ -40,14 +40,17 @@ impl Connections {
         &self,
         unauthenticated: &mut Unauthenticated,
     ) -> Option<OwnedSemaphorePermit> {
-        let is_crowded = unauthenticated.must_close_one(self.kind.unauthenticated_max()).await;
-        if is_crowded || self.free.available_permits() == 0 {
-            let may_close_authenticated = self.kind.replaces_authenticated() && !is_crowded;
+        let too_many_unauthenticated =
+            unauthenticated.must_close_one(self.kind.unauthenticated_max()).await;
+        if too_many_unauthenticated || self.free.available_permits() == 0 {
+            let may_close_authenticated =
+                self.kind.replaces_authenticated() && !too_many_unauthenticated;
             let closed = unauthenticated.close_first(may_close_authenticated);
             if unauthenticated.take_turn_to_warn() {
                 warn!(connections = self.count(), closed, "too many connections");
             }
         }
+
         self.free.clone().acquire_owned().await.ok()
     }
 

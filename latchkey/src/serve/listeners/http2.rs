@@ -42,24 +42,23 @@ pub(super) async fn serve(
     mut stop: watch::Receiver<bool>,
 ) {
     let routes = TowerToHyperService::new(served.routes.layer(Extension(caller.clone())));
-    let (heads, known) = (Arc::new(Semaphore::new(served.head_bytes)), caller.clone());
+    let head_budget = Arc::new(Semaphore::new(served.head_bytes));
+    let service_caller = caller.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
-        // The authority replaces `Host` (RFC 9113 §8.3.1).
-        let authority = request.uri().authority().map(|it| HeaderValue::from_str(it.as_str()));
-        if let Some(Ok(authority)) = authority {
-            request.headers_mut().insert(HOST, authority);
-        }
-        let bytes = if known.is_known() { 0 } else { head_bytes(&request) };
-        let (heads, routes) = (heads.clone(), routes.clone());
+        set_host_from_authority(&mut request);
+        let bytes = if service_caller.is_known() { 0 } else { head_bytes(&request) };
+        let head_budget = head_budget.clone();
+        let routes = routes.clone();
         async move {
             // Without authentication, all requests together get the memory of one request with HTTP/1.1.
-            let Ok(_room) = heads.try_acquire_many(bytes) else {
+            let Ok(_permit) = head_budget.try_acquire_many(bytes) else {
                 let why = "Too many requests at once without a token. Send fewer.";
                 return Ok(problem(StatusCode::TOO_MANY_REQUESTS, why));
             };
             routes.call(request).await
         }
     });
+
     let connection = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
@@ -69,25 +68,41 @@ pub(super) async fn serve(
         .max_header_list_size(served.head_bytes as u32)
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
-    let stays_unknown = async {
+
+    let stays_unauthenticated = async {
         sleep(FIRST_REQUEST).await;
         if caller.is_known() {
             std::future::pending::<()>().await;
         }
     };
     tokio::select! {
-        ended = connection.as_mut() => return ended.unwrap_or_else(|error| debug!(%error, "connection ended")),
-        () = stays_unknown => {}
+        ended = connection.as_mut() => {
+            if let Err(error) = ended {
+                debug!(%error, "connection ended");
+            }
+            return;
+        }
+        () = stays_unauthenticated => {}
         () = stopped(&mut stop) => {}
     }
+
     connection.as_mut().graceful_shutdown();
     let _ended = timeout(LAST_RESPONSES, connection).await;
 }
 
-/// As RFC 9113 §6.5.2 counts them.
+/// The authority replaces `Host` (RFC 9113 §8.3.1).
+fn set_host_from_authority(request: &mut Request<Incoming>) {
+    if let Some(authority) = request.uri().authority()
+        && let Ok(host) = HeaderValue::from_str(authority.as_str())
+    {
+        request.headers_mut().insert(HOST, host);
+    }
+}
+
+/// The size of the request's head, as RFC 9113 §6.5.2 counts it.
 fn head_bytes(request: &Request<Incoming>) -> u32 {
     let lines =
         request.headers().iter().map(|(name, value)| name.as_str().len() + value.len() + 32);
-    let target = request.uri().path_and_query().map_or(0, |it| it.as_str().len());
+    let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
     u32::try_from(lines.sum::<usize>() + target).unwrap_or(u32::MAX)
 }

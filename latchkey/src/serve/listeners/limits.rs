@@ -26,8 +26,8 @@ pub(crate) struct Limits {
 impl Limits {
     /// The limits for a given number of open files. Gateways get most of them.
     pub(crate) fn within(files: u32) -> Self {
-        let (scrapers, operators) =
-            ((files / 16).min(SCRAPERS_MAX), (files / 8).min(OPERATORS_MAX));
+        let scrapers = (files / 16).min(SCRAPERS_MAX);
+        let operators = (files / 8).min(OPERATORS_MAX);
         let rest = files.saturating_sub(OWN_FILES + scrapers + operators);
         Self { gateways: rest.clamp(1, GATEWAYS_MAX), scrapers, operators }
     }

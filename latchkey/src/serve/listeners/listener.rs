@@ -126,6 +126,7 @@ impl Listener {
         let counted = connections.clone();
         let routes = routes.layer(Extension(IsCrowded(Arc::new(move || counted.is_crowded()))));
         let mut unauthenticated = Unauthenticated::default();
+
         loop {
             let accept = async {
                 let stream = accept(&listener).await;
@@ -135,22 +136,21 @@ impl Listener {
                 Some(accepted) = accept => accepted,
                 () = stopped(&mut stop) => break,
             };
+
             let peer = Peer(stream.peer_addr().ok().map(|peer| peer.ip()));
             let served = Served { routes: routes.clone().layer(Extension(peer)), head_bytes };
-            let tls = certificate.clone().map(|mut files| {
-                let acceptor = acceptor(&files.borrow_and_update().config, kind);
-                (acceptor, files)
+            let tls = certificate.clone().map(|mut certificate| {
+                let acceptor = acceptor(&certificate.borrow_and_update().config, kind);
+                (acceptor, certificate)
             });
+
             let caller = Arc::new(Caller::default());
             let serving =
                 serve_connection(stream, tls, caller.clone(), served, stop.clone(), permit);
-            unauthenticated.add(
-                caller,
-                peer.0,
-                tokio::spawn(serving).abort_handle(),
-                connections.count(),
-            );
+            let task = tokio::spawn(serving).abort_handle();
+            unauthenticated.add(caller, peer.0, task, connections.count());
         }
+
         drop(listener);
         connections.all_ended().await;
     }

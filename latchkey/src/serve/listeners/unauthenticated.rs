@@ -43,7 +43,7 @@ struct Connection {
 }
 
 /// The connections in the queue that come from one address.
-struct OfAddress {
+struct AddressUsage {
     count: usize,
     oldest_position: usize,
 }
@@ -89,8 +89,9 @@ impl Unauthenticated {
             if self.queue.len() < max {
                 break;
             }
-            if let Some(flooding) =
-                self.oldest_of_flood().and_then(|position| self.queue.remove(position))
+
+            if let Some(position) = self.oldest_of_flood()
+                && let Some(flooding) = self.queue.remove(position)
             {
                 self.queue.push_front(flooding);
                 return true;
@@ -107,12 +108,13 @@ impl Unauthenticated {
     fn oldest_of_flood(&self) -> Option<usize> {
         let mut by_address = HashMap::new();
         for (position, connection) in self.queue.iter().enumerate() {
-            let first = OfAddress { count: 0, oldest_position: position };
+            let first = AddressUsage { count: 0, oldest_position: position };
             by_address.entry(connection.address).or_insert(first).count += 1;
         }
         by_address.retain(|address, connections| {
             connections.count > FLOOD_CONNECTIONS && !self.authenticated_addresses.contains(address)
         });
+
         let largest_flood =
             by_address.into_values().max_by_key(|flood| (flood.count, flood.oldest_position))?;
         Some(largest_flood.oldest_position)
@@ -129,6 +131,7 @@ impl Unauthenticated {
                 return true;
             }
         }
+
         while may_close_authenticated && let Some(task) = self.authenticated.pop_front() {
             if !task.is_finished() {
                 task.abort();

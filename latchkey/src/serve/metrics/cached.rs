@@ -9,21 +9,21 @@ use tokio::time::timeout;
 /// How old the value may be. Prometheus usually asks every 15 s or more.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// How old it may be if reading takes longer than [`PATIENCE`]. That happens with a far store, and until the sweep
+/// How old it may be if reading takes longer than [`READ_TIMEOUT`]. That happens with a far store, and until the sweep
 /// has unlisted a flood of keys that wait for a retry.
 const STALE: Duration = Duration::from_secs(90);
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const READ_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The last value and its time. It is read at most once within [`FRESH`].
 pub(super) struct Cached<T> {
     last: Arc<Mutex<Option<(Instant, T)>>>,
     /// Locked while the value is read.
-    turn: Arc<Mutex<()>>,
+    read_lock: Arc<Mutex<()>>,
 }
 
 impl<T> Default for Cached<T> {
     fn default() -> Self {
-        Self { last: Arc::default(), turn: Arc::default() }
+        Self { last: Arc::default(), read_lock: Arc::default() }
     }
 }
 
@@ -33,21 +33,23 @@ impl<T: Clone + Send + 'static> Cached<T> {
         &self,
         read: impl Future<Output = Option<T>> + Send + 'static,
     ) -> Option<T> {
-        let Ok(turn) = timeout(PATIENCE, self.turn.clone().lock_owned()).await else {
+        let Ok(guard) = timeout(READ_TIMEOUT, self.read_lock.clone().lock_owned()).await else {
             return self.last_within(STALE).await;
         };
         if let Some(value) = self.last_within(FRESH).await {
             return Some(value);
         }
+
         // A separate task goes on if this scrape gives up, so that the next one gets the value.
         let last = self.last.clone();
         let reading = tokio::spawn(async move {
             let value = read.await;
             *last.lock().await = value.clone().map(|value| (Instant::now(), value));
-            drop(turn);
+            drop(guard);
             value
         });
-        match timeout(PATIENCE, reading).await {
+
+        match timeout(READ_TIMEOUT, reading).await {
             Ok(value) => value.ok().flatten(),
             Err(_) => self.last_within(STALE).await,
         }

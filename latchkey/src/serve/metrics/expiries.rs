@@ -19,13 +19,18 @@ pub(super) fn all(
     tokens: Vec<TokenInfo>,
 ) -> BTreeMap<(&'static str, String), u64> {
     let mut all = BTreeMap::new();
-    for (setting, end) in certificate.map(|it| it.borrow().expiries.clone()).unwrap_or_default() {
-        all.insert(("certificate", setting.to_owned()), end);
+    if let Some(certificate) = certificate {
+        let expiries = certificate.borrow().expiries.clone();
+        for (setting, end) in expiries {
+            all.insert(("certificate", setting.to_owned()), end);
+        }
     }
+
     for (line, end) in endpoint.token_expiries() {
         let end = end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         all.insert(("gateway_token", format!("line {line}")), end);
     }
+
     for TokenInfo { name, created_at_us, expires_at_us, .. } in tokens {
         let end_us = expires_at_us.unwrap_or(u64::MAX);
         if end_us.saturating_sub(created_at_us) > LASTING_US {
@@ -33,6 +38,8 @@ pub(super) fn all(
             *end = (end_us / SECOND_US).max(*end);
         }
     }
+
+    // Leave out what never expires.
     all.retain(|_, end| *end < u64::MAX / SECOND_US);
     all
 }

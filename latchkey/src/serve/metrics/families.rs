@@ -24,11 +24,13 @@ const fn histogram(name: &'static str, help: &'static str) -> Family {
 
 pub(super) const MUST_ACT: Family = gauge(
     "latchkey_must_act",
-    "1 if `latchkey status` has a finding, or cannot be read. A server without the admin API does not have it.",
+    "1 if `latchkey status` has a finding, or cannot be read. A server without the admin API does \
+     not have it.",
 );
 pub(super) const FINDING: Family = gauge(
     "latchkey_finding",
-    "1 for each finding of `latchkey status`. `urgent` is `true` or `false`. A status that cannot be read is `unavailable`.",
+    "1 for each finding of `latchkey status`. `urgent` is `true` or `false`. A status that cannot \
+     be read is `unavailable`.",
 );
 pub(super) const BUILD_INFO: Family =
     gauge("latchkey_build_info", "Always 1. The label has the version.");
@@ -40,7 +42,8 @@ pub(super) const UNWRITABLE: Family = gauge(
 );
 pub(super) const EXPIRY: Family = gauge(
     "latchkey_expiry_timestamp_seconds",
-    "When a `certificate`, a `gateway_token`, or an `admin_token` that was made for over 14 days expires.",
+    "When a `certificate`, a `gateway_token`, or an `admin_token` that was made for over 14 days \
+     expires.",
 );
 pub(super) const STORE_SIZE: Family =
     gauge("latchkey_store_size_bytes", "The disk or memory that the store takes.");
@@ -89,12 +92,13 @@ pub(super) const CLAIMS: Family =
     counter("latchkey_claims_total", "Attempts that this server allowed, by rule.");
 pub(super) const REQUESTS: Family = counter(
     "latchkey_requests_total",
-    "Guarded requests that gateways reported to this server, by rule and outcome: `succeeded`, `declined`, `failed`, \
-     `duplicates_stopped` or `unclear`.",
+    "Guarded requests that gateways reported to this server, by rule and outcome: `succeeded`, \
+     `declined`, `failed`, `duplicates_stopped` or `unclear`.",
 );
 pub(super) const FOUND_RUNNING: Family = counter(
     "latchkey_found_running_total",
-    "Conflicts, by rule: the part of `latchkey_requests_total` that found its key running, and waited or got 409.",
+    "Conflicts, by rule: the part of `latchkey_requests_total` that found its key running, and \
+     waited or got 409.",
 );
 pub(super) const MISSED: Family = counter(
     "latchkey_missed_requests_total",
@@ -106,7 +110,8 @@ pub(super) const UNKNOWN_RESULTS: Family = counter(
 );
 pub(super) const QUESTIONS: Family = counter(
     "latchkey_questions_total",
-    "Questions that this server has sent to services, by rule and answer: `done`, `not_done`, `still_working` or `no_answer`.",
+    "Questions that this server has sent to services, by rule and answer: `done`, `not_done`, \
+     `still_working` or `no_answer`.",
 );
 pub(super) const ASK_ADDRESS_FAILING: Family = gauge(
     "latchkey_ask_address_failing",
@@ -123,12 +128,14 @@ pub(super) const EXHAUSTED_KEYS: Family =
 
 pub(super) const DROPPED_KEYS: Family = counter(
     "latchkey_stranger_keys_dropped_total",
-    "Keys that this server dropped at `stranger_keys_max`, by rule and kind: `refused`, `failed` or `held`.",
+    "Keys that this server dropped at `stranger_keys_max`, by rule and kind: `refused`, `failed` \
+     or `held`.",
 );
 
 pub(super) const BUFFER_DROPS: Family = counter(
     "latchkey_buffer_dropped_total",
-    "What this server gathered for reports and searches, and dropped instead of storing it, by buffer.",
+    "What this server gathered for reports and searches, and dropped instead of storing it, by \
+     buffer.",
 );
 
 pub(super) const REFUSED_EVENTS: Family = counter(
@@ -174,7 +181,8 @@ pub(super) const fn of_stored_count(count: Counter) -> Family {
         Counter::Holds => ("latchkey_holds_total", "Keys that were held."),
         Counter::ExpiredUnresolved => (
             "latchkey_expired_unresolved_total",
-            "Keys that expired although their request may have had an effect, and nobody had released them.",
+            "Keys that expired although their request may have had an effect, and nobody had \
+             released them.",
         ),
     };
     counter(name, help)

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use latchkey_admin_api::{AdminPlane, token_infos};
 use latchkey_api::Named as _;
+use latchkey_api::access::TokenInfo;
 use latchkey_api::overview::setup::ServerSetup;
 use latchkey_api::overview::status::{Finding, FindingKind};
 use latchkey_core::record::counter::{Counter, Counts};
@@ -88,6 +89,7 @@ impl Metrics {
     /// All current values. If the store does not answer, its counts are missing.
     pub(super) async fn text(&self) -> String {
         self.setup.lock().scraped_at_us = Some(self.driver.moment().now.0);
+
         let (findings, counts, stuck_counts, refusals, space, tokens) = tokio::join!(
             self.findings(),
             timeout(STORE_TIMEOUT, self.driver.counts()),
@@ -96,44 +98,31 @@ impl Metrics {
             timeout(STORE_TIMEOUT, self.driver.space()),
             timeout(STORE_TIMEOUT, token_infos(&self.driver)),
         );
+
         let mut text = Text(String::with_capacity(8 << 10));
         if self.admin.is_some() {
-            of_status(&mut text, findings.as_deref());
+            write_status(&mut text, findings.as_deref());
         }
-        self.of_server(&mut text);
-        self.of_callers(&mut text);
-        self.of_requests(&mut text);
+        self.write_server(&mut text);
+        self.write_gateways(&mut text);
+        self.write_batches(&mut text);
+        self.write_incidents(&mut text);
+        self.write_drops(&mut text);
+        self.write_requests(&mut text);
         tasks::write(&mut text, &self.tasks.current());
-        text.family(&families::EXPIRY);
-        let tokens = tokens.ok().and_then(Result::ok).unwrap_or_default();
-        for ((kind, name), end) in expiries::all(self.certificate.as_ref(), &self.endpoint, tokens)
-        {
-            text.sample(&families::EXPIRY, &[("kind", kind), ("name", &name)], end);
-        }
+        self.write_expiries(&mut text, tokens.ok().and_then(Result::ok).unwrap_or_default());
+
         if let Ok(Ok(counts)) = counts {
-            of_store(&mut text, &counts);
+            write_stored_counts(&mut text, &counts);
         }
-        if let Some(StuckCounts { held, asking, out_of_attempts }) = stuck_counts {
-            for (family, by_rule) in [
-                (&families::HELD_KEYS, held),
-                (&families::ASKING_KEYS, asking),
-                (&families::EXHAUSTED_KEYS, out_of_attempts),
-            ] {
-                text.family(family);
-                for (rule, keys) in &by_rule {
-                    text.sample(family, &[("rule", rule)], *keys);
-                }
-            }
+        if let Some(stuck_counts) = stuck_counts {
+            write_stuck_keys(&mut text, &stuck_counts);
         }
         if let Ok(Ok(refusals)) = refusals {
-            of_refused_events(&mut text, &refusals);
+            write_refused_events(&mut text, &refusals);
         }
-        if let Ok(Ok(Space { used, limit })) = space {
-            text.value(&families::STORE_SIZE, used);
-            if let Some(SpaceLimit { free, capacity }) = limit {
-                text.value(&families::STORE_CAPACITY, capacity);
-                text.value(&families::STORE_FREE, free);
-            }
+        if let Ok(Ok(space)) = space {
+            write_space(&mut text, &space);
         }
         text.0
     }
@@ -143,7 +132,7 @@ impl Metrics {
         self.findings.get(async move { admin.findings().await }).await
     }
 
-    fn of_server(&self, text: &mut Text) {
+    fn write_server(&self, text: &mut Text) {
         text.family(&families::BUILD_INFO);
         text.sample(&families::BUILD_INFO, &[("version", env!("CARGO_PKG_VERSION"))], 1);
         text.value(&families::STORE_UP, self.health.ready(Instant::now()).is_ok().into());
@@ -155,25 +144,36 @@ impl Metrics {
         text.value(&families::CONNECTIONS, self.connections.count() as u64);
     }
 
-    fn of_requests(&self, text: &mut Text) {
+    fn write_expiries(&self, text: &mut Text, tokens: Vec<TokenInfo>) {
+        text.family(&families::EXPIRY);
+        let expiries = expiries::all(self.certificate.as_ref(), &self.endpoint, tokens);
+        for ((kind, name), end) in expiries {
+            text.sample(&families::EXPIRY, &[("kind", kind), ("name", &name)], end);
+        }
+    }
+
+    fn write_requests(&self, text: &mut Text) {
         let rules = self.endpoint.statistics().totals();
+
         text.family(&families::REQUESTS);
         for (rule, totals) in &rules {
-            let got = totals.sums.outcomes();
+            let outcomes = totals.sums.outcomes();
             for (outcome, requests) in [
-                ("succeeded", got.succeeded),
-                ("declined", got.declined),
-                ("failed", got.failed),
-                ("duplicates_stopped", got.duplicates_stopped),
-                ("unclear", got.unclear),
+                ("succeeded", outcomes.succeeded),
+                ("declined", outcomes.declined),
+                ("failed", outcomes.failed),
+                ("duplicates_stopped", outcomes.duplicates_stopped),
+                ("unclear", outcomes.unclear),
             ] {
                 text.sample(&families::REQUESTS, &[("rule", rule), ("outcome", outcome)], requests);
             }
         }
+
         text.family(&families::FOUND_RUNNING);
         for (rule, totals) in &rules {
             text.sample(&families::FOUND_RUNNING, &[("rule", rule)], totals.sums.found_running);
         }
+
         text.family(&families::MISSED);
         for (rule, totals) in &rules {
             for (reason, requests) in &totals.missed {
@@ -186,15 +186,20 @@ impl Metrics {
         }
     }
 
-    fn of_callers(&self, text: &mut Text) {
+    fn write_gateways(&self, text: &mut Text) {
         let live = self.endpoint.gateways().live(Instant::now());
         text.value(&families::GATEWAY_WORKERS, live.workers);
         text.value(&families::GATEWAY_EXECUTIONS, live.executions_in_flight);
+    }
+
+    fn write_batches(&self, text: &mut Text) {
         let meters = self.endpoint.meters();
+
         text.family(&families::BATCHES);
         for result in BatchResult::ALL {
             text.sample(&families::BATCHES, &[("result", result.name())], meters.batches(*result));
         }
+
         text.family(&families::OPERATIONS);
         for kind in OperationKind::ALL {
             for result in ResultKind::ALL {
@@ -202,35 +207,48 @@ impl Metrics {
                 text.sample(&families::OPERATIONS, &labels, meters.operations(*kind, *result));
             }
         }
+
         let (times, sum) = meters.store_times();
         text.histogram(&families::STORE_TIME, &times, sum);
+    }
+
+    fn write_incidents(&self, text: &mut Text) {
         let rules = self.endpoint.statistics().incidents();
+
         text.family(&families::CLAIMS);
         for (rule, counts) in &rules {
             text.sample(&families::CLAIMS, &[("rule", rule)], counts.claims);
         }
+
         text.family(&families::UNKNOWN_RESULTS);
         for (rule, counts) in &rules {
             text.sample(&families::UNKNOWN_RESULTS, &[("rule", rule)], counts.unknown_results);
         }
+
         text.family(&families::QUESTIONS);
         for asked in self.admin.iter().flat_map(AdminPlane::question_counts) {
             let labels = [("rule", asked.rule.as_str()), ("answer", asked.answer.name())];
             text.sample(&families::QUESTIONS, &labels, asked.count);
         }
+
         text.family(&families::ASK_ADDRESS_FAILING);
         for (rule, is_failing) in self.admin.iter().flat_map(AdminPlane::failing_addresses) {
             text.sample(&families::ASK_ADDRESS_FAILING, &[("rule", &rule)], u64::from(is_failing));
         }
+
         text.family(&families::DUPLICATES);
         for (rule, counts) in &rules {
             text.sample(&families::DUPLICATES, &[("rule", rule)], counts.duplicates);
         }
+    }
+
+    fn write_drops(&self, text: &mut Text) {
         text.family(&families::DROPPED_KEYS);
         for dropped in self.driver.bookkeeping().strangers.dropped_keys() {
             let labels = [("rule", dropped.rule.as_str()), ("kind", dropped.leftover.name())];
             text.sample(&families::DROPPED_KEYS, &labels, dropped.count);
         }
+
         text.family(&families::BUFFER_DROPS);
         for dropped in self.endpoint.dropped() {
             text.sample(&families::BUFFER_DROPS, &[("buffer", dropped.buffer)], dropped.count);
@@ -239,30 +257,54 @@ impl Metrics {
 }
 
 /// Without `findings`, the store is too slow or too damaged for a status, so nothing is known to be all right.
-fn of_status(text: &mut Text, findings: Option<&[Finding]>) {
-    text.value(&families::MUST_ACT, findings.is_none_or(|findings| !findings.is_empty()).into());
+fn write_status(text: &mut Text, findings: Option<&[Finding]>) {
+    let must_act = findings.is_none_or(|findings| !findings.is_empty());
+    text.value(&families::MUST_ACT, must_act.into());
+
     text.family(&families::FINDING);
-    let mut sample = |kind: FindingKind, rule: &str, is_urgent: bool| {
-        let urgent = if is_urgent { "true" } else { "false" };
-        text.sample(
-            &families::FINDING,
-            &[("kind", kind.name()), ("rule", rule), ("urgent", urgent)],
-            1,
-        );
+    let Some(findings) = findings else {
+        write_finding(text, FindingKind::Unavailable, "", true);
+        return;
     };
-    let Some(findings) = findings else { return sample(FindingKind::Unavailable, "", true) };
     for finding in findings {
-        sample(finding.kind, &finding.rule, finding.is_urgent);
+        write_finding(text, finding.kind, &finding.rule, finding.is_urgent);
     }
 }
 
-fn of_store(text: &mut Text, counts: &Counts) {
+fn write_finding(text: &mut Text, kind: FindingKind, rule: &str, is_urgent: bool) {
+    let urgent = if is_urgent { "true" } else { "false" };
+    let labels = [("kind", kind.name()), ("rule", rule), ("urgent", urgent)];
+    text.sample(&families::FINDING, &labels, 1);
+}
+
+fn write_stuck_keys(text: &mut Text, counts: &StuckCounts) {
+    for (family, by_rule) in [
+        (&families::HELD_KEYS, &counts.held),
+        (&families::ASKING_KEYS, &counts.asking),
+        (&families::EXHAUSTED_KEYS, &counts.out_of_attempts),
+    ] {
+        text.family(family);
+        for (rule, keys) in by_rule {
+            text.sample(family, &[("rule", rule)], *keys);
+        }
+    }
+}
+
+fn write_space(text: &mut Text, space: &Space) {
+    text.value(&families::STORE_SIZE, space.used);
+    if let Some(SpaceLimit { free, capacity }) = space.limit {
+        text.value(&families::STORE_CAPACITY, capacity);
+        text.value(&families::STORE_FREE, free);
+    }
+}
+
+fn write_stored_counts(text: &mut Text, counts: &Counts) {
     for counter in Counter::ALL {
         text.value(&families::of_stored_count(counter), counts.get(counter));
     }
 }
 
-fn of_refused_events(text: &mut Text, refusals: &Refusals) {
+fn write_refused_events(text: &mut Text, refusals: &Refusals) {
     text.family(&families::REFUSED_EVENTS);
     // Shows that the store was read, also if no event was ever refused.
     text.sample(&families::REFUSED_EVENTS, &[("rule", ""), ("reason", "")], 0);
@@ -271,10 +313,15 @@ fn of_refused_events(text: &mut Text, refusals: &Refusals) {
             text.sample(&families::REFUSED_EVENTS, &[("rule", rule), ("reason", reason)], *count);
         }
     }
+
     text.family(&families::LAST_REFUSED_EVENT);
     // The latest event comes first, so it is added last.
-    let times = refusals.events.iter().rev().map(|it| ((&*it.rule, &*it.reason), it.last_at_us));
-    for ((rule, reason), at_us) in times.chain([(("", ""), 0)]).collect::<BTreeMap<_, _>>() {
+    let mut last_times = BTreeMap::new();
+    for event in refusals.events.iter().rev() {
+        last_times.insert((&*event.rule, &*event.reason), event.last_at_us);
+    }
+    last_times.insert(("", ""), 0);
+    for ((rule, reason), at_us) in last_times {
         text.sample(
             &families::LAST_REFUSED_EVENT,
             &[("rule", rule), ("reason", reason)],

@@ -34,15 +34,18 @@ impl StuckKeys {
 
     /// `None` if the store fails, or if it is slow and there are no recent numbers.
     pub(super) async fn by_rule(&self) -> Option<StuckCounts> {
-        let (driver, asked) = (self.driver.clone(), self.asked.clone());
+        let driver = self.driver.clone();
+        let asked = self.asked.clone();
         self.counts.get(async move { count(&driver, &asked).await.ok() }).await
     }
 }
 
 async fn count(driver: &Driver, asked: &AskedRules) -> Result<StuckCounts, StoreError> {
-    let (mut held, mut out_of_attempts) = (ByRule::new(), ByRule::new());
+    let mut held = ByRule::new();
+    let mut out_of_attempts = ByRule::new();
     // The alerts see by these series that the server asks, also if the service answers between two scrapes.
     let mut asking: ByRule = asked.deciding_rules().map(|rule| (rule.to_owned(), 0)).collect();
+
     let mut records = driver.open_records(ReadLimits::STUCK);
     while let Some(page) = records.next().await? {
         let moment = driver.moment();
@@ -58,9 +61,12 @@ async fn count(driver: &Driver, asked: &AskedRules) -> Result<StuckCounts, Store
             }
         }
     }
-    let (held, asking, out_of_attempts) =
-        (bounded(held), bounded(asking), bounded(out_of_attempts));
-    Ok(StuckCounts { held, asking, out_of_attempts })
+
+    Ok(StuckCounts {
+        held: bounded(held),
+        asking: bounded(asking),
+        out_of_attempts: bounded(out_of_attempts),
+    })
 }
 
 /// Gateways name the rules, so there may be any number.

@@ -15,6 +15,7 @@ pub(super) fn write(text: &mut Text, tasks: &[TaskStatus]) {
     write_family(&TASK_FAILURES, |task| task.failures);
     write_family(&TASK_FAILING, |task| task.is_failing.into());
     write_family(&TASK_LAST_SUCCESS, |task| task.last_success_s);
+
     text.family(&TASK_LAST_ERROR);
     for task in tasks {
         let kind = task.last_error.map_or("none", ErrorKind::name);

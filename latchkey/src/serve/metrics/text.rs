@@ -32,15 +32,17 @@ impl Text {
         for (bound, count) in bounds.chain(["+Inf".to_owned()]).zip(times) {
             let _ = writeln!(self.0, "{}_bucket{{le=\"{bound}\"}} {count}", family.name);
         }
-        let (sum, all) = (sum.as_secs_f64(), times.last().copied().unwrap_or(0));
-        let _ = writeln!(self.0, "{0}_sum {sum}\n{0}_count {all}", family.name);
+
+        let sum = sum.as_secs_f64();
+        let total = times.last().copied().unwrap_or(0);
+        let _ = writeln!(self.0, "{0}_sum {sum}\n{0}_count {total}", family.name);
     }
 
     pub(super) fn sample(&mut self, family: &Family, labels: &[(&str, &str)], value: u64) {
         self.0.push_str(family.name);
-        for (at, (label, text)) in labels.iter().enumerate() {
-            let before = if at == 0 { '{' } else { ',' };
-            // Gateways name the rules.
+        for (index, (label, text)) in labels.iter().enumerate() {
+            let before = if index == 0 { '{' } else { ',' };
+            // Rule names come from gateways, so they can contain any character.
             let text = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
             let _ = write!(self.0, "{before}{label}=\"{text}\"");
         }

@@ -47,7 +47,7 @@ impl WatchedFiles {
         Self { files, secret, known_contents: Vec::new(), last_result: Ok(()) }
     }
 
-    /// Lets the next look count as a change.
+    /// Makes the next [`Self::apply_if_changed`] treat the files as changed.
     pub(super) fn forget_contents(&mut self) {
         self.known_contents.clear();
     }
@@ -63,18 +63,21 @@ impl WatchedFiles {
         for file in files {
             contents.push(tokio::fs::read(file).await.map_err(|error| error.kind()));
         }
-        if contents != self.known_contents {
-            self.known_contents = contents;
-            self.last_result =
-                apply().map_err(|message| TaskError { kind: ErrorKind::InvalidFile, message });
-            match &self.last_result {
-                Ok(()) => info!(?files, "files read"),
-                Err(error) => {
-                    warn!(?files, %error, "cannot use a changed file: the old content stays in use");
-                }
-            }
-            warn_if_open(&self.secret).await;
+        if contents == self.known_contents {
+            return self.last_result.clone();
         }
+
+        self.known_contents = contents;
+        self.last_result =
+            apply().map_err(|message| TaskError { kind: ErrorKind::InvalidFile, message });
+        match &self.last_result {
+            Ok(()) => info!(?files, "files read"),
+            Err(error) => {
+                warn!(?files, %error, "cannot use a changed file: the old content stays in use");
+            }
+        }
+        warn_if_open(&self.secret).await;
+
         self.last_result.clone()
     }
 }

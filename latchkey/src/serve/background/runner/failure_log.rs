@@ -33,8 +33,10 @@ impl FailureLog {
             pings.answered > before.answered && pings.failed == before.failed
         });
         self.pings_at_previous_failure = Some(pings);
+
         let is_own_failure = was_store_up || !error.kind.can_be_outage();
-        let (task, kind) = (self.task, error.kind.name());
+        let task = self.task;
+        let kind = error.kind.name();
         if is_own_failure && !self.has_warned {
             self.has_warned = true;
             warn!(task, kind, %error, "a background task fails. The server keeps trying");

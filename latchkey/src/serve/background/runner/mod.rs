@@ -77,6 +77,7 @@ pub(crate) fn start(
         let runner =
             Runner { name, period, health: context.health.clone(), status: status.clone() };
         let Some(endless_loop) = prepare(context, runner) else { continue };
+
         match runtime {
             Runtime::State => running.spawn(endless_loop),
             Runtime::Admin => running.spawn_on(endless_loop, admin_runtime),
@@ -105,6 +106,7 @@ impl Runner {
                 Ok(()) => log.note_success(),
                 Err(error) => log.note_failure(error, self.health.ping_counts()),
             }
+
             task.wait(&mut timer).await;
         }
     }

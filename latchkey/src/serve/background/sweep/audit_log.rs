@@ -30,7 +30,8 @@ impl Task for SweepAuditLog {
         if moment.is_clock_in_doubt {
             return Ok(());
         }
-        // Entries have their time as their number.
+
+        // An entry's number is its time in microseconds.
         let oldest = moment.now.0.saturating_sub(self.retention.as_secs() * 1_000_000);
         let duplicates = self.driver.bookkeeping().duplicates.trim(oldest).await;
         self.log.trim(oldest).await?;

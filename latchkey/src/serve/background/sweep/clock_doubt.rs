@@ -22,9 +22,9 @@ impl Task for LogClockDoubt {
         let is_in_doubt = self.driver.moment().is_clock_in_doubt;
         if is_in_doubt && !self.was_in_doubt {
             warn!(
-                "the store's clock has jumped by more than an hour, or no server ran for that long. Stuck \
-                 keys and the audit log do not expire until the clock has been steady for six hours. If \
-                 the clock is wrong, correct it before then"
+                "the store's clock has jumped by more than an hour, or no server ran for that \
+                 long. Stuck keys and the audit log do not expire until the clock has been steady \
+                 for six hours. If the clock is wrong, correct it before then"
             );
         } else if self.was_in_doubt && !is_in_doubt {
             info!("the store's clock is steady: stuck keys and the audit log expire again");

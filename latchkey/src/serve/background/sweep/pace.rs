@@ -6,13 +6,13 @@ use latchkey_state::driver::Swept;
 use tokio::time::sleep;
 use tracing::debug;
 
-/// The size of a step. Batches must not wait long for it.
+/// The records in one step. The gateways' batches must not wait long for a step.
 pub(super) const STEP_RECORDS: usize = 500;
 
-/// The pause between steps, for batches.
+/// The pause between steps, in which the store works on batches.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The pause while there is more to delete. Keys must go as fast as they can come.
+/// The pause while there is more to delete. Deletion must keep up with new keys.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) async fn pause_after(Swept { dropped, unlisted, .. }: Swept) {

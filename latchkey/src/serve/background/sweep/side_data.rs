@@ -23,6 +23,7 @@ impl Task for SweepSideData {
             let pages = (first_page..first_page + SWEPT_PAGES).map(|page| page as u8);
             async move { driver.bookkeeping().search.sweep(pages).await }
         };
+
         let sweep =
             Sweep::new(context.driver.side_data()).with_hook(Collection::Index, sweep_index);
         Some(Self(sweep))
