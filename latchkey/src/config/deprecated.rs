@@ -1,4 +1,7 @@
-//! Server settings of 0.1.0 that still work. `--help` leaves them out, and `docs/from-0.1.0.md` lists them.
+//! Settings and files of earlier releases that still work. `--help` leaves the settings out, and
+//! `docs/from-0.1.0.md` lists them.
+
+use std::path::{Path, PathBuf};
 
 use latchkey_state::StoreUrl;
 
@@ -14,10 +17,27 @@ pub(super) fn with_synchronous(
     if !setting.is_set() || url.file().is_none() || url.option("synchronous").is_some() {
         return Ok(url);
     }
+
     let mut with_option: StoreUrl = setting.parse(|mode| match mode {
         "full" | "normal" => format!("sqlite:?synchronous={mode}").parse().map_err(str::to_owned),
         _ => Err(format!("unknown mode {mode:?}. Write full or normal.")),
     })?;
     with_option.path = url.path;
     Ok(with_option)
+}
+
+/// All stamp files of the store `id` in `data_dir`. 0.7.0 wrote neither `URL` nor links, so any of
+/// them may be this installation's.
+pub(super) fn stamp_files_with_id(data_dir: &Path, id: u64) -> Vec<PathBuf> {
+    let Ok(entries) = data_dir.read_dir() else { return Vec::new() };
+    let prefix = format!("last-write-{id:016x}-");
+
+    let mut files = Vec::new();
+    for entry in entries.flatten() {
+        let file = entry.path();
+        if entry.file_name().to_string_lossy().starts_with(&prefix) && file.extension().is_none() {
+            files.push(file);
+        }
+    }
+    files
 }

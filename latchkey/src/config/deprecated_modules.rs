@@ -59,7 +59,8 @@ pub(super) fn with_new_modules(filter: &str) -> String {
     directives.extend(filter.split(',').filter_map(as_in_0_3));
 
     // Of two directives for one module, the later one counts. That must be the one that was more specific.
-    let mut by_specificity: Vec<_> = directives.iter().map(|it| split_target(it)).collect();
+    let mut by_specificity: Vec<_> =
+        directives.iter().map(|directive| split_target(directive)).collect();
     by_specificity.sort_by_key(|(target, _)| target.len());
     let mut added = Vec::new();
     for (target, level) in by_specificity {

@@ -109,43 +109,33 @@ pub fn resolve(
     let prepared = prepared_store(&settings, file, variables)?;
     let tokens = tokens(&settings, variables)?;
     let tls = TlsFiles::resolve(&settings)?;
+
     let only = settings.get(table::ONLY).parse(value::only)?;
     let listen = settings.get(table::LISTEN).parse(value::address)?;
     let listen = (only != Some(Part::Admin)).then_some(listen);
-    let is_closed = tls.as_ref().is_some_and(|it| it.caller_authority.is_some());
-    let file = settings.get(table::TOKEN_FILE);
-    if tokens.need_certificates() && !is_closed {
-        return Err(file.error(
-            "it names certificates, and gateways show none. Set gateway_ca_file to the authority \
-             that issued them.",
-        ));
-    }
-    if let Some(listen) = listen
-        && !listen.ip().is_loopback()
-        && tokens.is_none()
-        && !is_closed
-    {
-        return Err(settings.get(table::LISTEN).error(format!(
-            "other machines can reach {listen}, and there is no token. Set LATCHKEY_TOKEN, \
-             token_file or gateway_ca_file, or listen on 127.0.0.1."
-        )));
-    }
+    check_gateway_authentication(&settings, listen, &tokens, tls.as_ref())?;
+
     let metrics = settings.get(table::METRICS_LISTEN);
-    let metrics_listen = metrics.parse(value::address_or_off)?;
+    let mut metrics_listen = metrics.parse(value::address_or_off)?;
+    // With the default, two processes on one machine would use the same port.
+    if listen.is_none() && !metrics.is_set() {
+        metrics_listen = None;
+    }
+
     let secrets = secrets(&settings, variables)?;
     let webhooks = webhooks::resolve(&settings, variables)?;
-    let admin = admin(&settings, secrets.clone(), webhooks.clone(), tls.is_some())?
-        .filter(|_| only != Some(Part::State));
+    let admin = admin(&settings, secrets.clone(), webhooks.clone(), tls.is_some())?;
+    let admin = if only == Some(Part::State) { None } else { admin };
     if only == Some(Part::Admin) && admin.is_none() {
         return Err(settings.get(table::ONLY).error("the admin API is off. Set admin_listen."));
     }
     if only != Some(Part::State) {
         webhooks::check_can_call(&settings, admin.as_ref())?;
     }
+
     Ok(Config {
         listen,
-        // With the default, two processes on one machine would use the same port.
-        metrics_listen: metrics_listen.filter(|_| listen.is_some() || metrics.is_set()),
+        metrics_listen,
         admin,
         secrets,
         webhooks,
@@ -157,15 +147,49 @@ pub fn resolve(
         stamp_file: prepared.as_ref().map(Prepared::stamp_file),
         prepared,
         tokens,
-        token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
+        token_file: settings.get(table::TOKEN_FILE).parse_if_set(value::path)?,
         tls,
-        logs: Logs {
-            filter: deprecated_modules::with_new_modules(
-                &settings.get(table::LOG).parse(value::log_filter)?,
-            ),
-            json: settings.get(table::LOG_FORMAT).parse(value::is_json)?,
-            json_output: settings.get(table::OUTPUT_FORMAT).parse(value::is_json_or_auto)?,
-        },
+        logs: logs(&settings)?,
+    })
+}
+
+/// Gateways on other machines must show a token or a certificate.
+fn check_gateway_authentication(
+    settings: &Settings,
+    listen: Option<SocketAddr>,
+    tokens: &Tokens,
+    tls: Option<&TlsFiles>,
+) -> Result<(), ConfigError> {
+    let has_mutual_tls = tls.is_some_and(|tls| tls.caller_authority.is_some());
+    if has_mutual_tls {
+        return Ok(());
+    }
+
+    if tokens.need_certificates() {
+        return Err(settings.get(table::TOKEN_FILE).error(
+            "it names certificates, and gateways show none. Set gateway_ca_file to the authority \
+             that issued them.",
+        ));
+    }
+
+    if let Some(listen) = listen
+        && !listen.ip().is_loopback()
+        && tokens.is_none()
+    {
+        return Err(settings.get(table::LISTEN).error(format!(
+            "other machines can reach {listen}, and there is no token. Set LATCHKEY_TOKEN, \
+             token_file or gateway_ca_file, or listen on 127.0.0.1."
+        )));
+    }
+    Ok(())
+}
+
+fn logs(settings: &Settings) -> Result<Logs, ConfigError> {
+    let filter = settings.get(table::LOG).parse(value::log_filter)?;
+    Ok(Logs {
+        filter: deprecated_modules::with_new_modules(&filter),
+        json: settings.get(table::LOG_FORMAT).parse(value::is_json)?,
+        json_output: settings.get(table::OUTPUT_FORMAT).parse(value::is_json_or_auto)?,
     })
 }
 
@@ -177,9 +201,10 @@ fn prepared_store(
     variables: &Variables,
 ) -> Result<Option<Prepared>, ConfigError> {
     let must_exist = settings.get(table::STORE_MUST_EXIST);
-    let means_another = must_exist.is_set() && must_exist.parse(value::boolean) == Ok(false);
+    let wants_another_store = must_exist.is_set() && must_exist.parse(value::boolean) == Ok(false);
+
     let mut prepared = settings.prepared.clone();
-    if prepared.is_none() && !means_another {
+    if prepared.is_none() && !wants_another_store {
         prepared = Prepared::nearby(file.or(variables.get("LATCHKEY_CONFIG").map(Path::new)))?;
     }
     Ok(prepared.map(|prepared| prepared.with_data_dir(data_dir(settings, variables).ok())))
@@ -222,17 +247,25 @@ pub fn resolve_store(
     store(&Settings::read(config, flags, variables)?, variables)
 }
 
-/// For a command: its store, whether that must exist, and what `latchkey init` has prepared at that address.
+/// A command's store, with what protects the command from opening a wrong one.
+pub(crate) struct GuardedStore {
+    pub(crate) url: StoreUrl,
+    pub(crate) must_exist: bool,
+    /// What `latchkey init` has prepared at `url`.
+    pub(crate) prepared: Option<Prepared>,
+}
+
 pub(crate) fn resolve_guards(
     config: Option<&Path>,
     flags: &Flags,
     variables: &Variables,
-) -> Result<(StoreUrl, bool, Option<Prepared>), ConfigError> {
+) -> Result<GuardedStore, ConfigError> {
     let settings = Settings::read(config, flags, variables)?;
     let url = store(&settings, variables)?;
     let prepared =
         prepared_store(&settings, config, variables)?.filter(|prepared| prepared.is_at(&url));
-    Ok((url, must_exist(&settings, variables)? || prepared.is_some(), prepared))
+    let must_exist = must_exist(&settings, variables)? || prepared.is_some();
+    Ok(GuardedStore { url, must_exist, prepared })
 }
 
 /// What `latchkey init` has prepared for a settings file, even if that file names another store by now.
@@ -293,6 +326,7 @@ fn admin(
         SocketAddr::V4(address) => address.ip().to_string(),
         SocketAddr::V6(address) => format!("[{}]", address.ip()),
     }));
+
     let settings = AdminSettings {
         secrets,
         base_path: settings.get(table::ADMIN_BASE_PATH).parse(value::base_path)?,
@@ -383,12 +417,14 @@ fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigE
         let url = StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE));
         return match &settings.prepared {
             Some(prepared) if !prepared.is_at(&url) => Err(ConfigError(format!(
-                "the settings name no store, and `latchkey init` has prepared {} here. Run `latchkey init` with that store again.",
+                "the settings name no store, and `latchkey init` has prepared {} here. Run \
+                 `latchkey init` with that store again.",
                 prepared.url
             ))),
             Some(_) | None => Ok(url),
         };
     }
+
     let url = store.parse(value::store)?;
     if url.has_password() && store.is_flag() {
         return Err(store.error(
@@ -401,7 +437,7 @@ fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigE
 
 /// It follows the XDG specification, which ignores relative paths.
 pub(crate) fn default_data_dir(variables: &Variables) -> Option<PathBuf> {
-    let absolute = |name| variables.get(name).map(PathBuf::from).filter(|it| it.is_absolute());
+    let absolute = |name| variables.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || Some(absolute("HOME")?.join(".local/share"));
     absolute("XDG_DATA_HOME").or_else(home).map(|data| data.join("latchkey"))
 }

@@ -17,7 +17,7 @@ use latchkey_core::hex;
 use latchkey_state::StoreUrl;
 use sha2::{Digest as _, Sha256};
 
-use super::{ConfigError, Flags, Variables, default_data_dir, table};
+use super::{ConfigError, Flags, Variables, default_data_dir, deprecated, table};
 use crate::environment;
 
 pub(crate) const SETTINGS_FILE: &str = "server.toml";
@@ -52,15 +52,17 @@ impl Prepared {
     pub(crate) fn read(settings: &Path) -> Result<Option<Self>, ConfigError> {
         let file = Self::file_for(settings);
         // A broken link, or a file in a closed folder, is unreadable and not absent.
-        let kind = file.symlink_metadata().err().map(|error| error.kind());
+        let error_kind = file.symlink_metadata().err().map(|error| error.kind());
+        let is_absent = matches!(error_kind, Some(ErrorKind::NotFound | ErrorKind::NotADirectory));
         // `sudo -u` keeps a working directory that its user may not enter. No server of that user has its files there.
         let is_foreign_folder = file.is_relative() && !Path::new("./.").exists();
-        if matches!(kind, Some(ErrorKind::NotFound | ErrorKind::NotADirectory)) || is_foreign_folder
-        {
+        if is_absent || is_foreign_folder {
             return Ok(None);
         }
+
         let bytes = std::fs::read(&file).map_err(|error| unreadable(&file, &error))?;
         let text = String::from_utf8_lossy(&bytes).into_owned();
+
         let value = |name| environment::value(&text, name);
         let id =
             value("ID").filter(|id| id.len() == 16).and_then(|id| u64::from_str_radix(id, 16).ok());
@@ -71,11 +73,12 @@ impl Prepared {
         let url = saved.or_else(|| StoreUrl::at(value("STORE")?));
         let (Some(url), Some(id)) = (url, id) else {
             return Err(ConfigError(format!(
-                "{} is damaged, so the store cannot be recognised. Restore that file, or delete it and run `latchkey \
-                 init` with the store that has your keys.",
+                "{} is damaged, so the store cannot be recognised. Restore that file, or delete it \
+                 and run `latchkey init` with the store that has your keys.",
                 file.display()
             )));
         };
+
         let has_token = value("HAS_TOKEN").is_some();
         let data_dir = file.with_file_name(".");
         let settings = settings.to_owned();
@@ -84,9 +87,12 @@ impl Prepared {
 
     /// What `latchkey init` has prepared in the folder of `settings`, or in this one.
     pub(super) fn nearby(settings: Option<&Path>) -> Result<Option<Self>, ConfigError> {
-        let beside = settings.map(|file| file.with_file_name(SETTINGS_FILE));
-        let mut places = beside.into_iter().chain([SETTINGS_FILE.into()]);
-        places.find_map(|file| Self::read(&file).transpose()).transpose()
+        if let Some(settings) = settings
+            && let Some(prepared) = Self::read(&settings.with_file_name(SETTINGS_FILE))?
+        {
+            return Ok(Some(prepared));
+        }
+        Self::read(Path::new(SETTINGS_FILE))
     }
 
     /// Without a data directory, the stamp file is next to the settings.
@@ -126,28 +132,31 @@ impl Prepared {
     /// The files that may have this installation's last stamp. If the settings' folder was renamed, only the links
     /// lead there. A SQLite file in that folder then has a new address too.
     pub(crate) fn stamp_files(&self) -> Vec<PathBuf> {
-        let mut files = vec![self.stamp_file(), self.stamp_link(&self.url)];
-        if files[0].exists() {
+        let stamp_file = self.stamp_file();
+        let has_stamp_file = stamp_file.exists();
+        let mut files = vec![stamp_file, self.stamp_link(&self.url)];
+        if has_stamp_file {
             return files;
         }
-        let values = |name: &'static str| {
-            environment::assignments(&self.text).filter(move |(other, _)| *other == name)
-        };
-        files
-            .extend(values("URL").filter_map(|(_, url)| Some(self.stamp_link(&url.parse().ok()?))));
-        // 0.7.0 wrote neither `URL` nor links, so any file with this id may be ours.
-        if values("STORE").count() > values("URL").count()
-            && !files.iter().any(|file| file.exists())
-        {
-            let start = format!("last-write-{:016x}-", self.id);
-            for entry in self.data_dir.read_dir().into_iter().flatten().flatten() {
-                let is_stamp = entry.file_name().to_string_lossy().starts_with(&start);
-                files.extend(
-                    Some(entry.path()).filter(|file| is_stamp && file.extension().is_none()),
-                );
+
+        for url in self.all_values("URL") {
+            if let Ok(url) = url.parse() {
+                files.push(self.stamp_link(&url));
             }
         }
+
+        // 0.7.0 wrote `STORE` without `URL`.
+        let has_old_lines = self.all_values("STORE").count() > self.all_values("URL").count();
+        if has_old_lines && !files.iter().any(|file| file.exists()) {
+            files.extend(deprecated::stamp_files_with_id(&self.data_dir, self.id));
+        }
         files
+    }
+
+    /// Each value that `name` has had in the file, from the oldest to the current one.
+    fn all_values(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        let assignments = environment::assignments(&self.text);
+        assignments.filter(move |(other, _)| *other == name).map(|(_, value)| value)
     }
 }
 
@@ -162,11 +171,12 @@ pub(crate) fn find_settings(variables: &Variables) -> Vec<PathBuf> {
     if is_prepared(&here) {
         return vec![here];
     }
-    let pointed = default_data_dir(variables)
-        .and_then(|folder| std::fs::read_to_string(folder.join(POINTER_FILE)).ok());
-    let places: BTreeSet<_> =
-        pointed.iter().flat_map(|paths| paths.lines()).chain([PACKAGE_SETTINGS]).collect();
-    places.into_iter().map(PathBuf::from).filter(is_prepared).collect()
+
+    let pointer_text = default_data_dir(variables)
+        .and_then(|folder| std::fs::read_to_string(folder.join(POINTER_FILE)).ok())
+        .unwrap_or_default();
+    let paths: BTreeSet<_> = pointer_text.lines().chain([PACKAGE_SETTINGS]).collect();
+    paths.into_iter().map(PathBuf::from).filter(is_prepared).collect()
 }
 
 /// The settings file that is named, or else the one from `init`. Whoever names only a store means no file.
@@ -175,21 +185,18 @@ pub(super) fn settings_file(
     flags: &Flags,
     variables: &Variables,
 ) -> Result<Option<PathBuf>, ConfigError> {
-    let names_store =
-        [table::STORE, table::DATA_DIR].iter().any(|row| flags.0.contains_key(row.name))
-            || variables.contains_key("LATCHKEY_DATA_DIR");
-    // The variable for the store may still be set from `init` itself.
-    let has_same_store =
-        |settings: &PathBuf| match (variables.get("LATCHKEY_STORE"), Prepared::read(settings)) {
-            (Some(url), Ok(Some(prepared))) => url.parse().is_ok_and(|url| prepared.is_at(&url)),
-            (None, _) | (_, Ok(None) | Err(_)) => true,
-        };
     let named =
         named.map(Path::to_owned).or_else(|| variables.get("LATCHKEY_CONFIG").map(PathBuf::from));
+    let names_store = flags.0.contains_key(table::STORE.name)
+        || flags.0.contains_key(table::DATA_DIR.name)
+        || variables.contains_key("LATCHKEY_DATA_DIR");
     if named.is_some() || names_store {
         return Ok(named);
     }
-    let mut found = find_settings(variables).into_iter().filter(has_same_store);
+
+    let mut found = find_settings(variables)
+        .into_iter()
+        .filter(|settings| !is_for_another_store(settings, variables));
     match (found.next(), found.next()) {
         (Some(one), Some(other)) => Err(ConfigError(format!(
             "`latchkey init` has prepared both {} and {}. Choose one with --config.",
@@ -198,6 +205,14 @@ pub(super) fn settings_file(
         ))),
         (only, _) => Ok(only),
     }
+}
+
+/// Whether `LATCHKEY_STORE` names another store than the one prepared for `settings`. The variable
+/// alone proves nothing, because it may still be set from `init` itself.
+fn is_for_another_store(settings: &Path, variables: &Variables) -> bool {
+    let Some(url) = variables.get("LATCHKEY_STORE") else { return false };
+    let Ok(Some(prepared)) = Prepared::read(settings) else { return false };
+    !url.parse().is_ok_and(|url| prepared.is_at(&url))
 }
 
 /// The variables in `server.env`. Under systemd, only root may read that file, and passes them on.

@@ -20,21 +20,23 @@ pub type Variables = BTreeMap<String, String>;
 /// The variables of this process.
 #[must_use]
 pub fn process_variables() -> Variables {
-    let text = |it: std::ffi::OsString| it.to_string_lossy().into_owned();
+    let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
     std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
 }
 
 /// The variables that look like settings, but are unknown. A misspelt one can turn a protection off.
 pub fn unknown_variables(variables: &Variables) -> impl Iterator<Item = &String> {
-    let is_unknown = |name: &str| {
-        // Kubernetes sets these for each Service whose name begins with `latchkey`.
-        let is_of_kubernetes = name.split('_').any(|word| ["PORT", "SERVICE"].contains(&word));
-        !is_of_kubernetes && !table::OTHER_VARIABLES.iter().any(|(other, _)| *other == name)
-    };
-    let is_setting = |name: &String| all_rows().any(|row| variable(row.name) == *name);
-    variables
-        .keys()
-        .filter(move |it| it.strip_prefix("LATCHKEY_").is_some_and(is_unknown) && !is_setting(it))
+    variables.keys().filter(|name| is_unknown_variable(name))
+}
+
+fn is_unknown_variable(name: &str) -> bool {
+    let Some(suffix) = name.strip_prefix("LATCHKEY_") else { return false };
+
+    // Kubernetes sets these for each Service whose name begins with `latchkey`.
+    let is_of_kubernetes = suffix.split('_').any(|word| ["PORT", "SERVICE"].contains(&word));
+    let is_other_variable = table::OTHER_VARIABLES.iter().any(|(other, _)| *other == suffix);
+    let is_setting = all_rows().any(|row| variable(row.name) == name);
+    !is_of_kubernetes && !is_other_variable && !is_setting
 }
 
 /// The settings on the command line, by name.
@@ -53,12 +55,13 @@ impl Flags {
 
 impl FromArgMatches for Flags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let names = all_rows().map(|row| row.name);
-        let flag = |name| {
-            let values: Vec<String> = matches.get_many::<String>(name)?.cloned().collect();
-            Some((name, values.join(" ")))
-        };
-        Ok(Self(names.filter_map(flag).collect()))
+        let mut flags = BTreeMap::new();
+        for Row { name, .. } in all_rows() {
+            if let Some(values) = matches.get_many::<String>(name) {
+                flags.insert(name, values.cloned().collect::<Vec<_>>().join(" "));
+            }
+        }
+        Ok(Self(flags))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -70,8 +73,8 @@ impl FromArgMatches for Flags {
 impl Args for Flags {
     fn augment_args(command: Command) -> Command {
         let mut rows: Vec<_> = all_rows().collect();
-        rows.sort_by_key(|row| group(row.name).0);
-        command.args(rows.into_iter().map(|row| argument(row).help_heading(group(row.name).1)))
+        rows.sort_by_key(|row| group_index(row.name));
+        command.args(rows.into_iter().map(|row| argument(row).help_heading(heading(row.name))))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -93,15 +96,14 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Metrics and logs", &["metrics_", "log", "output_"]),
 ];
 
-/// The place and the heading of the first group that has this setting.
-fn group(name: &str) -> (Option<usize>, Option<&'static str>) {
-    let has_it = |starts: &[&str]| starts.iter().any(|start| name.starts_with(start));
-    GROUPS
-        .iter()
-        .enumerate()
-        .find(|(_, (_, starts))| has_it(starts))
-        .map(|(place, it)| (place, it.0))
-        .unzip()
+/// The index of the first group that has this setting.
+fn group_index(name: &str) -> Option<usize> {
+    GROUPS.iter().position(|(_, prefixes)| prefixes.iter().any(|prefix| name.starts_with(prefix)))
+}
+
+fn heading(name: &str) -> Option<&'static str> {
+    let (heading, _) = GROUPS[group_index(name)?];
+    Some(heading)
 }
 
 fn argument(Row { name, kind, default, help, .. }: Row) -> Arg {
@@ -153,25 +155,27 @@ impl Settings {
     ) -> Result<Self, ConfigError> {
         let file = prepared::settings_file(file, flags, variables)?;
         let mut settings = file.as_deref().map(read_file).transpose()?.unwrap_or_default();
-        let (mut prepared, mut from_init) = (None::<Prepared>, Variables::new());
+
+        let mut prepared = None;
+        let mut from_init = Variables::new();
         if let Some(file) = &file
-            && let Some(found) = Prepared::read(file)?
+            && let Some(mut found) = Prepared::read(file)?
         {
-            (prepared, from_init) = (Some(found), prepared::secrets(file, variables)?);
+            from_init = prepared::secrets(file, variables)?;
             if let Some(text) = from_init.remove("LATCHKEY_STORE") {
-                let (name, origin) = (
-                    table::STORE.name,
-                    Origin::File(prepared::secrets_file(file).display().to_string()),
-                );
+                let name = table::STORE.name;
+                let origin = Origin::File(prepared::secrets_file(file).display().to_string());
                 settings.entry(name).or_insert(Setting { name, text, origin });
             }
+
+            if let Some(store) = settings.get(table::STORE.name)
+                && let Ok(url) = store.text.parse()
+            {
+                found.complete(url);
+            }
+            prepared = Some(found);
         }
-        if let Some(prepared) = &mut prepared
-            && let Some(url) =
-                settings.get(table::STORE.name).and_then(|store| store.text.parse().ok())
-        {
-            prepared.complete(url);
-        }
+
         for Row { name, .. } in all_rows() {
             if let Some(text) = flags.0.get(name) {
                 settings.insert(name, Setting { name, text: text.clone(), origin: Origin::Flag });
@@ -215,11 +219,21 @@ impl Setting {
         parse(&self.text).map_err(|reason| self.error(reason))
     }
 
+    pub(super) fn parse_if_set<T>(
+        &self,
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, ConfigError> {
+        if !self.is_set() {
+            return Ok(None);
+        }
+        self.parse(parse).map(Some)
+    }
+
     pub(super) fn error(&self, reason: impl Display) -> ConfigError {
         let origin = match &self.origin {
             Origin::Flag => flag(self.name),
             Origin::Variable => variable(self.name),
-            Origin::File(place) => place.clone(),
+            Origin::File(location) => location.clone(),
             Origin::Default => "the default".to_owned(),
         };
         ConfigError(format!("{} (from {origin}): {reason}", self.name))
@@ -246,36 +260,48 @@ fn read_file(path: &Path) -> Result<BTreeMap<&'static str, Setting>, ConfigError
         .map_err(|error| ConfigError(format!("cannot read {path}: {error}. Check the path.")))?;
     if text.trim_start().starts_with('{') {
         return Err(ConfigError(format!(
-            "{path} is JSON, and the server's settings are TOML. If it has rules, pass it to `latchkey envoy-config` or `latchkey up`."
+            "{path} is JSON, and the server's settings are TOML. If it has rules, pass it to \
+             `latchkey envoy-config` or `latchkey up`."
         )));
     }
-    let place = |start: usize| format!("{path}:{}", text[..start].matches('\n').count() + 1);
+
+    let location = |start: usize| format!("{path}:{}", text[..start].matches('\n').count() + 1);
     // The error's own text quotes the line, which may contain a password.
     let fields: BTreeMap<String, Spanned<toml::Value>> =
         toml::from_str(&text).map_err(|error| {
             let start = error.span().unwrap_or_default().start;
-            ConfigError(format!("{}: {}", place(start), error.message()))
+            ConfigError(format!("{}: {}", location(start), error.message()))
         })?;
+
     let mut settings = BTreeMap::new();
     for (name, value) in fields {
-        let place = place(value.span().start);
+        let location = location(value.span().start);
         let Some(row) = all_rows().find(|row| row.name == name) else {
             let known: Vec<_> = SETTINGS.iter().map(|row| row.name).collect();
             let known = known.join(", ");
-            return Err(ConfigError(format!("{place}: unknown field `{name}`. Use {known}.")));
+            return Err(ConfigError(format!("{location}: unknown field `{name}`. Use {known}.")));
         };
-        let text = match (value.into_inner(), row.kind) {
-            (toml::Value::String(text), _) => text,
-            (toml::Value::Integer(number), Kind::Seconds | Kind::Days | Kind::Count) => {
-                number.to_string()
-            }
-            (toml::Value::Array(items), Kind::List(_)) if items.iter().all(toml::Value::is_str) => {
-                items.iter().filter_map(toml::Value::as_str).collect::<Vec<_>>().join(" ")
-            }
-            (toml::Value::Boolean(yes), Kind::Boolean) => yes.to_string(),
-            _ => return Err(ConfigError(format!("{place}: `{name}` must be a string in quotes."))),
+        let Some(text) = as_text(value.into_inner(), row.kind) else {
+            return Err(ConfigError(format!("{location}: `{name}` must be a string in quotes.")));
         };
-        settings.insert(row.name, Setting { name: row.name, text, origin: Origin::File(place) });
+        let origin = Origin::File(location);
+        settings.insert(row.name, Setting { name: row.name, text, origin });
     }
     Ok(settings)
+}
+
+/// A TOML value as a flag would give it. `None` if a setting of this `kind` cannot have its type.
+fn as_text(value: toml::Value, kind: Kind) -> Option<String> {
+    match (value, kind) {
+        (toml::Value::String(text), _) => Some(text),
+        (toml::Value::Integer(number), Kind::Seconds | Kind::Days | Kind::Count) => {
+            Some(number.to_string())
+        }
+        (toml::Value::Array(items), Kind::List(_)) => {
+            let texts: Option<Vec<_>> = items.iter().map(toml::Value::as_str).collect();
+            Some(texts?.join(" "))
+        }
+        (toml::Value::Boolean(boolean), Kind::Boolean) => Some(boolean.to_string()),
+        _ => None,
+    }
 }

@@ -17,18 +17,21 @@ const OTHERS: [Row; 3] =
 pub(super) fn resolve(settings: &Settings) -> Result<Option<SsoSettings>, ConfigError> {
     let issuer = settings.get(table::ADMIN_OIDC_ISSUER);
     if !issuer.is_set() {
-        let unused = OTHERS.map(|row| settings.get(row)).into_iter().find(|it| it.is_set());
+        let unused =
+            OTHERS.map(|row| settings.get(row)).into_iter().find(|setting| setting.is_set());
         return match unused {
             Some(setting) => Err(setting.error("set admin_oidc_issuer, too.")),
             None => Ok(None),
         };
     }
+
     if !cfg!(feature = "sso") {
         return Err(issuer.error("this build has no single sign-on. Use `cargo xtask build`."));
     }
     if let Some(missing) = OTHERS.into_iter().find(|row| !settings.get(*row).is_set()) {
         return Err(issuer.error(format!("set {}, too.", missing.name)));
     }
+
     let [client_id, secret, groups] = OTHERS.map(|row| settings.get(row));
     Ok(Some(SsoSettings {
         #[cfg(feature = "sso")]
@@ -45,6 +48,7 @@ pub(super) fn resolve(settings: &Settings) -> Result<Option<SsoSettings>, Config
 fn issuer_url(text: &str) -> Result<IssuerUrl, String> {
     let example = "Write its issuer, for example https://login.example/realms/bank";
     let url = IssuerUrl::new(text.to_owned()).map_err(|error| format!("{error}. {example}."))?;
+
     let is_local =
         ["127.0.0.1", "localhost", "[::1]"].contains(&url.url().host_str().unwrap_or(""));
     let is_safe = url.url().scheme() == "https" || url.url().scheme() == "http" && is_local;
@@ -55,9 +59,11 @@ fn issuer_url(text: &str) -> Result<IssuerUrl, String> {
 fn group(text: &str) -> Result<(String, Rights), String> {
     let invalid = || {
         format!(
-            "invalid group {text:?}. Write GROUP=viewer or GROUP=operator, then +bodies and @NAMESPACE if needed."
+            "invalid group {text:?}. Write GROUP=viewer or GROUP=operator, then +bodies and \
+             @NAMESPACE if needed."
         )
     };
+
     let (group, rights) = text.trim().rsplit_once('=').ok_or_else(invalid)?;
     let (rights, namespaces) = match rights.split_once('@') {
         Some((_, "")) => return Err(invalid()),
@@ -69,6 +75,7 @@ fn group(text: &str) -> Result<(String, Rights), String> {
         Some(_) => return Err(invalid()),
         None => (rights, false),
     };
+
     let role = Role::all().find(|known| known.name() == role).ok_or_else(invalid)?;
     if group.is_empty() {
         return Err(invalid());

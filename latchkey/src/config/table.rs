@@ -87,7 +87,8 @@ table! {
         name: "admin_trusted_proxies",
         kind: Kind::Text("NETWORKS"),
         default: "",
-        help: "Proxies whose X-Forwarded-For names the client: addresses or networks, separated by commas",
+        help: "Proxies whose X-Forwarded-For names the client: addresses or networks, separated by \
+               commas",
         example: "127.0.0.1,127.0.1.0/24",
     };
     ADMIN_READ_ONLY = Row {
@@ -115,15 +116,16 @@ table! {
         name: "admin_links",
         kind: Kind::Text("LINKS"),
         default: "",
-        help: "Links to your tools on each key's page, for example `Logs=https://logs.example/?q={identity}`, separated by spaces",
+        help: "Links to your tools on each key's page, for example \
+               `Logs=https://logs.example/?q={identity}`, separated by spaces",
         example: "",
     };
     ADMIN_REDACT = Row {
         name: "admin_redact",
         kind: Kind::Text("NAMES"),
         default: latchkey_admin_api::REDACTED,
-        help: "Fields of stored bodies that the admin API never shows, separated by commas. Your list \
-               replaces the default",
+        help: "Fields of stored bodies that the admin API never shows, separated by commas. Your \
+               list replaces the default",
         example: "account_number,authorization,card,card_number,cvc,cvv,email,iban,number,othr,pan,password,secret,token",
     };
     ADMIN_OIDC_ISSUER = Row {
@@ -151,7 +153,8 @@ table! {
         name: "admin_oidc_groups",
         kind: Kind::Text("GROUPS"),
         default: "",
-        help: "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer@cards`",
+        help: "Groups that may sign in, for example \
+               `payments-oncall=operator+bodies,sre=viewer@cards`",
         example: "",
     };
     ADMIN_OIDC_CA_FILE = Row {
@@ -173,7 +176,8 @@ table! {
         name: "ask_trial",
         kind: Kind::List("RULE=URL"),
         default: "",
-        help: "Like `ask`, but answers are only shown, and an operator decides each key. Repeatable",
+        help: "Like `ask`, but answers are only shown, and an operator decides each key. \
+               Repeatable",
         example: "refunds=https://payments.internal/latchkey",
     };
     ASK_RATE = Row {
@@ -187,7 +191,8 @@ table! {
         name: "ask_ca_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "PEM file with additional CA certificates to trust for the URLs in `ask` and `ask_trial`",
+        help: "PEM file with additional CA certificates to trust for the URLs in `ask` and \
+               `ask_trial`",
         example: "",
     };
     NOTIFY_URL = Row {
@@ -236,15 +241,16 @@ table! {
         name: "store",
         kind: Kind::Text("STORE"),
         default: "",
-        help: "The store: sqlite:<file>, postgres://<host>/<database> or rediss://<host> [default: a SQLite \
-               file in the data directory]",
+        help: "The store: sqlite:<file>, postgres://<host>/<database> or rediss://<host> [default: \
+               a SQLite file in the data directory]",
         example: "postgres://latchkey@db.internal/latchkey?password_file=/run/secrets/db",
     };
     DATA_DIR = Row {
         name: "data_dir",
         kind: Kind::Text("DIRECTORY"),
         default: "",
-        help: "Directory of the SQLite file [default: $XDG_DATA_HOME/latchkey or ~/.local/share/latchkey]",
+        help: "Directory of the SQLite file [default: $XDG_DATA_HOME/latchkey or \
+               ~/.local/share/latchkey]",
         example: "",
     };
     STORE_WAIT_S = Row {
@@ -314,7 +320,8 @@ table! {
         name: "output_format",
         kind: Kind::Text("FORMAT"),
         default: "auto",
-        help: "Format of the listen addresses on standard output: `text`, `json`, or `auto` for the logs' format if both go to one place",
+        help: "Format of the listen addresses on standard output: `text`, `json`, or `auto` for \
+               the logs' format if both go to one place",
         example: "",
     };
 }
@@ -337,8 +344,8 @@ table! {
 pub(crate) const OTHER_VARIABLES: [(&str, &str); 9] = [
     (
         "SECRET",
-        "The gateways' secret. Gateways encrypt stored responses with it. The server needs it to show \
-         and record responses, and to sign the audit log.",
+        "The gateways' secret. Gateways encrypt stored responses with it. The server needs it to \
+         show and record responses, and to sign the audit log.",
     ),
     ("TOKEN", "The token that gateways send to the server. Set it for both."),
     ("WEBHOOK_SECRET", "The secret with which the server signs questions and notifications."),
@@ -350,8 +357,8 @@ pub(crate) const OTHER_VARIABLES: [(&str, &str); 9] = [
     ("CA_FILE", "A file with another authority that these commands trust, as `--ca-file`."),
     (
         "API_KEYS",
-        "Your clients' API keys, as `CLIENT:KEY,CLIENT:KEY`. `latchkey envoy-config` writes them into \
-         the configuration that it prints.",
+        "Your clients' API keys, as `CLIENT:KEY,CLIENT:KEY`. `latchkey envoy-config` writes them \
+         into the configuration that it prints.",
     ),
     ("ENVOY", "The Envoy program that `latchkey up` starts, as `--envoy`."),
     ("CONFIG", "The TOML file with the server's settings, as `--config`."),

@@ -26,14 +26,9 @@ pub struct TlsFiles {
     pub caller_authority: Option<PathBuf>,
 }
 
-// === impl TlsFiles ===
-
 impl TlsFiles {
     pub(super) fn resolve(settings: &Settings) -> Result<Option<Self>, ConfigError> {
-        let path = |row| {
-            let setting = settings.get(row);
-            setting.is_set().then(|| setting.parse(value::path)).transpose()
-        };
+        let path = |row| settings.get(row).parse_if_set(value::path);
         let authority = path(table::GATEWAY_CA_FILE)?;
         match (path(table::TLS_CERT_FILE)?, path(table::TLS_KEY_FILE)?) {
             (Some(certificate), Some(key)) => {
@@ -62,13 +57,12 @@ impl TlsFiles {
     /// For each setting, the Unix time at which the first certificate in its file expires.
     #[must_use]
     pub fn expiries(&self) -> Vec<(&'static str, u64)> {
-        let first = |setting: Row, path: &PathBuf| {
-            let certificates = read(setting, path, certificates).ok()?;
-            Some((setting.name, certificates.iter().filter_map(expiry).min()?))
-        };
-        let authority =
-            self.caller_authority.as_ref().and_then(|it| first(table::GATEWAY_CA_FILE, it));
-        first(table::TLS_CERT_FILE, &self.certificate).into_iter().chain(authority).collect()
+        let mut expiries = Vec::new();
+        expiries.extend(first_expiry(table::TLS_CERT_FILE, &self.certificate));
+        if let Some(path) = &self.caller_authority {
+            expiries.extend(first_expiry(table::GATEWAY_CA_FILE, path));
+        }
+        expiries
     }
 
     /// Checks the callers' certificates, if they need one. The authority's file can have revocation lists.
@@ -76,23 +70,8 @@ impl TlsFiles {
     /// # Errors
     /// If that file is unreadable or invalid.
     pub fn verifier(&self) -> Result<Option<Arc<dyn ClientCertVerifier>>, ConfigError> {
-        let parse = |pem: &[u8]| {
-            let lists: Result<Vec<_>, _> =
-                CertificateRevocationListDer::pem_slice_iter(pem).collect();
-            let verifier = WebPkiClientVerifier::builder_with_provider(
-                Arc::new(authorities(pem)?),
-                provider(),
-            );
-            // Not every authority in the file needs a list.
-            let verifier = verifier
-                .with_crls(lists.map_err(|error| error.to_string())?)
-                .allow_unknown_revocation_status();
-            verifier.build().map_err(|error| error.to_string())
-        };
-        self.caller_authority
-            .as_ref()
-            .map(|path| read(table::GATEWAY_CA_FILE, path, parse))
-            .transpose()
+        let Some(path) = &self.caller_authority else { return Ok(None) };
+        read(table::GATEWAY_CA_FILE, path, parse_verifier).map(Some)
     }
 
     /// Reads the files.
@@ -102,6 +81,7 @@ impl TlsFiles {
     pub fn read(&self) -> Result<ServerConfig, ConfigError> {
         let chain = read(table::TLS_CERT_FILE, &self.certificate, certificates)?;
         let key = read(table::TLS_KEY_FILE, &self.key, private_key)?;
+
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| ConfigError(format!("cannot use TLS: {error}")))?;
@@ -109,8 +89,10 @@ impl TlsFiles {
             None => config.with_no_client_auth(),
             Some(verifier) => config.with_client_cert_verifier(verifier),
         };
+
         let mut config = config.with_single_cert(chain, key).map_err(|error| {
-            let (certificate, key) = (self.certificate.display(), self.key.display());
+            let certificate = self.certificate.display();
+            let key = self.key.display();
             ConfigError(format!(
                 "tls_key_file: cannot use {key} with {certificate}: {error}. Check both \
                  files."
@@ -121,12 +103,32 @@ impl TlsFiles {
     }
 }
 
+fn parse_verifier(pem: &[u8]) -> Result<Arc<dyn ClientCertVerifier>, String> {
+    let roots = Arc::new(authorities(pem)?);
+    let revocation_lists = CertificateRevocationListDer::pem_slice_iter(pem)
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|error| error.to_string())?;
+
+    WebPkiClientVerifier::builder_with_provider(roots, provider())
+        .with_crls(revocation_lists)
+        // Not every authority in the file needs a list.
+        .allow_unknown_revocation_status()
+        .build()
+        .map_err(|error| error.to_string())
+}
+
+fn first_expiry(setting: Row, path: &Path) -> Option<(&'static str, u64)> {
+    let certificates = read(setting, path, certificates).ok()?;
+    Some((setting.name, certificates.iter().filter_map(expiry).min()?))
+}
+
 /// webpki tells the date only in the error of its first check, which saves us a second parser:
 /// `check_issuer_independent_properties` in its `verify_cert.rs`.
 fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
-    let (usage, never) = (KeyUsage::server_auth(), UnixTime::since_unix_epoch(Duration::MAX));
+    let usage = KeyUsage::server_auth();
+    let end_of_time = UnixTime::since_unix_epoch(Duration::MAX);
     let certificate = EndEntityCert::try_from(certificate).ok()?;
-    match certificate.verify_for_usage(&[], &[], &[], never, usage, None, None) {
+    match certificate.verify_for_usage(&[], &[], &[], end_of_time, usage, None, None) {
         Err(webpki::Error::CertExpired { not_after, .. }) => Some(not_after.as_secs()),
         _ => None,
     }

@@ -71,7 +71,8 @@ pub(super) fn count(
 
 fn number(text: &str, unit: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
     text.parse().ok().filter(|number| range.contains(number)).ok_or_else(|| {
-        let (start, end) = (range.start(), range.end());
+        let start = range.start();
+        let end = range.end();
         format!("invalid value {text:?}. Write a number of {unit} from {start} to {end}.")
     })
 }
@@ -131,6 +132,7 @@ pub(super) fn base_path(text: &str) -> Result<String, String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let is_segment =
         |segment: &str| segment.bytes().all(is_plain) && segment.bytes().any(|byte| byte != b'.');
+
     let mut segments = path.split('/');
     if segments.next() == Some("") && segments.all(is_segment) {
         return Ok(path.to_owned());
@@ -159,13 +161,16 @@ pub(super) fn names(text: &str) -> Result<Vec<String>, String> {
 
 /// Addresses and networks, separated by commas.
 pub(super) fn networks(text: &str) -> Result<Vec<IpNet>, String> {
-    let network = |name: String| {
-        let address = name.parse::<IpAddr>().map(IpNet::from);
-        address.or_else(|_| name.parse()).map_err(|_| {
-            format!("invalid network {name:?}. Write for example 10.0.0.5 or 10.1.0.0/16.")
-        })
-    };
-    names(text)?.into_iter().map(network).collect()
+    names(text)?.iter().map(|name| network(name)).collect()
+}
+
+fn network(name: &str) -> Result<IpNet, String> {
+    if let Ok(address) = name.parse::<IpAddr>() {
+        return Ok(IpNet::from(address));
+    }
+    name.parse().map_err(|_| {
+        format!("invalid network {name:?}. Write for example 10.0.0.5 or 10.1.0.0/16.")
+    })
 }
 
 /// Links as `NAME=ADDRESS` or `RULE/NAME=ADDRESS`, separated by white space.
@@ -186,10 +191,12 @@ fn tool_link(text: &str) -> Result<LinkTemplate, String> {
             "invalid link {text:?}. Write for example Logs=https://logs.example/?q={{identity}}."
         ));
     }
+
     let mut fields = address.split('{').skip(1).map(|rest| rest.split('}').next().unwrap_or(rest));
     if let Some(field) = fields.find(|field| !LINK_FIELDS.contains(field)) {
         return Err(format!("unknown field {field:?}. Use {}.", LINK_FIELDS.join(", ")));
     }
+
     let (rule, name) = match name.split_once('/') {
         Some((rule, name)) => (Some(rule.to_owned()), name),
         None => (None, name),

@@ -55,6 +55,7 @@ pub(super) fn check_can_call(
     let first_in_use = |rows: &[Row]| {
         rows.iter().map(|row| settings.get(*row)).find(|setting| !setting.is_blank())
     };
+
     let Some(admin) = admin else {
         return match first_in_use(&[table::ASK, table::ASK_TRIAL, table::NOTIFY_URL]) {
             Some(setting) => Err(setting.error(
@@ -64,6 +65,7 @@ pub(super) fn check_can_call(
             None => Ok(()),
         };
     };
+
     let Some(ask) = first_in_use(&[table::ASK, table::ASK_TRIAL]) else { return Ok(()) };
     if admin.settings.read_only {
         return Err(ask.error(

@@ -1,5 +1,6 @@
 //! Opens the store, for the server and for commands.
 
+mod deprecated;
 pub(crate) mod stamp_file;
 
 use std::path::Path;
@@ -19,26 +20,32 @@ use crate::config::Config;
 use crate::text::time;
 use latchkey_admin_api::token_texts;
 
+#[allow(deprecated)]
+pub use deprecated::open;
+
 /// `latchkey up` hides this line of its server's log.
-pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in it, stop the \
-    server: their retries would run again. Set `store_must_exist` to forbid a new store";
+pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in \
+    it, stop the server: their retries would run again. Set `store_must_exist` to forbid a new \
+    store";
 
-const NO_STAMP_FILE: &str = "`data_dir` has no `last-write` file, so this start cannot tell the store from an old \
-    copy. That is right for a new server. Otherwise stop the server, and bring that file from its former `data_dir`";
+const NO_STAMP_FILE: &str = "`data_dir` has no `last-write` file, so this start cannot tell the \
+    store from an old copy. That is right for a new server. Otherwise stop the server, and bring \
+    that file from its former `data_dir`";
 
-const MUST_EXIST: &str = "it is new or empty, and `store_must_exist` or an earlier `latchkey init` forbids \
-    that. Check --config, the setting `store` and its volume, or run `latchkey store restore`. For a first start, run \
-    `latchkey init` with this server's --config. For a trial next to your real store, pass \
-    --store-must-exist=false";
+const MUST_EXIST: &str = "it is new or empty, and `store_must_exist` or an earlier `latchkey init` \
+    forbids that. Check --config, the setting `store` and its volume, or run \
+    `latchkey store restore`. For a first start, run `latchkey init` with this server's --config. \
+    For a trial next to your real store, pass --store-must-exist=false";
 
-pub(crate) const ANOTHER: &str = "it is not the store that `latchkey init` has prepared here, so retries would run again. \
-    Check its address and its volume. If you have replaced the store on purpose, run `latchkey init` again";
+pub(crate) const ANOTHER: &str = "it is not the store that `latchkey init` has prepared here, so \
+    retries would run again. Check its address and its volume. If you have replaced the store on \
+    purpose, run `latchkey init` again";
 
 /// The pause between attempts.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// How often long work says that it still runs.
-const PROGRESS: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The store cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -83,20 +90,6 @@ pub(crate) fn init_command(settings: &Path, url: &StoreUrl) -> String {
     format!("{start} --store '{}'", url.clone().absolute().without_password())
 }
 
-/// Opens the store, and waits for up to `wait` if it is unavailable.
-///
-/// # Errors
-/// If the store is unavailable or unfit.
-#[deprecated = "use `latchkey_state::open`"]
-pub async fn open(url: &StoreUrl, wait: Duration) -> Result<Arc<Driver>, OpenError> {
-    let attempt = || async {
-        let store = latchkey_state::open::connect(url).await?;
-        admit(&find(&*store).await?, None, false)?;
-        drive(store).await
-    };
-    patiently(url, wait, attempt).await
-}
-
 /// The store of a server.
 pub(crate) struct ServedStore {
     pub(crate) driver: Arc<Driver>,
@@ -104,63 +97,83 @@ pub(crate) struct ServedStore {
     pub(crate) stamp_file: Option<Arc<StampFile>>,
 }
 
-/// Opens the store of a server, if it is whole.
+/// Opens the store of a server, unless it is the wrong store or is damaged.
 pub(crate) async fn open_to_serve(config: &Config) -> Result<ServedStore, OpenError> {
-    let url = &if config.store_must_exist {
-        config.store.clone().existing()
-    } else {
-        config.store.clone()
-    };
-    let location = &*url.to_string();
-    let unfit = |why| OpenError::Unfit { location: location.to_owned(), why };
+    let mut url = config.store.clone();
+    if config.store_must_exist {
+        url = url.existing();
+    }
+    let unfit = |why| OpenError::Unfit { location: url.to_string(), why };
+
     let prepared = config.prepared.as_ref();
-    if let Some(prepared) = prepared.filter(|prepared| !prepared.is_at(url)) {
+    if let Some(prepared) = prepared
+        && !prepared.is_at(&url)
+    {
         return Err(unfit(format!(
-            "`latchkey init` has prepared {} here. On another store, or on an old copy, retries would run again. If \
-             this is the new address of your store, run:\n  {}\nFor a drill on a copy, pass --store and \
-             --store-must-exist=false, without --config",
+            "`latchkey init` has prepared {} here. On another store, or on an old copy, retries \
+             would run again. If this is the new address of your store, run:\n  {}\nFor a drill on \
+             a copy, pass --store and --store-must-exist=false, without --config",
             prepared.url.address(),
-            init_command(&prepared.settings, url)
+            init_command(&prepared.settings, &url)
         )));
     }
+
     let expected = stamp_file::expected(prepared).map_err(unfit)?;
-    let attempt = || async {
-        let secrets = config.secrets.read().await.unwrap_or_default();
-        let store =
-            connect_migrated(url, secrets.split_whitespace().map(str::to_owned).collect()).await?;
-        let found = find(&*store).await?;
-        admit(&found, expected.as_ref(), config.store_must_exist)?;
-        let progress = |seconds: u64| info!(seconds, "still checking the store");
-        with_progress(store.verify_to_serve(), progress).await?;
-        // `init` itself writes the first stamp.
-        let was_served = found.stamp.as_ref().is_some_and(|stamp| stamp.at_us > stamp.born_us + 1);
-        if was_served && expected.is_some_and(|expected| expected.seen.is_none()) {
-            warn!("{NO_STAMP_FILE}");
-        }
-        match found.stamp {
-            Some(stamp) => info!(
-                store = location,
-                id = format!("{:016x}", stamp.id),
-                created = time(stamp.born_us),
-                last_written = time(stamp.written_at_us()),
-                "store opened"
-            ),
-            None if found.has_data => info!(store = location, "store opened"),
-            None => warn!(store = location, "{NEW_STORE_WARNING}"),
-        }
-        let driver = drive(store).await?;
-        // The check for lost data must get the saved stamp before the first request. A store that is full can still
-        // replay, so a failure stops no start. Background tasks repeat each step, and report its errors.
-        driver.exchange_seen_stamp(expected.and_then(|expected| expected.seen), None);
-        let _repeated = driver.watch().await;
-        let stamp_file = prepared.and_then(|prepared| Some(StampFile::new(prepared, expected?)));
-        if let Some(file) = &stamp_file {
-            let _repeated = file.exchange(&driver).await;
-        }
-        let has_tokens = !token_texts(&driver).await?.is_empty();
-        Ok(ServedStore { driver, has_tokens, stamp_file: stamp_file.map(Arc::new) })
-    };
-    patiently(url, config.store_wait, attempt).await
+    retry_while_unavailable(&url, config.store_wait, || open_once(config, &url, expected)).await
+}
+
+async fn open_once(
+    config: &Config,
+    url: &StoreUrl,
+    expected: Option<Expected>,
+) -> Result<ServedStore, StoreError> {
+    let secrets = config.secrets.read().await.unwrap_or_default();
+    let secrets = secrets.split_whitespace().map(str::to_owned).collect();
+    let store = connect_migrated(url, secrets).await?;
+
+    let found = find(&*store).await?;
+    admit(&found, expected.as_ref(), config.store_must_exist)?;
+    let progress = |seconds: u64| info!(seconds, "still checking the store");
+    with_progress(store.verify_to_serve(), progress).await?;
+    log_opened(&url.to_string(), &found, expected);
+
+    // The check for lost data must get the saved stamp before the first request. A store that is full can still
+    // replay, so a failure stops no start. Background tasks repeat each step, and report its errors.
+    let driver = drive(store).await?;
+    driver.exchange_seen_stamp(expected.and_then(|expected| expected.seen), None);
+    let _retried_later = driver.watch().await;
+
+    let mut stamp_file = None;
+    if let Some(prepared) = &config.prepared
+        && let Some(expected) = expected
+    {
+        let file = StampFile::new(prepared, expected);
+        let _retried_later = file.exchange(&driver).await;
+        stamp_file = Some(Arc::new(file));
+    }
+
+    let has_tokens = !token_texts(&driver).await?.is_empty();
+    Ok(ServedStore { driver, has_tokens, stamp_file })
+}
+
+fn log_opened(location: &str, found: &Found, expected: Option<Expected>) {
+    // `init` itself writes the first stamp.
+    let was_served = found.stamp.as_ref().is_some_and(|stamp| stamp.at_us > stamp.born_us + 1);
+    if was_served && expected.is_some_and(|expected| expected.seen.is_none()) {
+        warn!("{NO_STAMP_FILE}");
+    }
+
+    match &found.stamp {
+        Some(stamp) => info!(
+            store = location,
+            id = format!("{:016x}", stamp.id),
+            created = time(stamp.born_us),
+            last_written = time(stamp.written_at_us()),
+            "store opened"
+        ),
+        None if found.has_data => info!(store = location, "store opened"),
+        None => warn!(store = location, "{NEW_STORE_WARNING}"),
+    }
 }
 
 /// Why a store does not open.
@@ -168,7 +181,10 @@ pub(crate) fn why(error: &StoreError) -> String {
     if matches!(error, StoreError::Damaged(_) | StoreError::Unreadable(_)) {
         return error.to_string();
     }
-    if *error == StoreError::Absent { MUST_EXIST } else { error.reason() }.to_owned()
+    if *error == StoreError::Absent {
+        return MUST_EXIST.to_owned();
+    }
+    error.reason().to_owned()
 }
 
 /// Gives `progress` the seconds so far, until `work` ends.
@@ -176,7 +192,7 @@ pub(crate) async fn with_progress<T>(work: impl Future<Output = T>, progress: im
     let mut work = pin!(work);
     let started = Instant::now();
     loop {
-        match timeout(PROGRESS, &mut work).await {
+        match timeout(PROGRESS_INTERVAL, &mut work).await {
             Ok(result) => return result,
             Err(_) => progress(started.elapsed().as_secs()),
         }
@@ -184,25 +200,30 @@ pub(crate) async fn with_progress<T>(work: impl Future<Output = T>, progress: im
 }
 
 /// Waits for up to `wait` if the store is unavailable. There is no wait for a file.
-async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
+async fn retry_while_unavailable<T, F: Future<Output = Result<T, StoreError>>>(
     url: &StoreUrl,
     wait: Duration,
     attempt: impl Fn() -> F,
 ) -> Result<T, OpenError> {
-    let (started, location, mut waiting) = (Instant::now(), url.to_string(), false);
+    let started = Instant::now();
+    let location = url.to_string();
+    let mut has_warned = false;
+
     loop {
         let why = match attempt().await {
             Ok(opened) => return Ok(opened),
             Err(error) if error.is_temporary() && url.file().is_none() => why(&error),
             Err(error) => return Err(OpenError::Unfit { location, why: why(&error) }),
         };
+
         let left = wait.saturating_sub(started.elapsed());
         if left.is_zero() {
             return Err(OpenError::Unavailable { location, why });
         }
-        if !std::mem::replace(&mut waiting, true) {
+        if !has_warned {
+            has_warned = true;
             warn!(store = location, %why, wait_s = wait.as_secs(), "waiting for the store");
         }
-        sleep(PAUSE.min(left)).await;
+        sleep(RETRY_PAUSE.min(left)).await;
     }
 }

@@ -47,20 +47,23 @@ impl StampFile {
     /// Gives the saved stamp to `driver`, for its next check for lost data. Saves a newer one only after that check.
     pub(crate) async fn exchange(&self, driver: &Driver) -> Result<(), String> {
         let mut saved = self.saved.lock().await;
-        if let Some(newer) = driver.exchange_seen_stamp(*saved, None)
-            && Some(newer) != *saved
-        {
-            let written = self.write(newer).await;
-            self.is_written.store(written.is_ok(), Ordering::Relaxed);
-            written.map_err(|error| {
-                format!(
-                    "cannot write {}: {error}. After a restart, this server would not notice an old copy of the \
-                     store. Set `data_dir` in its settings file to a folder that it may write",
-                    self.path.display()
-                )
-            })?;
-            *saved = Some(newer);
+        let Some(newer) = driver.exchange_seen_stamp(*saved, None) else { return Ok(()) };
+        if Some(newer) == *saved {
+            return Ok(());
         }
+
+        let written = self.write(newer).await;
+        self.is_written.store(written.is_ok(), Ordering::Relaxed);
+        written.map_err(|error| {
+            format!(
+                "cannot write {}: {error}. After a restart, this server would not notice an \
+                     old copy of the store. Set `data_dir` in its settings file to a folder that \
+                     it may write",
+                self.path.display()
+            )
+        })?;
+
+        *saved = Some(newer);
         Ok(())
     }
 
@@ -73,6 +76,8 @@ impl StampFile {
         // Otherwise a power failure could leave an empty file, which stops the next start.
         fs::File::open(&partial).await?.sync_all().await?;
         fs::rename(&partial, &self.path).await?;
+
+        // The first successful write also renews the link.
         if self.is_written.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -80,7 +85,7 @@ impl StampFile {
         fs::symlink(self.path.file_name().unwrap_or_default(), &self.link).await
     }
 
-    /// Saves a stamp that is newer than the server's last request. Otherwise a copy from its last second would look whole.
+    /// Saves a stamp that is newer than the server's last request. Otherwise a copy from its last second would look current.
     pub(crate) async fn close(&self, driver: &Driver) -> Result<(), String> {
         let stamped = async {
             driver.watch().await?;
@@ -111,8 +116,9 @@ fn read(path: &Path) -> Result<Option<SeenStamp>, String> {
         // This server has no data directory, and says so when it tries to write.
         Err(_) if !path.parent().is_some_and(Path::is_dir) => Ok(None),
         Err(error) => Err(format!(
-            "cannot read {}: {error}. Without that file, an old copy of the store would look whole. Let this user \
-             read it. If it is damaged, and you have restored no old copy, delete the file",
+            "cannot read {}: {error}. Without that file, an old copy of the store would look \
+             whole. Let this user read it. If it is damaged, and you have restored no old copy, \
+             delete the file",
             path.display()
         )),
     }

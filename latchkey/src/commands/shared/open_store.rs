@@ -13,7 +13,9 @@ use latchkey_state::{Driver, Store, StoreClock, StoreError, StoreUrl};
 
 use super::failure::Failure;
 use super::find_up;
-use crate::config::{Flags, Variables, process_variables, resolve_guards, resolve_secrets};
+use crate::config::{
+    Flags, GuardedStore, Variables, process_variables, resolve_guards, resolve_secrets,
+};
 use crate::output::print_aside;
 use crate::store;
 use crate::store::stamp_file;
@@ -107,6 +109,7 @@ impl Located {
             store::admit(&find(&*store).await?, self.expected.as_ref(), self.must_exist)?;
             Ok((drive(store).await?, self.url.to_string()))
         };
+
         wait_for_store(opening).await.map_err(|error: StoreError| {
             let is_down = error.is_temporary() && self.url.file().is_none();
             let advice = if is_down { " Start the store, and try again." } else { "" };
@@ -127,13 +130,14 @@ pub(crate) async fn wait_for_store<T>(opening: impl Future<Output = T>) -> T {
 }
 
 pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Located, Failure> {
-    let (url, must_exist, prepared) =
+    let GuardedStore { url, must_exist, prepared } =
         resolve_guards(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;
     // A backup may run as a user who cannot read the server's stamp file. The store's id still counts.
     let expected = stamp_file::expected(prepared.as_ref()).unwrap_or_else(|why| {
         print_aside(&format!("latchkey: {why}.\n"));
         prepared.map(|prepared| Expected { id: prepared.id, seen: None })
     });
+
     let may_create = absent == Absent::Restore || (absent == Absent::Make && !must_exist);
     if url.file().is_some_and(|path| matches!(path.try_exists(), Ok(false))) {
         if !may_create {
@@ -147,6 +151,7 @@ pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Locat
              --store, --data-dir or --config.\n"
         ));
     }
+
     announce(&url);
     Ok(Located { url: if may_create { url } else { url.existing() }, expected, must_exist })
 }
@@ -180,8 +185,8 @@ pub(crate) async fn audit_log_to_append(
     // If the store fails, the command itself reports that.
     if log.lacks_secret().await.unwrap_or(false) {
         print_aside(
-            "This command has no secret, so `latchkey audit verify` will report its audit entries as not \
-             covered. To sign them, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE.\n",
+            "This command has no secret, so `latchkey audit verify` will report its audit entries \
+             as not covered. To sign them, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE.\n",
         );
     }
     Ok(log)
