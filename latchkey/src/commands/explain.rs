@@ -33,21 +33,14 @@ pub(crate) fn run(arguments: &ExplainArguments) -> Result<(), Failure> {
     if let Some(name) = &arguments.name {
         found = find(&found, &text::cut(name, NAME_CHARACTERS_MAX))?;
     }
+
     if arguments.json {
-        let entry = |(topic, entry): &(&Topic, &Entry)| json!({"name": entry.name, "topic": topic.title, "meaning": plain(&entry.meaning), "remedy": plain(&entry.remedy)});
-        print_json(
-            &json!({"explanations": found.iter().map(entry).collect::<Vec<_>>()}).to_string(),
-        );
+        let explanations: Vec<_> =
+            found.iter().map(|(topic, entry)| as_json(topic, entry)).collect();
+        print_json(&json!({"explanations": explanations}).to_string());
     } else if arguments.name.is_some() {
-        let text = |(Topic { title, page, .. }, entry): &(&Topic, &Entry)| {
-            format!(
-                "{}\n\n{}\n\nWhat to do: {}\n\n{title}: docs/{page}\n",
-                entry.name,
-                plain(&entry.meaning),
-                plain(&entry.remedy)
-            )
-        };
-        print(&found.iter().map(text).collect::<Vec<_>>().join("\n\n"));
+        let texts: Vec<_> = found.iter().map(|(topic, entry)| as_text(topic, entry)).collect();
+        print(&texts.join("\n\n"));
     } else {
         for Topic { title, entries, .. } in &topics {
             let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
@@ -55,6 +48,24 @@ pub(crate) fn run(arguments: &ExplainArguments) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+fn as_json(topic: &Topic, entry: &Entry) -> serde_json::Value {
+    json!({
+        "name": entry.name,
+        "topic": topic.title,
+        "meaning": plain(&entry.meaning),
+        "remedy": plain(&entry.remedy),
+    })
+}
+
+fn as_text(Topic { title, page, .. }: &Topic, entry: &Entry) -> String {
+    format!(
+        "{}\n\n{}\n\nWhat to do: {}\n\n{title}: docs/{page}\n",
+        entry.name,
+        plain(&entry.meaning),
+        plain(&entry.remedy)
+    )
 }
 
 fn find<'a>(
@@ -65,15 +76,17 @@ fn find<'a>(
     let select = |fits: &dyn Fn(&str) -> bool| -> Vec<_> {
         all.iter().copied().filter(|(_, entry)| fits(&normalized(&entry.name))).collect()
     };
+
     // `timeout_ms` finds each field that ends with it.
     let readings =
         [select(&|own| own == wanted), select(&|own| own.ends_with(&format!(".{wanted}")))];
     if let Some(found) = readings.into_iter().find(|found| !found.is_empty()) {
         return Ok(found);
     }
+
     let similarity = |own: &str| strsim::normalized_damerau_levenshtein(own, &wanted);
     let mut similar = select(&|own| {
-        similarity(own) >= SIMILARITY_MIN || wanted.len() > 2 && own.contains(&wanted)
+        similarity(own) >= SIMILARITY_MIN || (wanted.len() > 2 && own.contains(&wanted))
     });
     similar.sort_by(|(_, one), (_, other)| {
         similarity(&normalized(&other.name)).total_cmp(&similarity(&normalized(&one.name)))
@@ -81,6 +94,7 @@ fn find<'a>(
     let mut names: Vec<_> =
         similar.iter().take(SUGGESTIONS_MAX).map(|(_, entry)| entry.name.as_str()).collect();
     names.dedup();
+
     let suggestion = if names.is_empty() {
         String::new()
     } else {

@@ -18,8 +18,8 @@ Examples:
 
 pub(crate) fn run(arguments: &UpArguments) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime.context("cannot start the runtime").and_then(|it| it.block_on(up::run(arguments)))
-    {
+    let runtime = runtime.context("cannot start the runtime");
+    match runtime.and_then(|runtime| runtime.block_on(up::run(arguments))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_aside(&format!("latchkey: {error:#}\n"));

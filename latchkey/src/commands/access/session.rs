@@ -44,10 +44,12 @@ pub(crate) fn run(command: &SessionCommand) -> Result<(), Failure> {
 }
 
 fn end(which: &str, reason: &str, server: &ServerArguments) -> Result<(), Failure> {
-    let (client, reason) = (Client::new(server)?, terminal::valid_reason(reason)?);
+    let client = Client::new(server)?;
+    let reason = terminal::valid_reason(reason)?;
+
     let open = client.get::<SessionList>("/sessions", &())?.body.sessions;
     let mut sessions = Vec::new();
-    for session in open.iter().filter(|it| it.id == which || it.actor == which) {
+    for session in open.iter().filter(|session| session.id == which || session.actor == which) {
         let path = format!("/sessions/{}/end", session.id);
         sessions.push(client.post(&path, &EndAccess { reason: reason.clone() })?);
     }
@@ -57,6 +59,7 @@ fn end(which: &str, reason: &str, server: &ServerArguments) -> Result<(), Failur
             "No session of {which}. `latchkey session list` shows all."
         )));
     }
+
     print_aside(&format!("Ended sessions: {}.\n", sessions.len()));
     if server.json {
         print_json(&serde_json::to_string(&SessionList { sessions }).unwrap_or_default());
@@ -66,13 +69,13 @@ fn end(which: &str, reason: &str, server: &ServerArguments) -> Result<(), Failur
 
 fn print(SessionList { sessions }: SessionList) {
     let mut table = Table::new(&["ID", "USER", "ROLE", "FROM", "LAST USED"]);
-    for it in sessions {
+    for session in sessions {
         table.add([
-            it.id,
-            it.actor,
-            it.role.name().to_owned(),
-            it.address,
-            text::time(it.used_at_us),
+            session.id,
+            session.actor,
+            session.role.name().to_owned(),
+            session.address,
+            text::time(session.used_at_us),
         ]);
     }
     table.print("No sessions.\n");

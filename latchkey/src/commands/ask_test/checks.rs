@@ -86,14 +86,17 @@ impl<'a> Checks<'a> {
         self.findings
     }
 
-    /// What costs no money comes first.
+    /// The checks that make no payment come first.
     pub(super) async fn run(&mut self, races: u32) -> Result<(), Stop> {
         print_aside("Asking about a new key\n");
         let can_close = self.ask_about_new_key().await?;
+
         print_aside("Asking without the right signature\n");
         self.ask_without_signature().await;
+
         print_aside("Paying, and then asking\n");
         self.pay_then_ask().await?;
+
         if !can_close {
             return Err(Stop("the endpoint does not say `not_done` about a new key"));
         }
@@ -110,6 +113,7 @@ impl<'a> Checks<'a> {
         if matches!(reply.statement, Statement::StillWorking) {
             reply = self.final_answer(&attempt).await;
         }
+
         let got = format!("The question got {reply}.");
         match (&reply.statement, reply.status) {
             (Statement::NotDone | Statement::StillWorking, _) => {
@@ -176,6 +180,7 @@ impl<'a> Checks<'a> {
             self.findings.not_proven(Check::AfterSuccess, detail);
             return Err(Stop("the sample request does not succeed"));
         }
+
         self.ask_after_success(&attempt, &payment).await?;
         if !self.findings.has_failed(Check::AfterSuccess) {
             self.ask_about_next_attempt(&attempt, &payment).await?;
@@ -193,12 +198,13 @@ impl<'a> Checks<'a> {
         if !matches!(search.last.statement, Statement::NotDone) {
             return self.judge_search(&search, payment);
         }
-        let detail = "A question about the attempt that paid got `done`. One about the next attempt got `not_done`.";
+        let detail = "A question about the attempt that paid got `done`. One about the next \
+                      attempt got `not_done`.";
         self.findings.fail(Check::AfterSuccess, Some(Mistake::LooksUpByFence), detail.to_owned());
         Err(Stop(NOT_FOUND))
     }
 
-    /// Follows each success that no question has closed.
+    /// Checks that the service finds a successful payment whose attempt no question has closed.
     async fn ask_after_success(
         &mut self,
         attempt: &SampleAttempt,
@@ -210,8 +216,11 @@ impl<'a> Checks<'a> {
     }
 
     fn judge_search(&mut self, search: &Search, payment: &Payment) -> Result<(), Stop> {
-        let (check, last, seconds) = (Check::AfterSuccess, &search.last, search.took.as_secs_f32());
+        let check = Check::AfterSuccess;
+        let last = &search.last;
+        let seconds = search.took.as_secs_f32();
         let denied = format!("A payment got {payment}, and a question after that got `not_done`.");
+
         if let Statement::Done(result) = &last.statement {
             if search.was_denied {
                 let detail = format!("{denied} Only {seconds:.1} s later, the answer was `done`.");
@@ -222,12 +231,13 @@ impl<'a> Checks<'a> {
             self.check_response(result, payment);
             return Ok(());
         }
+
         let later = format!("After {seconds:.0} s, the question got {last}.");
         if matches!(payment.status, Some(300..=399)) {
             self.service.note_effect(payment, Effect::Unclear);
             let detail = format!(
-                "The sample request got the redirect {payment}, and may not have paid. {later} Pass \
-                 the final address in --pay, and credentials in --header."
+                "The sample request got the redirect {payment}, and may not have paid. {later} \
+                 Pass the final address in --pay, and credentials in --header."
             );
             self.findings.not_proven(check, detail);
         } else if search.was_denied {
@@ -246,6 +256,7 @@ impl<'a> Checks<'a> {
             Ok(done) => check_done(done).map(|()| done),
             Err(invalid) => Err(invalid.why.clone()),
         };
+
         let check = Check::Response;
         match checked {
             Err(why) => {
@@ -261,7 +272,8 @@ impl<'a> Checks<'a> {
                 self.findings.fail(check, None, detail);
             }
             Ok(DoneResult { content: None, .. }) => {
-                let note = "It has no headers and no body, so retries get 409 `idempotency-replay-unavailable`.";
+                let note = "It has no headers and no body, so retries get 409 \
+                            `idempotency-replay-unavailable`.";
                 self.findings.pass(check, note.to_owned());
             }
             Ok(DoneResult { status, .. }) if Some(*status) != payment.status => {
@@ -270,7 +282,8 @@ impl<'a> Checks<'a> {
                 self.findings.pass(check, note);
             }
             Ok(DoneResult { content: Some(content), .. }) if !payment.has_body(&content.body) => {
-                let note = "Its body differs from the payment's response. Check that it describes the same payment.";
+                let note = "Its body differs from the payment's response. Check that it describes \
+                            the same payment.";
                 self.findings.pass(check, note.to_owned());
             }
             Ok(_) => self.findings.pass(check, String::new()),
@@ -288,6 +301,7 @@ impl<'a> Checks<'a> {
         let attempt = SampleAttempt::first();
         let earlier = self.close_and_send(&[&attempt.next()], &attempt).await?;
         self.judge(Check::EarlierAttempt, &earlier);
+
         let (of_same, of_earlier) = match (&same, &earlier) {
             (Closed::Ran(_), Closed::Ran(_)) => (Some(Mistake::NotClosed), None),
             (Closed::Ran(_), Closed::Refused | Closed::RefusedUnclearly(_)) => {
@@ -298,8 +312,8 @@ impl<'a> Checks<'a> {
             }
             _ => (None, None),
         };
-        self.findings.name(Check::ClosedAttempt, of_same);
-        self.findings.name(Check::EarlierAttempt, of_earlier);
+        self.findings.set_mistake(Check::ClosedAttempt, of_same);
+        self.findings.set_mistake(Check::EarlierAttempt, of_earlier);
         Ok(())
     }
 
@@ -308,13 +322,14 @@ impl<'a> Checks<'a> {
         if !self.findings.has_passed(Check::ClosedAttempt) {
             return Ok(());
         }
+
         print_aside("Asking out of order, and then sending the closed attempt\n");
         let earlier = SampleAttempt::first();
         let attempt = earlier.next();
         let closed = self.close_and_send(&[&attempt, &earlier], &attempt).await?;
         self.judge(Check::LateQuestion, &closed);
         if matches!(closed, Closed::Ran(_)) {
-            self.findings.name(Check::LateQuestion, Some(Mistake::FenceLowered));
+            self.findings.set_mistake(Check::LateQuestion, Some(Mistake::FenceLowered));
         }
         Ok(())
     }
@@ -343,6 +358,7 @@ impl<'a> Checks<'a> {
                 return Ok(Closed::NotProven(format!("The question about a new key got {reply}.")));
             }
         }
+
         let payment = self.service.pay(sent).await;
         self.follow_closed(asked.first().unwrap_or(&sent), &payment).await
     }
@@ -356,15 +372,17 @@ impl<'a> Checks<'a> {
         let got = format!("The question got `not_done`, and the attempt got {payment}.");
         let ran = format!("{got} The service then said `done`. A retry would have paid twice.");
         if payment.effect == Effect::Paid {
-            if matches!(self.search(&asked.next()).await.last.statement, Statement::Done(_)) {
+            let search = self.search(&asked.next()).await;
+            if matches!(search.last.statement, Statement::Done(_)) {
                 return Ok(Closed::Ran(ran));
             }
             return Ok(Closed::Contradicted(format!(
-                "{got} The service does not say `done` about it. Either it has paid and lost the key, \
-                 or it refuses with the status of a success. {HOW_TO_REFUSE}{}",
+                "{got} The service does not say `done` about it. Either it has paid and lost the \
+                 key, or it refuses with the status of a success. {HOW_TO_REFUSE}{}",
                 self.placeholder_advice()
             )));
         }
+
         let reply = self.final_answer(asked).await;
         match &reply.statement {
             Statement::Done(result) if kind_of(result).may_be_receipt() => {
@@ -376,14 +394,16 @@ impl<'a> Checks<'a> {
                 return Ok(Closed::NotProven(format!("{got} The next question got {reply}.")));
             }
         }
-        Ok(if !self.retry(&asked.next()).await? {
-            Closed::NotProven(format!("{got} But the next attempt did not succeed either."))
-        } else if payment.effect == Effect::Refused {
-            Closed::Refused
-        } else {
-            let why = "A proxy, a rate limit or a crash can cause that too.";
-            Closed::RefusedUnclearly(format!("{got} {why} {HOW_TO_REFUSE}"))
-        })
+
+        if !self.retry(&asked.next()).await? {
+            let detail = format!("{got} But the next attempt did not succeed either.");
+            return Ok(Closed::NotProven(detail));
+        }
+        if payment.effect == Effect::Refused {
+            return Ok(Closed::Refused);
+        }
+        let why = "A proxy, a rate limit or a crash can cause that too.";
+        Ok(Closed::RefusedUnclearly(format!("{got} {why} {HOW_TO_REFUSE}")))
     }
 
     /// Sends the attempt after a closed one. Returns whether it has paid.
@@ -391,6 +411,7 @@ impl<'a> Checks<'a> {
         let check = Check::NextAttempt;
         let payment = self.service.pay(attempt).await;
         let got = format!("An attempt with a higher fence got {payment}.");
+
         match payment.effect {
             Effect::Paid => {
                 self.findings.pass(check, String::new());
@@ -403,6 +424,7 @@ impl<'a> Checks<'a> {
             }
             Effect::Refused => {}
         }
+
         // Either the key is closed for good, or the service no longer takes the sample at all.
         let other = self.service.pay(&SampleAttempt::first()).await;
         if other.effect == Effect::Paid {
@@ -410,6 +432,7 @@ impl<'a> Checks<'a> {
             self.findings.fail(check, Some(Mistake::ClosedForGood), detail);
             return Err(Stop("a refusal proves nothing while the next attempt is refused too"));
         }
+
         let advice = self.placeholder_advice();
         let detail = format!("{got} With a new key, the sample request now gets {other}.{advice}");
         self.findings.not_proven(check, detail);
@@ -447,7 +470,8 @@ impl<'a> Checks<'a> {
     }
 
     async fn race(&mut self, delay: Duration) -> Result<Race, Stop> {
-        let (service, attempt) = (self.service, SampleAttempt::first());
+        let service = self.service;
+        let attempt = SampleAttempt::first();
         let mut paying = std::pin::pin!(service.pay(&attempt));
         let early = if delay.is_zero() { None } else { timeout(delay, &mut paying).await.ok() };
         let (payment, statement) = if let Some(payment) = early {
@@ -456,10 +480,12 @@ impl<'a> Checks<'a> {
             let (payment, reply) = tokio::join!(paying, service.ask(&attempt, Signature::Right));
             (payment, reply.statement)
         };
+
         if matches!(statement, Statement::NotDone) {
             let closed = self.follow_closed(&attempt, &payment).await?;
             return Ok(self.judge_race(closed));
         }
+
         if payment.effect != Effect::Paid {
             if matches!(&statement, Statement::Done(result) if kind_of(result).may_be_receipt()) {
                 service.note_effect(&payment, Effect::Paid);
@@ -468,6 +494,7 @@ impl<'a> Checks<'a> {
             self.findings.not_proven(Check::Race, detail);
             return Ok(Race::Ended);
         }
+
         if let Statement::Done(result) = &statement {
             self.check_response(result, &payment);
         }
@@ -510,9 +537,11 @@ impl<'a> Checks<'a> {
     /// Asks until the answer is `done`.
     async fn search(&self, attempt: &SampleAttempt) -> Search {
         let mut waiting = Waiting::new(self.wait);
-        let (mut asked, mut was_denied) = (attempt.clone(), false);
+        let mut asked = attempt.clone();
+        let mut was_denied = false;
         let mut last = self.service.ask(&asked, Signature::Right).await;
         let is_prompt = !matches!(last.statement, Statement::NoAnswer);
+
         loop {
             if matches!(last.statement, Statement::NotDone) {
                 was_denied = true;
@@ -544,7 +573,9 @@ impl Waiting {
         if self.started.elapsed() >= self.limit {
             return false;
         }
-        if !std::mem::replace(&mut self.has_paused, true) {
+
+        if !self.has_paused {
+            self.has_paused = true;
             let seconds = self.limit.as_secs();
             print_aside(&format!(
                 "  The question got {reply}. Asking again for up to {seconds} s\n"

@@ -120,7 +120,8 @@ impl Mistake {
                 "Reject every attempt up to and including the closed fence: compare with <=, not <."
             }
             Self::OnlyEqualFence => {
-                "Reject every attempt up to and including the closed fence: compare with <=, not ==."
+                "Reject every attempt up to and including the closed fence: compare with <=, not \
+                 ==."
             }
             Self::RunningPaymentNotStopped => {
                 "Let the payment and the question lock the key's row in the primary. Compare the \
@@ -136,7 +137,8 @@ impl Mistake {
             Self::PaymentNotFound => {
                 "The payment must store its key in its own transaction, and the endpoint must read \
                  that same database. If they do, check that --pay is not the gateway, that \
-                 --key-header, --key-upstream and --label fit your rule, and try a longer --wait for a slow replica."
+                 --key-header, --key-upstream and --label fit your rule, and try a longer --wait \
+                 for a slow replica."
             }
             Self::SignatureIgnored => {
                 "Verify `webhook-signature` first, and respond with 401 if it is wrong or missing. \
@@ -160,7 +162,7 @@ impl Findings {
     }
 
     /// Names the mistake behind a failure, once another check has shown it.
-    pub(super) fn name(&mut self, check: Check, mistake: Option<Mistake>) {
+    pub(super) fn set_mistake(&mut self, check: Check, mistake: Option<Mistake>) {
         if let Some(finding) = self.0.get_mut(&check) {
             finding.mistake = mistake;
         }

@@ -111,12 +111,14 @@ fn test(arguments: &AskTestArguments) -> Result<Report, Failure> {
 
     let service = Service::new(sample, ask_url, &webhooks);
     let mut checks = Checks::new(&service, Duration::from_secs(arguments.wait));
+
     let cannot_start = |why| Failure::Usage(format!("Cannot start: {why}. Nothing was sent."));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(cannot_start)?;
     let ended = runtime.block_on(until_interrupted(checks.run(arguments.races)));
     // After Ctrl-C, the list of payments must not wait for a request that hangs.
     runtime.shutdown_background();
+
     let stop = ended.map_err(cannot_start)?.err();
     Ok(Report::new(checks.into_findings().complete(stop), service.payments()))
 }
@@ -142,6 +144,7 @@ fn webhook_settings(arguments: &AskTestArguments) -> Result<WebhookSettings, Fai
     ] {
         flags.0.extend(value.clone().map(|value| (row.name, value)));
     }
+
     let webhooks = resolve_webhooks(arguments.config.as_deref(), &flags, &process_variables())?;
     if webhooks.secrets.is_empty() {
         return Err(Failure::Usage(format!(
@@ -153,7 +156,8 @@ fn webhook_settings(arguments: &AskTestArguments) -> Result<WebhookSettings, Fai
 }
 
 fn plan(sample: &Sample, ask_url: &WebhookUrl, races: u32) -> String {
-    let (payments, requests) = (checks::payments(races), checks::payment_requests_max(races));
+    let payments = checks::payments(races);
+    let requests = checks::payment_requests_max(races);
     let mut plan = format!(
         "This test makes REAL PAYMENTS, and does not refund them.\n  \
          Payments:  {payments} if your service is right, in at most {requests} requests: {}\n  \

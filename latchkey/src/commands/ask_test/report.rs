@@ -34,7 +34,8 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn new(checks: Vec<CheckFinding>, payments: Vec<Payment>) -> Self {
-        let verdict = checks.iter().map(|it| it.verdict).max().unwrap_or(CheckVerdict::NotProven);
+        let verdict =
+            checks.iter().map(|check| check.verdict).max().unwrap_or(CheckVerdict::NotProven);
         Self { verdict, checks, payments, not_tested: NOT_TESTED }
     }
 
@@ -61,13 +62,15 @@ impl Report {
     }
 
     fn check_lines(&self) -> String {
-        let (mut lines, mut previous) = (String::new(), "");
+        let mut lines = String::new();
+        let mut previous = "";
         for CheckFinding { check, verdict, detail, mistake } in &self.checks {
             let verdict = match verdict {
                 CheckVerdict::Passed => "passed",
                 CheckVerdict::NotProven => "NOT PROVEN",
                 CheckVerdict::Failed => "FAILED",
             };
+
             let mut add = |head: &str, text: &str| {
                 let _infallible = writeln!(lines, "{head:12}{text}");
             };
@@ -105,8 +108,10 @@ impl Report {
     }
 
     fn summary(&self) -> String {
-        let checks = |verdict| self.checks.iter().filter(|it| it.verdict == verdict).count();
-        let payments = |effect| self.payments.iter().filter(|it| it.effect == effect).count();
+        let checks = |verdict| self.checks.iter().filter(|check| check.verdict == verdict).count();
+        let payments =
+            |effect| self.payments.iter().filter(|payment| payment.effect == effect).count();
+
         let all = self.checks.len();
         let result = match self.verdict {
             CheckVerdict::Passed => format!("All {all} checks passed."),
@@ -119,6 +124,7 @@ impl Report {
                 checks(CheckVerdict::Failed)
             ),
         };
+
         match (payments(Effect::Paid), payments(Effect::Unclear)) {
             (0, 0) => format!("{result} Nothing was paid."),
             (paid, 0) => format!("{result} Payments to refund: {paid}."),

@@ -109,8 +109,6 @@ pub(super) struct SampleAttempt {
     request_id: String,
 }
 
-// === impl Sample ===
-
 impl Sample {
     pub(super) fn new(arguments: &SampleArguments) -> Result<Self, Failure> {
         // That is how curl names a file, and the service would get the file's name.
@@ -119,6 +117,7 @@ impl Sample {
                 "--body begins with @. For a file, use --body-file.".to_owned(),
             ));
         }
+
         let file = arguments.body_file.as_deref().map(read_body_file).transpose()?;
         let mut sample = Self {
             method: arguments.method.clone(),
@@ -135,9 +134,13 @@ impl Sample {
             rule: rule(arguments)?,
         };
         sample.check().map_err(Failure::Usage)?;
-        if !sample.body.is_empty() && sample.headers.iter().all(|it| it.name != "content-type") {
-            let (name, value) = ("content-type".to_owned(), "application/json".to_owned());
-            sample.headers.push(HeaderLine { name, value });
+
+        let has_content_type = sample.headers.iter().any(|header| header.name == "content-type");
+        if !sample.body.is_empty() && !has_content_type {
+            sample.headers.push(HeaderLine {
+                name: "content-type".to_owned(),
+                value: "application/json".to_owned(),
+            });
         }
         Ok(sample)
     }
@@ -150,6 +153,7 @@ impl Sample {
                 return Err(format!("Unknown placeholder {{{{{name}}}}}. Use {NUMBER} or {UUID}."));
             }
         }
+
         let url = attempt.operation.fill(&self.url);
         WebhookUrl::parse(&url).map_err(|why| {
             format!("--pay: {why}. Write for example https://payments.example/payments.")
@@ -157,6 +161,7 @@ impl Sample {
         if host_of(&url) != host_of(&SampleAttempt::first().operation.fill(&self.url)) {
             return Err("--pay: the host has a placeholder. Name one host.".to_owned());
         }
+
         for HeaderLine { name, value } in &self.headers {
             // A line without a name can begin with a secret, so only a valid name is shown.
             if !is_valid(name, value.as_bytes()) {
@@ -166,6 +171,7 @@ impl Sample {
                 return Err(format!("--header: the gateway sets or removes {name}. Leave it out."));
             }
         }
+
         self.request(&attempt).map(drop)
     }
 
@@ -273,7 +279,8 @@ fn read_headers(flags: &[String]) -> Result<Vec<HeaderLine>, Failure> {
 /// What the first `{{name}}` has between its braces.
 fn placeholder_in(text: &str) -> Option<&str> {
     let names = text.split("{{").skip(1).filter_map(|rest| Some(rest.split_once("}}")?.0));
-    let is_letter = |it: char| it.is_ascii_alphanumeric() || " _-".contains(it);
+    let is_letter =
+        |character: char| character.is_ascii_alphanumeric() || " _-".contains(character);
     names.filter(|name| (1..=32).contains(&name.len())).find(|name| name.chars().all(is_letter))
 }
 
@@ -281,15 +288,11 @@ fn path_of(url: &str) -> String {
     url.parse::<Uri>().unwrap_or_default().path().to_owned()
 }
 
-// === impl Operation ===
-
 impl Operation {
     fn fill(&self, text: &str) -> String {
         text.replace(NUMBER, &self.number).replace(UUID, &self.uuid)
     }
 }
-
-// === impl SampleAttempt ===
 
 impl SampleAttempt {
     /// The first attempt of a new key. As at a gateway, its fence is the time.

@@ -49,7 +49,7 @@ pub(super) enum Signature {
     Missing,
 }
 
-/// What a question has brought.
+/// The service's response to a question.
 pub(super) struct Reply {
     /// `None` without a complete response.
     pub(super) status: Option<u16>,
@@ -93,14 +93,13 @@ struct Response {
     text: Vec<u8>,
 }
 
-// === impl Service ===
-
 impl Service {
     pub(super) fn new(sample: Sample, ask_url: WebhookUrl, webhooks: &WebhookSettings) -> Self {
         let authorities = &webhooks.ask_authorities;
         // Hexadecimal digits are valid Base64 too.
         let other_secret = format!("whsec_{}", hex::encode(&random::<24>()));
         let other_secret = WebhookSecrets::parse(&other_secret).unwrap_or_default();
+
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .max_redirects(0)
@@ -129,6 +128,7 @@ impl Service {
             Signature::Wrong => &self.wrongly_signed,
             Signature::Missing => &self.unsigned,
         };
+
         let now = now();
         let unknown = UnknownOutcome {
             reason: Reason::Timeout,
@@ -145,6 +145,7 @@ impl Service {
             first_attempt_at: attempt.operation.first_attempt_at,
             last_attempt_at: StoreTime(attempt.fence.0),
         };
+
         match questioner.ask(&self.ask_url, &question, now).await {
             Ok((status, ServiceReply { statement, detail })) => {
                 Reply { status: Some(status), statement, detail }
@@ -170,7 +171,9 @@ impl Service {
             body_digest: [0; 32],
         };
         self.payments.borrow_mut().push(payment.clone());
-        let (agent, request) = (self.agent.clone(), self.sample.request(attempt));
+
+        let agent = self.agent.clone();
+        let request = self.sample.request(attempt);
         let sending = tokio::task::spawn_blocking(move || {
             let started = Instant::now();
             let response = match request {
@@ -179,9 +182,11 @@ impl Service {
             };
             (response, started.elapsed())
         });
+
         async move {
             if let Ok((Response { effect, status, text }, took)) = sending.await {
-                let (response, body_digest) = (excerpt(&text), Sha256::digest(&text).into());
+                let response = excerpt(&text);
+                let body_digest = Sha256::digest(&text).into();
                 payment = Payment { effect, status, response, took, body_digest, ..payment };
             }
             self.update(&payment);
@@ -196,7 +201,8 @@ impl Service {
 
     fn update(&self, payment: &Payment) {
         let mut payments = self.payments.borrow_mut();
-        let is_same = |it: &&mut Payment| it.key == payment.key && it.fence == payment.fence;
+        let is_same =
+            |listed: &&mut Payment| listed.key == payment.key && listed.fence == payment.fence;
         if let Some(listed) = payments.iter_mut().find(is_same) {
             listed.clone_from(payment);
         }
@@ -216,6 +222,7 @@ fn send(agent: &Agent, request: Request<String>) -> Response {
         Ok(response) => response.into_parts(),
         Err(error) => return without_response(&error),
     };
+
     let status = head.status.as_u16();
     let outcome = head.headers.get(OUTCOME_HEADER).map(HeaderValue::as_bytes);
     let mut text = Vec::new();
@@ -252,6 +259,7 @@ fn without_response(error: &ureq::Error) -> Response {
         let text = format!("the certificate is not trusted ({why}), see --ask-ca-file");
         return Response { effect: Effect::NotSent, status: None, text: text.into() };
     }
+
     let (effect, text) = match error {
         ureq::Error::HostNotFound => (Effect::NotSent, "the host is unknown".to_owned()),
         ureq::Error::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {

@@ -42,12 +42,14 @@ pub(super) async fn run(arguments: &AcceptArguments) -> Result<(), Failure> {
     let retention = retention(&arguments.verify)?;
     let (driver, location) = open_store::open(&arguments.verify.store, Absent::Tell).await?;
     let log = open_store::audit_log(&driver, &arguments.verify.store)?;
+
     if log.lacks_secret().await.map_err(|error| Failure::Unreachable(format!("{error}.")))? {
         return Err(Failure::NotDone(format!(
-            "Nothing was accepted, because the audit log in {location} is signed and this command has no \
-             secret. Set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE."
+            "Nothing was accepted, because the audit log in {location} is signed and this command \
+             has no secret. Set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE."
         )));
     }
+
     let verified = verify(&log, retention, &arguments.verify).await?;
     let findings = verified.failures;
     match verified.result {
@@ -67,17 +69,19 @@ pub(super) async fn run(arguments: &AcceptArguments) -> Result<(), Failure> {
         }
         Integrity::NotCovered => {
             return Err(Failure::NotDone(format!(
-                "This code does not fit the audit log in {location}, so nothing was accepted. The log has \
-                 changed, or your settings differ. Run `latchkey audit verify` again, and check its findings."
+                "This code does not fit the audit log in {location}, so nothing was accepted. The \
+                 log has changed, or your settings differ. Run `latchkey audit verify` again, and \
+                 check its findings."
             )));
         }
         Integrity::NotIntact => {
             return Err(Failure::NotDone(format!(
-                "The audit log in {location} is not intact, so nothing was accepted. `latchkey audit verify` \
-                 lists the flaws."
+                "The audit log in {location} is not intact, so nothing was accepted. \
+                 `latchkey audit verify` lists the flaws."
             )));
         }
     }
+
     if arguments.verify.store.json {
         print_json(&json!({ "accepted": findings }).to_string());
     } else {

@@ -32,28 +32,22 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
         before: arguments.before,
         limit: arguments.limit,
     };
+
     if arguments.csv {
         return print_csv(&client, "/audit/csv", &AuditCsvQuery::from(query));
     }
     if arguments.export {
         return client.lines("/audit/export", &query, print_json);
     }
-    // The server looks at a limited number of entries for each page, so a page can be empty.
-    let mut page = client.get::<AuditPage>("/audit", &query)?.body;
-    let wanted = query.limit.unwrap_or(ENTRIES);
-    while page.next.is_some() && page.entries.len() < wanted {
-        let limit = Some(wanted - page.entries.len());
-        let rest = AuditQuery { before: page.next, limit, ..query.clone() };
-        let older = client.get::<AuditPage>("/audit", &rest)?.body;
-        page.entries.extend(older.entries);
-        page.next = older.next;
-    }
+
+    let page = full_page(&client, &query)?;
     let AuditPage { entries, next } = &page;
     if arguments.server.json {
         print_json(&serde_json::to_string(&page).unwrap_or_default());
     } else if !entries.is_empty() {
         print(&log(entries, arguments.wide));
     }
+
     let count = entries.len();
     let entries = if count == 1 { "entry" } else { "entries" };
     print_aside(&match next {
@@ -63,6 +57,20 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
         None => format!("{count} {entries}.\n"),
     });
     Ok(())
+}
+
+/// The server looks at a limited number of entries for each page, so a page can be empty.
+fn full_page(client: &Client, query: &AuditQuery) -> Result<AuditPage, Failure> {
+    let wanted = query.limit.unwrap_or(ENTRIES);
+    let mut page = client.get::<AuditPage>("/audit", query)?.body;
+    while page.next.is_some() && page.entries.len() < wanted {
+        let limit = Some(wanted - page.entries.len());
+        let rest = AuditQuery { before: page.next, limit, ..query.clone() };
+        let older = client.get::<AuditPage>("/audit", &rest)?.body;
+        page.entries.extend(older.entries);
+        page.next = older.next;
+    }
+    Ok(page)
 }
 
 fn log(entries: &[AuditEntry], wide: bool) -> String {
@@ -75,27 +83,18 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
     if has_expiries {
         head.extend(["RULE", "CLIENT", "UPSTREAM KEY"]);
     }
+
     let mut table = Table::new(&head);
     for entry in entries {
         let subject = entry.subject.clone().unwrap_or_default();
         let subject = if !wide && is_identity(&subject) { short(&subject) } else { subject };
-        let force = if entry.force { " --force" } else { "" };
-        let days = entry.keep_days.map(|days| format!(" --days {days}")).unwrap_or_default();
-        let kinds: Vec<_> = doubts::kinds(&entry.despite).iter().map(|kind| kind.name()).collect();
-        let despite = if kinds.is_empty() {
-            String::new()
-        } else {
-            format!(" --despite {}", kinds.join(","))
-        };
-        let action = entry.action.name();
-        let action = if entry.action == Action::Forget { word("delete", action) } else { action };
         let reason = &entry.reason;
         let mut cells = vec![
             entry.number.to_string(),
             text::time(entry.at_us),
             entry.who(),
             entry.address.clone(),
-            format!("{action}{force}{days}{despite}"),
+            action_with_flags(entry),
             subject,
             outcome(entry).to_owned(),
             if wide { reason.clone() } else { text::cut(reason, REASON_SHOWN) },
@@ -114,6 +113,20 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
         table.add(cells);
     }
     table.lines()
+}
+
+/// The action as its command would be typed, such as `release --force`.
+fn action_with_flags(entry: &AuditEntry) -> String {
+    let action = entry.action.name();
+    let action = if entry.action == Action::Forget { word("delete", action) } else { action };
+    let force = if entry.force { " --force" } else { "" };
+    let days = entry.keep_days.map(|days| format!(" --days {days}")).unwrap_or_default();
+
+    let kinds: Vec<_> = doubts::kinds(&entry.despite).iter().map(|kind| kind.name()).collect();
+    let despite =
+        if kinds.is_empty() { String::new() } else { format!(" --despite {}", kinds.join(",")) };
+
+    format!("{action}{force}{days}{despite}")
 }
 
 /// The result, in one word.

@@ -14,7 +14,7 @@ use crate::config::resolve_audit_retention;
 use crate::output::{print, print_aside, print_json};
 use crate::text;
 
-const PROGRESS: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// After this time, an entry has its block or never gets one.
 const BLOCK_WAIT: Duration = Duration::from_secs(10);
@@ -44,7 +44,7 @@ pub struct VerifyArguments {
 }
 
 fn block_digest(text: &str) -> Result<String, &'static str> {
-    let is_digest = text.len() == 64 && text.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_digest = text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     is_digest.then(|| text.to_ascii_lowercase()).ok_or("a link has 64 hexadecimal digits")
 }
 
@@ -52,6 +52,7 @@ pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
     let retention = retention(arguments)?;
     let (driver, location) = open_store::open(&arguments.store, Absent::Tell).await?;
     let log = open_store::audit_log(&driver, &arguments.store)?;
+
     let verified = verify(&log, retention, arguments).await?;
     if arguments.store.json {
         // Texts and numbers, which serialise.
@@ -59,6 +60,7 @@ pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
     } else {
         print(&report(&verified));
     }
+
     let count = verified.failures;
     let code = verified.accept_code.as_deref().unwrap_or_default();
     let advice = format!(
@@ -69,16 +71,19 @@ pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
         Integrity::Intact => Ok(()),
         Integrity::NotCovered if verified.latest_block.is_none() => {
             Err(Failure::NotCovered(format!(
-                "The audit log in {location} has no chain yet, so it cannot be verified. Versions before 0.3.0 \
-             write no chain. If this log had a chain before, someone deleted it. {advice}"
+                "The audit log in {location} has no chain yet, so it cannot be verified. Versions \
+                 before 0.3.0 write no chain. If this log had a chain before, someone deleted it. \
+                 {advice}"
             )))
         }
         Integrity::NotCovered => Err(Failure::NotCovered(format!(
-            "The signed chain does not cover all of the audit log in {location}. Findings: {count}. An older \
-             server, a missing secret, a crash or a restore can cause that, and so can tampering. {advice}"
+            "The signed chain does not cover all of the audit log in {location}. Findings: \
+             {count}. An older server, a missing secret, a crash or a restore can cause that, and \
+             so can tampering. {advice}"
         ))),
         Integrity::NotIntact => Err(Failure::NotDone(format!(
-            "The audit log in {location} is not intact. Flaws: {count}. Compare it with your exports and the servers' logs."
+            "The audit log in {location} is not intact. Flaws: {count}. Compare it with your \
+             exports and the servers' logs."
         ))),
     }
 }
@@ -94,18 +99,20 @@ pub(super) async fn verify(
     retention: Duration,
     arguments: &VerifyArguments,
 ) -> Result<Verified, Failure> {
-    let mut shown = Instant::now();
+    let mut last_progress = Instant::now();
     let progress = |rows| {
-        if shown.elapsed() > PROGRESS {
-            shown = Instant::now();
+        if last_progress.elapsed() > PROGRESS_INTERVAL {
+            last_progress = Instant::now();
             print_aside(&format!("Verifying: {rows} entries and links\n"));
         }
     };
+
     let now_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros().try_into().unwrap_or(0);
     let known = arguments.known.as_deref();
     let options = VerifyOptions { now_us, retention, known, block_wait: BLOCK_WAIT };
     let verified = log.verify(options, progress).await;
     let verified = verified.map_err(|error| Failure::Unreachable(format!("{error}.")))?;
+
     if !verified.checked_signatures {
         print_aside(
             "Signatures were not checked. For that, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE.\n",
@@ -116,12 +123,17 @@ pub(super) async fn verify(
 
 fn report(verified: &Verified) -> String {
     let mut report = format!("Entries that match the chain: {}\n", verified.entries);
-    report.extend(verified.latest_block.iter().map(|digest| format!("Latest link: {digest}\n")));
-    if verified.has_known == Some(false) {
-        report += "The chain lacks your link. Its latest entries were deleted or rewritten, or the link has expired.\n";
+    if let Some(digest) = &verified.latest_block {
+        report += &format!("Latest link: {digest}\n");
     }
+    if verified.has_known == Some(false) {
+        report += "The chain lacks your link. Its latest entries were deleted or rewritten, or the \
+                   link has expired.\n";
+    }
+
     // The ranges below name the unchained entries.
-    let flaws: Vec<_> = verified.flaws.iter().filter(|it| it.kind != FlawKind::Unchained).collect();
+    let flaws: Vec<_> =
+        verified.flaws.iter().filter(|flaw| flaw.kind != FlawKind::Unchained).collect();
     if !flaws.is_empty() {
         report += &format!("\n{}", flaw_table(&flaws).lines());
     }
@@ -132,6 +144,7 @@ fn report(verified: &Verified) -> String {
     report
 }
 
+/// An entry's number is also its time, in microseconds.
 fn flaw_table(flaws: &[&Flaw]) -> Table {
     let mut table = Table::new(&["NUMBER", "WHEN", "FLAW"]);
     for Flaw { kind, number, .. } in flaws {
@@ -140,6 +153,7 @@ fn flaw_table(flaws: &[&Flaw]) -> Table {
     table
 }
 
+/// `first` and `last` are numbers of entries, and so also their times.
 fn uncovered_table(ranges: &[Uncovered]) -> Table {
     let mut table = Table::new(&["FIRST", "LAST", "FROM", "UNTIL", "ENTRIES"]);
     for Uncovered { first, last, entries } in ranges {

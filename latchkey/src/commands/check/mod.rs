@@ -106,18 +106,20 @@ fn check_files(arguments: &CheckArguments, network: Network) -> Result<Output, I
     let [filter, envoy, old] =
         [&arguments.filter, &arguments.envoy, &arguments.against].map(Option::as_deref);
     let findings = findings_in_files(filter, envoy, &arguments.resources, old, network)?;
+
     let stdout = match (arguments.json, is_for_people()) {
         (true, _) => json(&findings),
         (false, true) => report_for_people(&findings),
         (false, false) => report(&findings),
     };
     let code = findings.exit_code(arguments.strict);
+
     // A job may treat any message of a check that passes as a failure.
-    let worst = findings.all().first().filter(|_| {
-        !arguments.json && (code > 0 || is_for_people() && findings.exit_code(true) > 0)
-    });
-    let stderr = worst
-        .map(|finding| format!("See `latchkey explain {}`.\n", finding.lint.id()))
-        .unwrap_or_default();
+    let shows_hint =
+        !arguments.json && (code > 0 || (is_for_people() && findings.exit_code(true) > 0));
+    let stderr = match findings.all().first() {
+        Some(worst) if shows_hint => format!("See `latchkey explain {}`.\n", worst.lint.id()),
+        Some(_) | None => String::new(),
+    };
     Ok(Output { stdout, stderr, code })
 }

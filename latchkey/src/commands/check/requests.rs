@@ -37,13 +37,15 @@ fn check(
     findings: &Findings,
     arguments: &CheckArguments,
 ) -> anyhow::Result<Output> {
-    let (mut recording, mut last_progress) = (Recording::open(file)?, Instant::now());
+    let mut recording = Recording::open(file)?;
+    let mut last_progress = Instant::now();
     recording.on_progress = Box::new(move |done, all| {
         if last_progress.elapsed() >= PROGRESS_EVERY {
             last_progress = Instant::now();
             print_aside(&format!("{done} of {all} entries\n"));
         }
     });
+
     let mut verdicts = Vec::new();
     for filter in filters {
         let router = |method: &str, host: &str, path: &str| {
@@ -53,26 +55,33 @@ fn check(
         let mut verdict = Verdict::of(&mut recording, &Rules::new(filter.written(), &router)?)?;
         if filters.len() > 1 {
             let listener = filter.listener();
-            verdict.notes.insert(0, format!("Envoy has several filters. This is the one of the listener `{listener}`, which guards the most."));
+            verdict.notes.insert(
+                0,
+                format!(
+                    "Envoy has several filters. This is the one of the \
+                listener `{listener}`, which guards the most."
+                ),
+            );
         }
         verdicts.push(verdict);
     }
+
     // A recording does not show which listener is behind its host.
-    match verdicts.into_iter().max_by_key(|verdict| (verdict.guarded, verdict.errors)) {
-        Some(mut verdict) => {
-            for found in
-                findings.all().iter().filter(|found| found.lint.severity() != Severity::Note)
-            {
-                // The rules were played as if they enforced, so a warning for that time is no mere note.
-                let severity = found.severity().min(Severity::Warning).name();
-                let what = format!("{} ({})", found.what, found.place);
-                verdict.add(found.lint.id(), severity, what, found.instead.clone());
-            }
-            verdict.passed &= !arguments.strict || verdict.warnings == 0;
-            printed(&verdict, arguments.json, !verdict.passed)
-        }
-        None => printed(&Survey::of(&mut recording)?, arguments.json, false),
+    let best = verdicts.into_iter().max_by_key(|verdict| (verdict.guarded, verdict.errors));
+    let Some(mut verdict) = best else {
+        return printed(&Survey::of(&mut recording)?, arguments.json, false);
+    };
+
+    for found in findings.all().iter().filter(|found| found.lint.severity() != Severity::Note) {
+        // The rules were played as if they enforced, so a warning for that time is no mere note.
+        let severity = found.severity().min(Severity::Warning).name();
+        let what = format!("{} ({})", found.what, found.place);
+        verdict.add(found.lint.id(), severity, what, found.instead.clone());
     }
+    if arguments.strict && verdict.warnings > 0 {
+        verdict.passed = false;
+    }
+    printed(&verdict, arguments.json, !verdict.passed)
 }
 
 fn printed(

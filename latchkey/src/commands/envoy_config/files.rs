@@ -9,12 +9,12 @@ use crate::environment;
 
 const SAME_VALUES: &str = "Back it up. Envoy and all servers need these same values";
 
-const OTHER_NAMES: &str = "Back it up, and load it for Envoy. Servers ignore other names, so add a new secret \
-    to their LATCHKEY_SECRET, after a space. See docs/rotating.md";
+const OTHER_NAMES: &str = "Back it up, and load it for Envoy. Servers ignore other names, so add a \
+    new secret to their LATCHKEY_SECRET, after a space. See docs/rotating.md";
 
 /// The file that standard output goes to. A pipe or a terminal has none.
 pub(super) fn file_of_output() -> Option<PathBuf> {
-    fs::canonicalize("/dev/stdout").ok().filter(|it| it.is_file())
+    fs::canonicalize("/dev/stdout").ok().filter(|path| path.is_file())
 }
 
 pub(super) fn folder_of_output() -> Option<PathBuf> {
@@ -43,6 +43,7 @@ pub(super) fn write(
             ));
         }
     }
+
     // Variables that are set already stay out of the file.
     let mut names = variables.to_vec();
     names.retain(|name| std::env::var_os(name).is_none());

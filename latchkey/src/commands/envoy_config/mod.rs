@@ -129,25 +129,31 @@ pub struct EnvoyConfigArguments {
 
 pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     let servers = &arguments.state;
-    if (1..servers.len()).any(|at| servers[..at].contains(&servers[at])) {
+    if (1..servers.len()).any(|index| servers[..index].contains(&servers[index])) {
         return unusable("--state names one server twice. Name each server once");
     }
+
     if let Some(file) = &arguments.existing.into {
         return into::run(file, &arguments).unwrap_or_else(|why| unusable(&why));
     }
     if arguments.write {
         return write_only_filter(&arguments).unwrap_or_else(|why| unusable(&why));
     }
-    let (has_platform, file) =
-        (arguments.platform.is_some(), arguments.control_plane.output.clone());
-    let real = |path: &PathBuf| fs::canonicalize(path).ok();
-    let inputs =
-        [&arguments.config, &arguments.control_plane.envoy].map(|it| it.as_ref().and_then(real));
-    if file.as_ref().and_then(real).is_some_and(|file| inputs.contains(&Some(file))) {
+
+    if overwrites_input(&arguments) {
         return unusable("--output would replace a file that the command reads. Name another file");
     }
+    let has_platform = arguments.platform.is_some();
+    let file = arguments.control_plane.output.clone();
     let output = print(arguments).unwrap_or_else(|error| unusable(&error.to_string()));
     if has_platform { platform::write(output, file.as_deref()) } else { output }
+}
+
+fn overwrites_input(arguments: &EnvoyConfigArguments) -> bool {
+    let real_path = |path: &Option<PathBuf>| fs::canonicalize(path.as_ref()?).ok();
+    let Some(output) = real_path(&arguments.control_plane.output) else { return false };
+    let inputs = [&arguments.config, &arguments.control_plane.envoy].map(real_path);
+    inputs.contains(&Some(output))
 }
 
 /// For an init container, which gives Envoy's pod the filter.
@@ -155,6 +161,7 @@ fn write_only_filter(arguments: &EnvoyConfigArguments) -> Result<Output, String>
     if arguments.config.is_some() || !arguments.order.flags(&[]).is_empty() {
         return Err("to write rules, name Envoy's file with --into".to_owned());
     }
+
     let folder = arguments.files.as_deref().unwrap_or(Path::new(""));
     if arguments.filter.iter().any(|filter| pairing::is_taken(&folder.join(filter))) {
         return Err("--filter names a file with other content. Choose a new name".to_owned());
@@ -179,6 +186,7 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
         return Err("pass --state and --filter".into());
     };
     let state = state.clone();
+
     if arguments.platform.is_some() && !more_servers.is_empty() {
         return Err("with --for, pass one --state: the Service in front of all servers".into());
     }
@@ -199,8 +207,10 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
         };
         return Ok(manifests(&values, Some(rules)));
     }
+
     let upstream_tls = upstream.tls(arguments.upstream_ca.as_deref())?;
     let upstream = upstream.endpoint;
+
     let folder = arguments.files.or_else(files::folder_of_output);
     let replacement = folder
         .as_ref()
@@ -208,6 +218,7 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     let filter = replacement.as_ref().map_or(filter, |new| new.filter.clone());
     let is_ours = pairing::is_own_name(&filter) || pairing::is_name_of_a_release(&filter);
     let written_filter = (replacement.is_some() || is_ours).then(|| filter.clone());
+
     let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
         Vec::new()
     } else if has_only_senders(rules) {
@@ -216,28 +227,38 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
         api_keys::find(listen, folder.as_deref())?
     };
     let has_keys = !api_keys.is_empty();
+
     let values = Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys };
     let mut output = new_envoy_file(&values, rules, !arguments.no_authentication)?;
     if !more_servers.is_empty() {
         output.stdout = with_servers(output.stdout, &values, rules, more_servers)?;
     }
     if has_keys {
-        files::file_of_output().inspect(|file| hide_from_git(file));
+        if let Some(file) = files::file_of_output() {
+            hide_from_git(&file);
+        }
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }
+
     if let Some(folder) = folder {
-        output.stderr += &as_lines(replacement.map(|new| new.note).as_slice());
+        if let Some(replacement) = replacement {
+            output.stderr += &as_lines(&[replacement.note]);
+        }
         let names = secret_variables(rules)?;
-        let notes =
-            files::write(&folder, written_filter.as_deref(), &names).unwrap_or_else(|why| {
+        match files::write(&folder, written_filter.as_deref(), &names) {
+            Ok(notes) => output.stderr += &as_lines(&notes),
+            Err(why) => {
                 output.code = EXIT_UNUSABLE;
-                vec![why]
-            });
-        output.stderr += &as_lines(&notes);
-    } else if let Some(filter) = written_filter.filter(|name| pairing::is_taken(name.as_ref())) {
+                output.stderr += &as_lines(&[why]);
+            }
+        }
+    } else if let Some(filter) = written_filter
+        && pairing::is_taken(filter.as_ref())
+    {
         // A pipe does not say where its output ends up.
         let note = format!(
-            "{filter} here is not this version's filter. To write the new filter, add --files DIRECTORY"
+            "{filter} here is not this version's filter. To write the new filter, add --files \
+             DIRECTORY"
         );
         output.stderr += &as_lines(&[note]);
     }

@@ -59,17 +59,26 @@ pub(super) fn replacement(
 ) -> Option<Replacement> {
     let file = folder.join(filter);
     let problem = if pairing == Pairing::New && is_own_name(filter) {
-        is_taken(&file).then(|| "is not this version's filter".to_owned())?
+        if !is_taken(&file) {
+            return None;
+        }
+        "is not this version's filter".to_owned()
     } else {
-        why_too_old(&read(&file).filter(|found| found != FILTER)?, rules, pairing)?
+        let found = read(&file)?;
+        if found == FILTER {
+            return None;
+        }
+        why_too_old(&found, rules, pairing)?
     };
+
     let [by_version, by_content] =
         versioned_names().map(|name| Path::new(filter).with_file_name(name));
     let free = if is_taken(&folder.join(&by_version)) { by_content } else { by_version };
     let filter = free.display().to_string();
+
     let note = format!(
-        "{} {problem}, so the configuration loads {filter} instead. Upgrade your servers first, and \
-         deploy that file together with the configuration",
+        "{} {problem}, so the configuration loads {filter} instead. Upgrade your servers first, \
+         and deploy that file together with the configuration",
         file.display()
     );
     Some(Replacement { filter, note })
@@ -80,17 +89,23 @@ fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<Stri
     let rules: Value = serde_json::from_str(&rules.text).unwrap_or_default();
     let mut fields = Vec::new();
     collect_names(&rules, &mut fields);
+
     // A filter has the names of its fields as plain text, for its error messages.
-    let (ours, theirs) = (String::from_utf8_lossy(FILTER), String::from_utf8_lossy(filter));
+    let ours = String::from_utf8_lossy(FILTER);
+    let theirs = String::from_utf8_lossy(filter);
     let lacks = |field: &&str| !theirs.contains(field) && ours.contains(field);
+
     if pairing != Pairing::Existing && lacks(&FIELD_OF_0_4) {
         return Some("is not a filter of version 0.4.0 or later".to_owned());
     }
-    let needs_0_6 =
-        has_words_of_0_6(&rules) || config.iter().flat_map(|it| &it.rules).any(has_values_of_0_6);
-    if needs_0_6 && lacks(&FIELD_OF_0_6) || fields.contains(&"contains") && lacks(&FIELD_OF_0_7) {
+
+    let needs_0_6 = has_words_of_0_6(&rules)
+        || config.is_some_and(|config| config.rules.iter().any(has_values_of_0_6));
+    let needs_0_7 = fields.contains(&"contains");
+    if (needs_0_6 && lacks(&FIELD_OF_0_6)) || (needs_0_7 && lacks(&FIELD_OF_0_7)) {
         return Some("is too old for the parts or conditions in the rules".to_owned());
     }
+
     fields.into_iter().find(lacks).map(|field| format!("is too old for `{field}` in the rules"))
 }
 
@@ -111,7 +126,7 @@ fn has_words_of_0_6(value: &Value) -> bool {
 
 fn has_values_of_0_6(rule: &Rule) -> bool {
     let is_template =
-        |path: &PathMatch| matches!(path, PathMatch::Regex(it) if it.template().is_some());
+        |path: &PathMatch| matches!(path, PathMatch::Regex(regex) if regex.template().is_some());
     rule.statuses.redefines_success() || rule.matches.paths.iter().any(is_template)
 }
 
@@ -149,10 +164,13 @@ pub(super) fn is_taken(file: &Path) -> bool {
 }
 
 fn read(file: &Path) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
     // Opening a pipe would wait forever.
-    let opened = file.is_file().then(|| File::open(file).ok())??;
-    opened.take(BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    if !file.is_file() {
+        return None;
+    }
+
+    let mut bytes = Vec::new();
+    File::open(file).ok()?.take(BYTES_MAX).read_to_end(&mut bytes).ok()?;
     Some(bytes)
 }
 
@@ -163,7 +181,9 @@ fn collect_names<'a>(value: &'a Value, names: &mut Vec<&'a str>) {
         }
         collect_names(field, names);
     }
-    value.as_array().into_iter().flatten().for_each(|item| collect_names(item, names));
+    for item in value.as_array().into_iter().flatten() {
+        collect_names(item, names);
+    }
 }
 
 #[cfg(test)]

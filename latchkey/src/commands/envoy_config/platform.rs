@@ -36,14 +36,16 @@ pub(super) struct PlatformArguments {
 
 /// Moves the manifests to `file`. After any failure, the file is as it was.
 pub(super) fn write(mut printed: Output, file: Option<&Path>) -> Output {
-    let Some(file) = file.filter(|it| it.as_os_str() != "-") else {
+    let Some(file) = file.filter(|file| file.as_os_str() != "-") else {
         if printed.stdout.is_empty() && files::folder_of_output().is_some() {
-            let note = "if you passed `>`, your shell has emptied that file. Use --output instead. To remove \
-                        Latchkey without the file, see docs/removing.md#envoy-gateway-and-istio";
+            let note = "if you passed `>`, your shell has emptied that file. Use --output instead. \
+                        To remove Latchkey without the file, see \
+                        docs/removing.md#envoy-gateway-and-istio";
             printed.stderr += &as_lines(&[note.to_owned()]);
         }
         return printed;
     };
+
     let text = std::mem::take(&mut printed.stdout);
     let note = if printed.code != 0 {
         format!("{} was not changed", file.display())
@@ -59,9 +61,10 @@ pub(super) fn write(mut printed: Output, file: Option<&Path>) -> Output {
 
 /// A symbolic link stays, and so does a pipe or a device.
 fn write_whole(file: &Path, text: &str) -> io::Result<()> {
-    if fs::metadata(file).map_or(file.is_symlink(), |it| !it.is_file()) {
+    if fs::metadata(file).map_or(file.is_symlink(), |metadata| !metadata.is_file()) {
         return fs::write(file, text);
     }
+
     let file = fs::canonicalize(file).unwrap_or_else(|_| file.to_owned());
     let mut next = file.clone().into_os_string();
     next.push(format!(".{}.new", std::process::id()));

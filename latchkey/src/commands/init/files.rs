@@ -32,11 +32,13 @@ pub(super) fn read(file: &Path) -> Result<String, Failure> {
 /// Whether `file` could be changed, or created with its folders.
 pub(super) fn ensure_writable(file: &Path) -> Result<(), Failure> {
     let existing = file.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
-    if existing.is_dir() == (existing == file) {
-        let kind =
-            if existing == file { ErrorKind::IsADirectory } else { ErrorKind::NotADirectory };
-        return Err(unwritable(existing, &kind.into()));
+    let file_exists = existing == file;
+    match (file_exists, existing.is_dir()) {
+        (true, true) => return Err(unwritable(existing, &ErrorKind::IsADirectory.into())),
+        (false, false) => return Err(unwritable(existing, &ErrorKind::NotADirectory.into())),
+        (true, false) | (false, true) => {}
     }
+
     access(existing, Access::WRITE_OK).map_err(|error| unwritable(existing, &error.into()))
 }
 
@@ -46,42 +48,54 @@ pub(super) fn create(file: &Path) -> io::Result<()> {
 
 pub(super) fn append(file: &Path, lines: &str, readers: Readers) -> Result<(), Failure> {
     let old = read(file)?;
-    let write = || {
-        create(file)?;
-        let mut opened = OpenOptions::new().append(true).open(file)?;
-        if old.is_empty() || readers == Readers::Owner {
-            opened.set_permissions(Permissions::from_mode(readers as u32))?;
-        }
-        if readers == Readers::Owner {
-            hide_from_git(file);
-        }
-        let start = if old.is_empty() || old.ends_with('\n') { "" } else { "\n" };
-        opened.write_all(format!("{start}{lines}").as_bytes())?;
-        opened.sync_all()
-    };
-    if lines.is_empty() { Ok(()) } else { write().map_err(|error| unwritable(file, &error)) }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    write_after(file, &old, lines, readers).map_err(|error| unwritable(file, &error))
+}
+
+fn write_after(file: &Path, old: &str, lines: &str, readers: Readers) -> io::Result<()> {
+    create(file)?;
+    let mut opened = OpenOptions::new().append(true).open(file)?;
+    if old.is_empty() || readers == Readers::Owner {
+        opened.set_permissions(Permissions::from_mode(readers as u32))?;
+    }
+    if readers == Readers::Owner {
+        hide_from_git(file);
+    }
+
+    let line_break = if old.is_empty() || old.ends_with('\n') { "" } else { "\n" };
+    opened.write_all(format!("{line_break}{lines}").as_bytes())?;
+    opened.sync_all()
 }
 
 /// Turns the line that sets `name` into a comment. One rename replaces the file.
 pub(super) fn comment_out(file: &Path, name: &str) -> Result<(), Failure> {
     let old = read(file)?;
-    let sets_name = |line: &str| {
-        line.split('=').next().is_some_and(|left| left.trim().trim_matches('"') == name)
-    };
-    let new: String = old
-        .split_inclusive('\n')
-        .flat_map(|line| [if sets_name(line) { "# " } else { "" }, line])
-        .collect();
-    let replace = || {
-        let file = file.canonicalize()?;
-        let partial = file.with_extension("partial");
-        fs::copy(&file, &partial)?;
-        fs::write(&partial, &new)?;
-        fs::File::open(&partial)?.sync_all()?;
-        copy_owner(&file, &partial);
-        fs::rename(partial, file)
-    };
-    if new == old { Ok(()) } else { replace().map_err(|error| unwritable(file, &error)) }
+
+    let mut new = String::new();
+    for line in old.split_inclusive('\n') {
+        let left_side = line.split('=').next().unwrap_or(line);
+        if left_side.trim().trim_matches('"') == name {
+            new += "# ";
+        }
+        new += line;
+    }
+
+    if new == old {
+        return Ok(());
+    }
+    replace(file, &new).map_err(|error| unwritable(file, &error))
+}
+
+fn replace(file: &Path, text: &str) -> io::Result<()> {
+    let file = file.canonicalize()?;
+    let partial = file.with_extension("partial");
+    fs::copy(&file, &partial)?;
+    fs::write(&partial, text)?;
+    fs::File::open(&partial)?.sync_all()?;
+    copy_owner(&file, &partial);
+    fs::rename(partial, file)
 }
 
 pub(super) fn unwritable(path: &Path, error: &io::Error) -> Failure {

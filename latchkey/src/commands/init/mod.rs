@@ -28,7 +28,7 @@ use self::settings::Settings;
 use super::shared::failure::Failure;
 use super::shared::open_store::announce;
 use super::token::create_audited;
-use crate::config::{prepared, process_variables};
+use crate::config::{Variables, prepared, process_variables};
 use crate::output::{print, print_aside};
 
 /// As for `latchkey token create`.
@@ -78,6 +78,7 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
     let variables = process_variables();
     let target = target::Target::parse(&arguments.store)?;
     announce(&target.url);
+
     let settings = Settings::read(arguments.config.as_deref())?;
     package::check(&settings.file, &target.url)?;
     let secrets = Secrets::find(&settings, &variables)?;
@@ -89,11 +90,14 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
     let secret = secrets.save(&settings)?;
     let (driver, id) = target.create().await?;
     settings.save(&target, arguments.listen)?;
+
     let signer = GatewaySecrets::Text(secret.clone()).signer().await;
     let has_operator =
         has_operator_token(&driver, &signer).await.map_err(|error| target.failure(&error))?;
-    let awaits_token =
-        settings.prepared.as_ref().map_or(!has_operator, |prepared| !prepared.has_token);
+    let awaits_token = match &settings.prepared {
+        Some(prepared) => !prepared.has_token,
+        None => !has_operator,
+    };
     settings.save_store(&target, id, !awaits_token, &variables)?;
     if awaits_token {
         print_token(&driver, secret, &arguments.name).await?;
@@ -105,26 +109,37 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
         );
     }
 
-    let is_found = matches!(&prepared::find_settings(&variables)[..], [only] if only.canonicalize().ok() == settings.file.canonicalize().ok());
-    let start = match (settings.is_of_package(), is_found) {
-        (true, _) => "systemctl enable latchkey && systemctl restart latchkey".to_owned(),
-        (false, true) => "latchkey serve".to_owned(),
-        (false, false) => format!("latchkey serve --config {}", settings.file.display()),
-    };
+    let start = start_command(&settings, &variables);
     print_aside(&format!(
         "Next, start the server: {start}\nThen see what is left: latchkey check --production\n"
     ));
     Ok(())
 }
 
+fn start_command(settings: &Settings, variables: &Variables) -> String {
+    if settings.is_of_package() {
+        return "systemctl enable latchkey && systemctl restart latchkey".to_owned();
+    }
+
+    // `serve` needs no flag if these are the only settings that it finds.
+    if let [only] = prepared::find_settings(variables).as_slice()
+        && only.canonicalize().ok() == settings.file.canonicalize().ok()
+    {
+        return "latchkey serve".to_owned();
+    }
+    format!("latchkey serve --config {}", settings.file.display())
+}
+
 async fn print_token(driver: &Arc<Driver>, secret: String, name: &str) -> Result<(), Failure> {
     let secrets = GatewaySecrets::Text(secret);
-    let (signer, log) = (secrets.signer().await, AuditLog::new(Arc::clone(driver), secrets));
+    let signer = secrets.signer().await;
+    let log = AuditLog::new(Arc::clone(driver), secrets);
     let rights = Rights::everywhere(Role::Operator, false);
     let (_, token) =
         create_audited(driver, &log, &signer, name, rights, Some(TOKEN_LIFETIME)).await?;
     print_aside(
-        "Created the first operator's token, for 90 days. Put it into LATCHKEY_ADMIN_TOKEN. It won't be shown again.\n",
+        "Created the first operator's token, for 90 days. Put it into LATCHKEY_ADMIN_TOKEN. It \
+         won't be shown again.\n",
     );
     print(&format!("{token}\n"));
     Ok(())

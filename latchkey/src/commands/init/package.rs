@@ -20,36 +20,43 @@ pub(super) fn check(settings: &Path, url: &StoreUrl) -> Result<(), Failure> {
     }
     if settings != Path::new(PACKAGE_SETTINGS) {
         print_aside(&format!(
-            "The package's server does not read {}. To prepare that server, use sudo and --config {PACKAGE_SETTINGS}.\n",
+            "The package's server does not read {}. To prepare that server, use sudo and --config \
+             {PACKAGE_SETTINGS}.\n",
             settings.display()
         ));
         return Ok(());
     }
+
     let options = FILE_OPTIONS.iter().filter_map(|name| url.option(name)).map(Path::new);
     for file in options.chain(url.file()) {
-        if is_closed(file) || file.canonicalize().is_ok_and(|target| is_closed(&target)) {
+        if is_hidden_from_server(file)
+            || file.canonicalize().is_ok_and(|target| is_hidden_from_server(&target))
+        {
             return Err(Failure::NotDone(format!(
-                "The package's server cannot open {}. Keep passwords and certificates in /etc/latchkey, and a SQLite \
-                 file in /var/lib/latchkey. Nothing was changed.",
+                "The package's server cannot open {}. Keep passwords and certificates in \
+                 /etc/latchkey, and a SQLite file in /var/lib/latchkey. Nothing was changed.",
                 file.display()
             )));
         }
     }
+
     if url.file().is_some_and(|file| !file.starts_with("/var/lib/latchkey")) {
         print_aside(
-            "Outside /var/lib/latchkey, the store's folder needs the owner `latchkey`, and `ReadWritePaths` in the unit.\n",
+            "Outside /var/lib/latchkey, the store's folder needs the owner `latchkey`, and \
+             `ReadWritePaths` in the unit.\n",
         );
     }
     Ok(())
 }
 
-fn is_closed(file: &Path) -> bool {
+fn is_hidden_from_server(file: &Path) -> bool {
     // The unit gives root's files in these folders to the server.
     if file.starts_with("/etc/latchkey") || file.starts_with("/var/lib/latchkey") {
         return false;
     }
-    let mut way = file.ancestors().filter_map(|path| path.metadata().ok());
-    let is_only_for_root = way.any(|entry| {
+
+    let mut ancestors = file.ancestors().filter_map(|path| path.metadata().ok());
+    let is_only_for_root = ancestors.any(|entry| {
         let others = if entry.gid() == 0 { 0o007 } else { 0o077 };
         entry.uid() == 0 && entry.mode() & others == 0
     });

@@ -26,29 +26,25 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn read(named: Option<&Path>) -> Result<Self, Failure> {
-        let (here, package) = (Path::new(SETTINGS_FILE), Path::new(PACKAGE_SETTINGS));
-        let file = match named {
-            Some(folder) if folder.is_dir() => folder.join(here),
-            Some(file) => file.to_owned(),
-            None if !here.exists()
-                && package.exists()
-                && files::ensure_writable(package).is_ok() =>
-            {
-                package.to_owned()
-            }
-            None => here.to_owned(),
-        };
+        let file = choose_file(named);
         let file = std::path::absolute(&file).map_err(|error| files::unwritable(&file, &error))?;
         for path in [&file, &secrets_file(&file), &Prepared::file_for(&file)] {
             files::ensure_writable(path)?;
         }
-        let older = Some(file.with_file_name("environment")).filter(|older| older.is_file());
+
+        let written = if file.exists() { written_in(&file)? } else { BTreeMap::new() };
+        let saved_variables = environment::all(&files::read(&secrets_file(&file))?);
+        let package_file = file.with_file_name("environment");
+        let package_variables = if package_file.is_file() {
+            environment::all(&files::read(&package_file)?)
+        } else {
+            Variables::new()
+        };
+
         Ok(Self {
-            written: if file.exists() { written_in(&file)? } else { BTreeMap::new() },
-            saved_variables: environment::all(&files::read(&secrets_file(&file))?),
-            package_variables: environment::all(
-                &older.as_deref().map(files::read).transpose()?.unwrap_or_default(),
-            ),
+            written,
+            saved_variables,
+            package_variables,
             prepared: Prepared::read(&file)?,
             file,
         })
@@ -67,30 +63,11 @@ impl Settings {
     }
 
     pub(super) fn save(&self, target: &Target, listen: Option<SocketAddr>) -> Result<(), Failure> {
-        let (secrets, mut lines) = (secrets_file(&self.file), String::new());
+        let secrets = secrets_file(&self.file);
+
+        let mut lines = String::new();
         if self.store() != Some(&target.text) {
-            files::comment_out(&self.file, table::STORE.name)?;
-            files::comment_out(&secrets, STORE_VARIABLE)?;
-            if self.package_variables.contains_key(STORE_VARIABLE) {
-                files::comment_out(&self.file.with_file_name("environment"), STORE_VARIABLE)?;
-            }
-            if target.url.has_password() {
-                files::append(
-                    &secrets,
-                    &format!(
-                        "{STORE_VARIABLE}='{}'\n",
-                        target.text.replace('\'', "%27").replace(' ', "%20")
-                    ),
-                    Readers::Owner,
-                )?;
-                lines += &format!(
-                    "# The store is {}. Its URL has a password, so it stands in {}.\n",
-                    target.url,
-                    secrets.display()
-                );
-            } else {
-                lines += &format!("store = {}\n", toml::Value::from(target.text.as_str()));
-            }
+            lines += &self.replace_store(target, &secrets)?;
         }
         if !self.written.contains_key(table::STORE_MUST_EXIST.name) {
             lines += "store_must_exist = true\n";
@@ -102,6 +79,7 @@ impl Settings {
             }
             _ => {}
         }
+
         files::append(&self.file, &lines, Readers::All)?;
         print_aside(&format!(
             "The settings are in {}, and the secrets in {}.\n",
@@ -109,6 +87,28 @@ impl Settings {
             secrets.display()
         ));
         Ok(())
+    }
+
+    /// Comments out the former store, and returns the line for the settings file. A URL with a
+    /// password goes into the file `secrets` instead.
+    fn replace_store(&self, target: &Target, secrets: &Path) -> Result<String, Failure> {
+        files::comment_out(&self.file, table::STORE.name)?;
+        files::comment_out(secrets, STORE_VARIABLE)?;
+        if self.package_variables.contains_key(STORE_VARIABLE) {
+            files::comment_out(&self.file.with_file_name("environment"), STORE_VARIABLE)?;
+        }
+
+        if !target.url.has_password() {
+            return Ok(format!("store = {}\n", toml::Value::from(target.text.as_str())));
+        }
+
+        let escaped = target.text.replace('\'', "%27").replace(' ', "%20");
+        files::append(secrets, &format!("{STORE_VARIABLE}='{escaped}'\n"), Readers::Owner)?;
+        Ok(format!(
+            "# The store is {}. Its URL has a password, so it stands in {}.\n",
+            target.url,
+            secrets.display()
+        ))
     }
 
     pub(super) fn save_store(
@@ -134,18 +134,44 @@ impl Settings {
                     .map_err(|error| files::unwritable(&file, &error))?;
             }
         }
+
+        self.save_pointer(variables);
+        Ok(())
+    }
+
+    /// Saves the path of the settings in the data directory, for commands in other folders.
+    fn save_pointer(&self, variables: &Variables) {
+        // Commands know the package's path anyway.
+        if self.is_of_package() {
+            return;
+        }
+        let Some(data_dir) = default_data_dir(variables) else { return };
+
+        let pointer = data_dir.join(POINTER_FILE);
         let line = format!("{}\n", self.file.display());
-        if let Some(pointer) = default_data_dir(variables).map(|folder| folder.join(POINTER_FILE))
-            && !self.is_of_package()
-            && !files::read(&pointer).is_ok_and(|paths| paths.ends_with(&line))
-            && files::append(&pointer, &line, Readers::Owner).is_err()
-        {
+        if files::read(&pointer).is_ok_and(|paths| paths.ends_with(&line)) {
+            return;
+        }
+        if files::append(&pointer, &line, Readers::Owner).is_err() {
             print_aside("In other folders, pass these settings with --config.\n");
         }
-        Ok(())
     }
 
     pub(super) fn note_token(&self) -> Result<(), Failure> {
         files::append(&Prepared::file_for(&self.file), HAS_TOKEN, Readers::All)
     }
+}
+
+/// The `named` file, or the one in this folder, or else the package's if this user may write it.
+fn choose_file(named: Option<&Path>) -> PathBuf {
+    let here = Path::new(SETTINGS_FILE);
+    if let Some(named) = named {
+        return if named.is_dir() { named.join(here) } else { named.to_owned() };
+    }
+
+    let package = Path::new(PACKAGE_SETTINGS);
+    if !here.exists() && package.exists() && files::ensure_writable(package).is_ok() {
+        return package.to_owned();
+    }
+    here.to_owned()
 }

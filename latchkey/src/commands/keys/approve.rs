@@ -3,8 +3,7 @@
 use clap::Args;
 use latchkey_api::keys::operations::{Proposal, Selected};
 
-use super::change::{Overrides, Wanted, is_done, plan, report, unknown};
-use super::find::{Filters, Which};
+use super::change::{Overrides, Wanted, ensure_done, plan, report, unknown_if_unreachable};
 use super::{details, find, reopen};
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
@@ -41,33 +40,38 @@ pub(super) fn run(
 ) -> Result<(), Failure> {
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
-    let filters = Filters { client: of_client.clone(), ..Default::default() };
-    let which = Which { keys: vec![key.clone()], filters, deprecated: Default::default() };
-    let identity =
-        find::selected(&client, &which)?.0.pop().map(|it| it.identity).unwrap_or_default();
+    let identity = find::identity_of(&client, key, of_client.as_deref())?;
     let detail = find::detail(&client, &identity, None)?.body;
+
     let Some(proposal) = &detail.proposal else {
-        let why = "No change of this key waits for approval. A proposal ends after three days, with its author's token, or when the key changes.";
+        let why = "No change of this key waits for approval. A proposal ends after three days, \
+                   with its author's token, or when the key changes.";
         return Err(Failure::NotDone(why.to_owned()));
     };
-    if id.as_ref().is_some_and(|it| *it != details::proposal_id(proposal)) {
-        let why = "A different proposal waits now. Nothing was changed. Read it with `latchkey keys show`.";
+    if id.as_ref().is_some_and(|id| *id != details::proposal_id(proposal)) {
+        let why = "A different proposal waits now. Nothing was changed. Read it with \
+                   `latchkey keys show`.";
         return Err(Failure::NotDone(why.to_owned()));
     }
+
     if let Some(upstream_key) = &proposal.upstream_key {
         print_aside(&details::all(&detail));
         return reopen::confirm_and_send(&client, change, &detail, upstream_key);
     }
+
     let action = proposal.key_action();
     let Proposal { seen, force, status, response, .. } = proposal.clone();
     let wanted = Wanted { status, response, ..Wanted::new(action, force, overrides) };
+
     let shown = std::slice::from_ref(&detail.summary);
     print_aside(&details::all(&detail));
     wanted.refuse_early(&client, shown, change)?;
     print_aside(&plan(shown, action, force));
-    let (keys, reason) = (vec![Selected { identity, seen }], terminal::reason(change)?);
+    let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
-    let results = wanted.send(&client, keys, reason).map_err(unknown)?.results;
+
+    let keys = vec![Selected { identity, seen }];
+    let results = wanted.send(&client, keys, reason).map_err(unknown_if_unreachable)?.results;
     report(&results, change.server.json);
-    is_done(action, &results)
+    ensure_done(action, &results)
 }

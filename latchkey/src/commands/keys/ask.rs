@@ -24,20 +24,25 @@ pub struct AskArguments {
 
 pub(super) fn run(AskArguments { which, server }: &AskArguments) -> Result<(), Failure> {
     let client = Client::new(server)?;
-    let (keys, _) = find::selected_or_asked_about(&client, which)?;
+    let keys = find::selected_or_asked_about(&client, which)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was asked.".to_owned()));
     }
+
     let mut result = AskedKeys::default();
     for chunk in keys.chunks(ASK_AGAIN_MAX) {
         let identities = chunk.iter().map(|key| key.identity.clone()).collect();
         result.add(client.post("/keys/ask", &AskAgain { identities })?);
     }
+
     if server.json {
         print_json(&serde_json::json!(result).to_string());
     } else {
-        result.sentences().iter().for_each(|it| print(&format!("{}\n", text::shown(it))));
+        for sentence in result.sentences() {
+            print(&format!("{}\n", text::shown(&sentence)));
+        }
     }
+
     match result.not_asked.len() {
         0 => Ok(()),
         left => Err(Failure::NotDone(format!("{left} of {} keys get no question.", keys.len()))),

@@ -19,7 +19,7 @@ use latchkey_api::keys::operations::{
 use latchkey_api::keys::{KeyState, KeySummary};
 
 use super::deprecated::Results;
-use super::find::Which;
+use super::find::{Selection, Which};
 use super::key_table::table;
 use super::{details, find};
 use crate::commands::shared::arguments::{ChangeArguments, named};
@@ -73,6 +73,7 @@ impl Wanted {
         if (change.yes && change.reason.is_some()) || keys.len() > CHECKED_MAX {
             return Ok(());
         }
+
         let mut refusals = BTreeSet::new();
         for key in keys {
             let Some(why) = self.refusal(client, key)? else { return Ok(()) };
@@ -87,6 +88,7 @@ impl Wanted {
             Effect::DoesByForce(_) if !self.force => return Ok(Some(NEEDS_FORCE.to_owned())),
             Effect::Does(_) | Effect::DoesByForce(_) => {}
         }
+
         let doubts = find::detail(client, &key.identity, None)?.body.doubts;
         let mut standing = doubts.against(self.status).to_vec();
         standing.retain(|doubt| !doubt.is_overridden(&self.despite, self.force));
@@ -95,13 +97,16 @@ impl Wanted {
             standing
                 .retain(|doubt| doubts.success.contains(doubt) && doubts.failure.contains(doubt));
         }
+
         let names: Vec<_> = kinds(&standing).into_iter().map(DoubtKind::name).collect();
-        Ok((!names.is_empty()).then(|| {
-            format!(
-                "A doubt speaks against this. Nothing was changed. If you are sure, name one key and add --despite {}.",
-                names.join(",")
-            )
-        }))
+        if names.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "A doubt speaks against this. Nothing was changed. If you are sure, name one key and \
+             add --despite {}.",
+            names.join(",")
+        )))
     }
 
     /// Asks the server to change `keys`.
@@ -111,7 +116,10 @@ impl Wanted {
         mut keys: Vec<Selected>,
         reason: String,
     ) -> Result<BulkOperated, Failure> {
-        let (force, response, despite) = (self.force, self.response.clone(), self.despite.clone());
+        let force = self.force;
+        let response = self.response.clone();
+        let despite = self.despite.clone();
+
         // The API deletes keys and overrides doubts only one key at a time.
         if self.action != KeyAction::Delete && despite.is_empty() {
             return match self.status {
@@ -120,6 +128,7 @@ impl Wanted {
                 None => client.post("/keys/release", &BulkRelease { keys, reason, force }),
             };
         }
+
         let Some(Selected { identity, seen }) = keys.pop() else {
             return Err(Failure::NotDone("No matching keys.".to_owned()));
         };
@@ -142,21 +151,22 @@ pub(super) fn change_keys(
     wanted: &Wanted,
     result: &str,
 ) -> Result<(), Failure> {
-    let (action, force) = (wanted.action, wanted.force);
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
     check_role(&client)?;
-    let (keys, now_us) = find::selected(&client, which)?;
+
+    let Selection { keys, now_us } = find::selected(&client, which)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }
     // A filter that matches one key today is still a selection.
     let is_selection = keys.len() > 1 || which.keys.is_empty();
     if is_selection && !wanted.despite.is_empty() {
-        let why = "--despite is for one key that you name. Nothing was changed. Read each key's doubts \
-                   with `latchkey keys show`, and change it on its own.";
+        let why = "--despite is for one key that you name. Nothing was changed. Read each key's \
+                   doubts with `latchkey keys show`, and change it on its own.";
         return Err(Failure::Usage(why.to_owned()));
     }
+
     if let [key] = keys.as_slice() {
         let detail = find::detail(&client, &key.identity, None)?.body;
         print_aside(&details::all(&detail));
@@ -164,9 +174,10 @@ pub(super) fn change_keys(
         print_aside(&table(&keys, now_us, false).lines());
     }
     wanted.refuse_early(&client, &keys, change)?;
-    print_aside(&format!("{}{result}\n", plan(&keys, action, force)));
+    print_aside(&format!("{}{result}\n", plan(&keys, wanted.action, wanted.force)));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
+
     let mut results = Vec::new();
     for chunk in keys.chunks(BULK_MAX) {
         let selected = chunk.iter().map(Selected::of).collect();
@@ -176,15 +187,16 @@ pub(super) fn change_keys(
                 if !results.is_empty() {
                     report(&results, change.server.json);
                 }
-                return Err(unknown(failure));
+                return Err(unknown_if_unreachable(failure));
             }
         }
         if keys.len() > BULK_MAX {
             print_aside(&format!("{} of {} keys\n", results.len(), keys.len()));
         }
     }
+
     report(&results, change.server.json);
-    is_done(action, &results)
+    ensure_done(wanted.action, &results)
 }
 
 /// Fails for a viewer, who should not read a preview and confirm it first.
@@ -218,10 +230,12 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
         };
         plan += &format!("\n{} ({count}): {effect}\n", state.label());
     }
+
     for (note, count) in action.notes(keys) {
         let about = if keys.len() > 1 { format!(" ({count})") } else { String::new() };
         plan += &format!("\nNote{about}: {note}\n");
     }
+
     // Older servers do not say how long a result stays.
     let shortest_us = keys.iter().map(|key| key.resolved_retention_us).min().unwrap_or(0);
     if action == KeyAction::Resolve && shortest_us > 0 {
@@ -230,6 +244,7 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
             "\nThe result stays for {retention}. After that, a retry runs as a new request.\n"
         );
     }
+
     let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
     if listening > 0 {
         plan += &format!("\nWarning, timed out ({listening}): {STILL_LISTENING}\n");
@@ -259,17 +274,19 @@ pub(super) fn report(results: &[Operated], as_json: bool) {
     }
 }
 
-/// Whether the keys are as you wanted them.
-pub(super) fn is_done(action: KeyAction, results: &[Operated]) -> Result<(), Failure> {
+/// Fails unless all keys are as you wanted them.
+pub(super) fn ensure_done(action: KeyAction, results: &[Operated]) -> Result<(), Failure> {
     let all = results.len();
     let count = |fits: fn(&OperationOutcome) -> bool| {
         results.iter().filter(|result| fits(&result.outcome.or_unknown())).count()
     };
+
     let unknown = count(|outcome| *outcome == OperationOutcome::Unknown);
     if unknown > 0 {
         let why = format!("We don't know whether {unknown} of {all} keys were changed.");
         return Err(Failure::Unknown(format!("{why} {AFTER_UNKNOWN}")));
     }
+
     let mut failed = count(|outcome| outcome.status() != 200);
     if action == KeyAction::Resolve {
         // The result that you entered was not recorded.
@@ -282,7 +299,7 @@ pub(super) fn is_done(action: KeyAction, results: &[Operated]) -> Result<(), Fai
 }
 
 /// A change that was sent and got no response may have been made.
-pub(super) fn unknown(failure: Failure) -> Failure {
+pub(super) fn unknown_if_unreachable(failure: Failure) -> Failure {
     let Failure::Unreachable(why) = failure else { return failure };
     Failure::Unknown(format!("We don't know whether anything was changed: {why} {AFTER_UNKNOWN}"))
 }

@@ -64,6 +64,7 @@ pub(super) struct Results<'a> {
 
 impl<'a> Results<'a> {
     pub(super) fn new(results: &'a [Operated]) -> Self {
-        Self { results, single: results.first().filter(|_| results.len() == 1) }
+        let single = if let [only] = results { Some(only) } else { None };
+        Self { results, single }
     }
 }

@@ -27,17 +27,7 @@ pub(super) fn all(detail: &KeyDetail) -> String {
 pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
     let mut output = facts(detail);
     if !detail.tries.is_empty() {
-        let shown = orders::latest(&detail.tries, tries_max);
-        output += "\nTries. Apart from the headline, the other lines are about the current try.\n";
-        output += &try_table(&shown);
-        if shown.iter().any(|tried| tried.is_observed) {
-            output += "An observed try reached your service with the client's own key, or with none. So also search for the order. Its response is not stored.\n";
-        }
-        if shown.len() < detail.tries.len() {
-            let (shown, all) = (shown.len(), detail.tries.len());
-            output +=
-                &format!("{shown} of {all} tries. `latchkey keys show --all-tries` lists all.\n");
-        }
+        output += &tries(&detail.tries, tries_max);
     }
     if let Some(stopped) = detail.stopped_requests() {
         output += &format!("{stopped}\n");
@@ -45,49 +35,95 @@ pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
     if !detail.timeline.is_empty() {
         output += &format!("\nTimeline\n{}", timeline(&detail.timeline, detail.now_us));
     }
-    let answers = detail.questions.as_ref().map(|questions| questions.answers.as_slice());
-    if let Some(answers) = answers.filter(|answers| !answers.is_empty()) {
-        output += &format!("\nQuestions to the service\n{}", answer_table(answers, detail.now_us));
-    }
-    let next_at_us = detail.questions.as_ref().and_then(|questions| questions.next_at_us);
-    if let Some(at_us) = next_at_us.filter(|_| detail.summary.asking) {
-        output += &format!("Next question: {}\n", text::time(at_us.max(detail.now_us)));
-    }
+
+    output += &questions(detail);
     if let Some(reason) = &detail.not_asking_because {
         output += &format!("\nLeft to a person: {}\n", text::shown(reason));
     }
     if let Some(condition) = &detail.missing_condition {
         output += &format!("\n{MISSING_CONDITION}\n  {}\n", text::shown(condition));
     }
-    let doubts = detail.doubts.all();
-    if !doubts.is_empty() {
-        output += word("\nDoubts, which `latchkey explain NAME` explains\n", "\nDoubts\n");
+
+    output += &doubts(detail);
+    output += &outcome(detail);
+    if let Some(proposal) = &detail.proposal {
+        output += &needs_approval(proposal);
     }
+    output
+}
+
+fn tries(tries: &[OrderTry], tries_max: usize) -> String {
+    let shown = orders::latest(tries, tries_max);
+    let mut output =
+        "\nTries. Apart from the headline, the other lines are about the current try.\n".to_owned();
+    output += &try_table(&shown);
+
+    if shown.iter().any(|tried| tried.is_observed) {
+        output += "An observed try reached your service with the client's own key, or with none. \
+                   So also search for the order. Its response is not stored.\n";
+    }
+    if shown.len() < tries.len() {
+        let shown = shown.len();
+        let all = tries.len();
+        output += &format!("{shown} of {all} tries. `latchkey keys show --all-tries` lists all.\n");
+    }
+    output
+}
+
+fn questions(detail: &KeyDetail) -> String {
+    let mut output = String::new();
+    let Some(questions) = &detail.questions else { return output };
+
+    if !questions.answers.is_empty() {
+        let answers = answer_table(&questions.answers, detail.now_us);
+        output += &format!("\nQuestions to the service\n{answers}");
+    }
+    if detail.summary.asking
+        && let Some(at_us) = questions.next_at_us
+    {
+        output += &format!("Next question: {}\n", text::time(at_us.max(detail.now_us)));
+    }
+    output
+}
+
+fn doubts(detail: &KeyDetail) -> String {
+    let doubts = detail.doubts.all();
+    if doubts.is_empty() {
+        return String::new();
+    }
+
+    let mut output =
+        word("\nDoubts, which `latchkey explain NAME` explains\n", "\nDoubts\n").to_owned();
     for doubt in doubts {
         output += &format!("  {}: {}\n", doubt.kind.name(), text::shown(&doubt.fact));
     }
-    if let Some(response) = &detail.response {
-        let by = match (response.by_operator, &detail.questions) {
-            (true, Some(_)) => "from an answer or an operator",
-            (true, None) => "an operator's",
-            (false, _) => "the service's",
-        };
-        let kept = match (detail.summary.observed && !response.by_operator, detail.summary.is_order)
-        {
-            (true, _) => "not stored",
-            (false, true) => "encrypted",
-            (false, false) => "encrypted with the client's key",
-        };
-        output +=
-            &format!("\nOutcome: {by}, status {}. The response is {kept}.\n", response.status);
+    output
+}
+
+fn outcome(detail: &KeyDetail) -> String {
+    let Some(response) = &detail.response else { return String::new() };
+
+    let by = match (response.by_operator, &detail.questions) {
+        (true, Some(_)) => "from an answer or an operator",
+        (true, None) => "an operator's",
+        (false, _) => "the service's",
+    };
+    let kept = if detail.summary.observed && !response.by_operator {
+        "not stored"
+    } else if detail.summary.is_order {
+        "encrypted"
+    } else {
+        "encrypted with the client's key"
+    };
+    format!("\nOutcome: {by}, status {}. The response is {kept}.\n", response.status)
+}
+
+fn needs_approval(proposal: &Proposal) -> String {
+    let mut output = format!("\nNeeds approval: {}\n", text::shown(&proposal.sentence()));
+    for line in proposal.response_text().unwrap_or_default().lines() {
+        output += &format!("  {}\n", text::shown(line));
     }
-    if let Some(proposal) = &detail.proposal {
-        output += &format!("\nNeeds approval: {}\n", text::shown(&proposal.sentence()));
-        for line in proposal.response_text().unwrap_or_default().lines() {
-            output += &format!("  {}\n", text::shown(line));
-        }
-        output += &format!("Proposal id: {}\n", proposal_id(proposal));
-    }
+    output += &format!("Proposal id: {}\n", proposal_id(proposal));
     output
 }
 
@@ -104,6 +140,7 @@ fn facts(detail: &KeyDetail) -> String {
     let key = &detail.summary;
     let now = detail.now_us;
     let ago = |at_us: u64| format!("{} ({} ago)", text::time(at_us), text::age(at_us, now));
+
     let expires = detail.summary.expires_at_us;
     let left = text::span(expires.saturating_sub(now));
     let too_long = key.stuck && key.state == KeyState::InProgress;
@@ -114,9 +151,12 @@ fn facts(detail: &KeyDetail) -> String {
         name => name.to_owned(),
     };
     let status = key.last_status.map(|status| status.to_string()).unwrap_or_default();
-    let rejected = detail.last_rejected_at_us.filter(|_| detail.rejected_retries > 0);
-    let rejected =
-        rejected.map(|at_us| format!("{}, the last at {}", detail.rejected_retries, ago(at_us)));
+    let rejected = match detail.last_rejected_at_us {
+        Some(at_us) if detail.rejected_retries > 0 => {
+            format!("{}, the last at {}", detail.rejected_retries, ago(at_us))
+        }
+        Some(_) | None => String::new(),
+    };
     let listening = key.listening_until_us.map(|until| {
         let left = text::span(until.saturating_sub(now));
         format!("{} (in {left}): the service may still be working", text::time(until))
@@ -125,6 +165,7 @@ fn facts(detail: &KeyDetail) -> String {
         Some(meaning) => format!("{}: {meaning}", key.headline_label()),
         None => key.headline_label().to_owned(),
     };
+
     let mut rows = vec![
         ("key", name),
         ("label", key.label.clone()),
@@ -138,7 +179,7 @@ fn facts(detail: &KeyDetail) -> String {
         ("gateway", key.gateway.clone()),
         ("last status", status),
         ("attempts", format!("{} of {}", key.sent, key.attempts_max)),
-        ("rejected retries", rejected.unwrap_or_default()),
+        ("rejected retries", rejected),
         (
             "rejected other requests",
             if detail.mismatches > 0 {
@@ -159,23 +200,25 @@ fn facts(detail: &KeyDetail) -> String {
         ("fence", key.fence.to_string()),
         ("revision", key.revision.to_string()),
     ];
+
     if is_for_people() {
         rows.retain(|(name, value)| !value.is_empty() && !["state", "if unknown"].contains(name));
-        rows.splice(..0, [("headline", headline), ("next step", next_step(key).1)]);
+        rows.splice(..0, [("headline", headline), ("next step", next_step(key).sentence)]);
     } else {
         // Scripts may find a row by its number.
         rows.push(("headline", headline));
     }
-    let sent = key.sent_keys.iter().map(|sent| format!("{}: {}", sent.header, sent.value));
+
+    let sent: Vec<_> =
+        key.sent_keys.iter().map(|sent| format!("{}: {}", sent.header, sent.value)).collect();
+    let sent = sent.join(", ");
     // The usual header needs no row of its own.
-    let sent = Some(sent.collect::<Vec<_>>().join(", ")).filter(|sent| {
-        !sent.is_empty() && *sent != format!("Idempotency-Key: {}", key.upstream_key)
-    });
-    rows.extend(sent.map(|sent| ("the service got", sent)));
-    rows.extend(
-        key.frees_itself_at_us
-            .map(|at_us| ("frees itself", format!("in {}", text::span(at_us.saturating_sub(now))))),
-    );
+    if !sent.is_empty() && sent != format!("Idempotency-Key: {}", key.upstream_key) {
+        rows.push(("the service got", sent));
+    }
+    if let Some(at_us) = key.frees_itself_at_us {
+        rows.push(("frees itself", format!("in {}", text::span(at_us.saturating_sub(now)))));
+    }
     fields(&rows)
 }
 
@@ -233,7 +276,9 @@ fn try_table(tries: &[&OrderTry]) -> String {
             (order_try.is_reopened, "reopened"),
             (order_try.is_observed, "observed"),
         ];
-        let notes: Vec<_> = notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| *it).collect();
+        let notes: Vec<_> =
+            notes.iter().filter(|(holds, _)| *holds).map(|(_, note)| *note).collect();
+
         let result = match order_try.headline {
             Some(headline) if is_for_people() => headline.text(Headline::label),
             _ if order_try.is_pending => "pending",

@@ -5,7 +5,6 @@ use clap::Args;
 use latchkey_api::keys::operations::{EndProposal, Proposal};
 use serde_json::json;
 
-use super::find::{Filters, Which};
 use super::{details, find};
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
@@ -46,26 +45,28 @@ fn end(arguments: &EndProposalArguments, verb: &str, done: &str) -> Result<(), F
     let EndProposalArguments { key, client, proposal: wanted_id, change } = arguments;
     terminal::check(change)?;
     let api = Client::new(&change.server)?;
-    let filters = Filters { client: client.clone(), ..Filters::default() };
-    let which = Which { keys: vec![key.clone()], filters, deprecated: Default::default() };
-    let (mut keys, _) = find::selected(&api, &which)?;
-    let identity = keys.pop().map(|key| key.identity).unwrap_or_default();
+    let identity = find::identity_of(&api, key, client.as_deref())?;
     let detail = find::detail(&api, &identity, None)?.body;
+
     let Some(waiting) = &detail.proposal else {
-        let why = "No change of this key waits for approval. It may have been approved: check `latchkey keys show`.";
+        let why = "No change of this key waits for approval. It may have been approved: check \
+                   `latchkey keys show`.";
         return Err(Failure::NotDone(why.to_owned()));
     };
     let id = details::proposal_id(waiting);
     if wanted_id.as_ref().is_some_and(|wanted_id| *wanted_id != id) {
-        let why = "A different proposal waits now. Nothing was changed. Read it with `latchkey keys show`.";
+        let why = "A different proposal waits now. Nothing was changed. Read it with \
+                   `latchkey keys show`.";
         return Err(Failure::NotDone(why.to_owned()));
     }
+
     print_aside(&format!(
         "{}\nYou {verb} this proposal. The key stays as it is.\n",
         details::all(&detail)
     ));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
+
     let path = format!("/keys/{identity}/proposal/{verb}");
     let ended: Proposal = api.post(&path, &EndProposal { proposal: id, reason })?;
     if change.server.json {

@@ -77,6 +77,13 @@ pub struct Which {
     pub filters: Filters,
 }
 
+/// The keys that a command works on.
+pub(super) struct Selection {
+    pub(super) keys: Vec<KeySummary>,
+    /// The store's time.
+    pub(super) now_us: u64,
+}
+
 /// Everything about the key that `name` names, or is a part of.
 pub(super) fn detail(
     client: &Client,
@@ -98,6 +105,7 @@ pub(super) fn detail_by(
     } else {
         one(client, name, of_client, lookup)?.0.identity
     };
+
     client.get(&format!("/keys/{identity}"), &()).map_err(|failure| {
         let is_absent =
             matches!(failure, Failure::ErrorResponse { code: Some(Code::NotFound), .. });
@@ -116,10 +124,11 @@ fn one(
     let text = terminal::name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
     let found = search(client, &query, lookup == Lookup::Patient)?;
+
     match found.keys.as_slice() {
         [] if found.more => Err(Failure::NotDone(format!(
-            "Key not found: {}. The store has more keys than a search looks at, so it may exist. Use its \
-             identity, or the client's whole key with --client.",
+            "Key not found: {}. The store has more keys than a search looks at, so it may exist. \
+             Use its identity, or the client's whole key with --client.",
             text::shown(name)
         ))),
         [] if found.client.is_some() => Err(Failure::NotDone(format!(
@@ -128,42 +137,45 @@ fn one(
         ))),
         [] => Err(not_found(name)),
         [key] if key.is_earlier_try && whole => Err(Failure::NotDone(format!(
-            "This name belongs to an earlier try of the order {}, and only the current try can be changed. \
-             Nothing was changed. Look at the order with `latchkey keys show {}`, and use that identity to \
-             change it.",
+            "This name belongs to an earlier try of the order {}, and only the current try can be \
+             changed. Nothing was changed. Look at the order with `latchkey keys show {}`, and use \
+             that identity to change it.",
             text::shown(key.name()),
             key.identity,
         ))),
         [key] if found.exact || !whole => Ok((key.clone(), found.now_us)),
-        several => {
-            // A client can have one key under several identities. Only the wide table has whole ones.
-            let clients: HashSet<_> = several.iter().map(|it| &it.client).collect();
-            let needs_identity = found.exact && clients.len() < several.len();
-            print_aside(&key_table::table(several, found.now_us, needs_identity).lines());
-            let why = match (several.len(), found.exact) {
-                (_, false) if found.client.is_some() => {
-                    "This is a client's name. Use the name of one of its keys.".to_owned()
-                }
-                (_, false) if found.more => {
-                    "More keys than these match. Use a whole name.".to_owned()
-                }
-                (1, _) => "This key has another name. Use its whole name to change it.".to_owned(),
-                (number, true) if needs_identity => {
-                    format!("{number} keys have this name. Use the identity of one instead.")
-                }
-                (number, true) => format!("{number} keys have this name. Add --client."),
-                (number, false) => format!("{number} keys match. Use a whole name."),
-            };
-            Err(Failure::Usage(why))
-        }
+        _ => Err(refuse_ambiguous(&found)),
     }
+}
+
+/// Prints the keys that match, and says how to name one of them.
+fn refuse_ambiguous(found: &FoundKeys) -> Failure {
+    // A client can have one key under several identities. Only the wide table has whole ones.
+    let clients: HashSet<_> = found.keys.iter().map(|key| &key.client).collect();
+    let needs_identity = found.exact && clients.len() < found.keys.len();
+    print_aside(&key_table::table(&found.keys, found.now_us, needs_identity).lines());
+
+    let why = match (found.keys.len(), found.exact) {
+        (_, false) if found.client.is_some() => {
+            "This is a client's name. Use the name of one of its keys.".to_owned()
+        }
+        (_, false) if found.more => "More keys than these match. Use a whole name.".to_owned(),
+        (1, _) => "This key has another name. Use its whole name to change it.".to_owned(),
+        (number, true) if needs_identity => {
+            format!("{number} keys have this name. Use the identity of one instead.")
+        }
+        (number, true) => format!("{number} keys have this name. Add --client."),
+        (number, false) => format!("{number} keys match. Use a whole name."),
+    };
+    Failure::Usage(why)
 }
 
 fn search(client: &Client, query: &FindKeys, may_wait: bool) -> Result<FoundKeys, Failure> {
     let mut found: FoundKeys = client.post("/keys/find", query)?;
     if may_wait && found.keys.is_empty() && found.client.is_none() {
         print_aside(&format!(
-            "Not found yet. Waiting up to {SHARED_WITHIN:?} for the latest requests of all servers.\n"
+            "Not found yet. Waiting up to {SHARED_WITHIN:?} for the latest requests of all \
+             servers.\n"
         ));
         let began = Instant::now();
         while found.keys.is_empty() && began.elapsed() < SHARED_WITHIN {
@@ -179,48 +191,63 @@ pub(super) fn all(client: &Client, query: KeyQuery) -> Result<ApiResponse<KeyPag
     client.get("/keys", &KeyQuery { limit: Some(PAGE_MAX), ..query })
 }
 
-/// The keys of a change, and the store's time.
-pub(super) fn selected(client: &Client, which: &Which) -> Result<(Vec<KeySummary>, u64), Failure> {
+/// The keys of a change: those that are named, or else the stuck ones that match the filters.
+pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Failure> {
     let Which { keys, filters, deprecated } = which;
     let identity = deprecated::identity(deprecated, filters.client.as_deref())?;
-    let keys: Vec<_> = keys.iter().chain(&identity).collect();
-    let others = Filters { client: None, ..filters.clone() };
-    match (keys.is_empty(), *filters == Filters::default()) {
-        (true, true) => {
-            let why = "Name keys, or select stuck ones with --rule, --client, --cause, --gateway, \
-                       --state or --older-than.";
-            return Err(Failure::Usage(why.to_owned()));
-        }
-        (true, false) => {
-            let page = all(client, KeyQuery { stuck: Some(true), ..query(filters) })?.body;
-            if page.more || page.total > page.keys.len() {
-                print_aside(
-                    "These are not all keys that match. Repeat the command for the others.\n",
-                );
-            }
-            return Ok((page.keys, page.now_us));
-        }
-        (false, _) if others != Filters::default() => {
-            let why = "Only --client can be combined with named keys. Nothing was changed.";
-            return Err(Failure::Usage(why.to_owned()));
-        }
-        (false, _) => {}
+    let names: Vec<_> = keys.iter().chain(&identity).collect();
+    if names.is_empty() {
+        return stuck_keys(client, filters);
     }
-    let (mut found, mut now_us) = (Vec::<KeySummary>::new(), 0);
-    for name in keys {
-        let (key, now) = if is_identity(name) {
+
+    let other_filters = Filters { client: None, ..filters.clone() };
+    if other_filters != Filters::default() {
+        let why = "Only --client can be combined with named keys. Nothing was changed.";
+        return Err(Failure::Usage(why.to_owned()));
+    }
+
+    let mut selection = Selection { keys: Vec::new(), now_us: 0 };
+    for name in names {
+        let (key, now_us) = if is_identity(name) {
             let detail = detail(client, name, None)?.body;
             (detail.summary, detail.now_us)
         } else {
             one(client, name, filters.client.as_deref(), Lookup::Whole)?
         };
-        now_us = now;
-        if found.iter().all(|known| known.identity != key.identity) {
-            found.push(key);
+        selection.now_us = now_us;
+        if selection.keys.iter().all(|known| known.identity != key.identity) {
+            selection.keys.push(key);
         }
     }
-    terminal::check_no_key_is_left(which.keys.iter().chain(&deprecated.client_key))?;
-    Ok((found, now_us))
+
+    terminal::check_no_key_is_left(keys.iter().chain(&deprecated.client_key))?;
+    Ok(selection)
+}
+
+fn stuck_keys(client: &Client, filters: &Filters) -> Result<Selection, Failure> {
+    if *filters == Filters::default() {
+        let why = "Name keys, or select stuck ones with --rule, --client, --cause, --gateway, \
+                   --state or --older-than.";
+        return Err(Failure::Usage(why.to_owned()));
+    }
+
+    let page = all(client, KeyQuery { stuck: Some(true), ..query(filters) })?.body;
+    if page.more || page.total > page.keys.len() {
+        print_aside("These are not all keys that match. Repeat the command for the others.\n");
+    }
+    Ok(Selection { keys: page.keys, now_us: page.now_us })
+}
+
+/// The identity of the key with exactly this `name`.
+pub(super) fn identity_of(
+    client: &Client,
+    name: &str,
+    of_client: Option<&str>,
+) -> Result<String, Failure> {
+    let filters = Filters { client: of_client.map(str::to_owned), ..Filters::default() };
+    let which = Which { keys: vec![name.to_owned()], filters, deprecated: KeyFlags::default() };
+    let key = selected(client, &which)?.keys.pop();
+    Ok(key.map(|key| key.identity).unwrap_or_default())
 }
 
 /// What `filters` say to the server.
@@ -232,10 +259,10 @@ pub(super) fn query(filters: &Filters) -> KeyQuery {
 
 fn not_found(name: &str) -> Failure {
     Failure::NotDone(format!(
-        "Key not found: {}. It may have expired, or no rule has guarded its request. For a completed key, use a \
-         whole name: its label, key, event id, the upstream key, or the id of the request that ran. Ids of replays \
-         and of older rejected requests are not kept, so ask the client for its key. A new id can take \
-         {SHARED_WITHIN:?} to appear.",
+        "Key not found: {}. It may have expired, or no rule has guarded its request. For a \
+         completed key, use a whole name: its label, key, event id, the upstream key, or the id of \
+         the request that ran. Ids of replays and of older rejected requests are not kept, so ask \
+         the client for its key. A new id can take {SHARED_WITHIN:?} to appear.",
         text::shown(name)
     ))
 }
@@ -244,12 +271,11 @@ fn not_found(name: &str) -> Failure {
 pub(super) fn selected_or_asked_about(
     client: &Client,
     which: &Which,
-) -> Result<(Vec<KeySummary>, u64), Failure> {
-    let (mut keys, now_us) = selected(client, which)?;
+) -> Result<Vec<KeySummary>, Failure> {
+    let mut keys = selected(client, which)?.keys;
     if which.keys.is_empty() && which.deprecated.client_key.is_none() {
-        keys.extend(
-            all(client, KeyQuery { asking: Some(true), ..query(&which.filters) })?.body.keys,
-        );
+        let asked_about = KeyQuery { asking: Some(true), ..query(&which.filters) };
+        keys.extend(all(client, asked_about)?.body.keys);
     }
-    Ok((keys, now_us))
+    Ok(keys)
 }

@@ -4,9 +4,9 @@ use clap::Args;
 use latchkey_api::keys::operations::{BULK_MAX, BulkOperated, OperationOutcome, Selected};
 use latchkey_api::keys::retention::{BulkKeep, KEEP_DAYS_DEFAULT, KEEP_DAYS_MAX};
 
-use super::change::{report, unknown};
+use super::change::{report, unknown_if_unreachable};
 use super::find;
-use super::find::Which;
+use super::find::{Selection, Which};
 use super::key_table::table;
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
@@ -34,15 +34,17 @@ pub struct KeepArguments {
 pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Result<(), Failure> {
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
-    let (keys, now_us) = find::selected(&client, which)?;
+    let Selection { keys, now_us } = find::selected(&client, which)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }
+
     print_aside(&table(&keys, now_us, false).lines());
     let unit = if *days == 1 { "day" } else { "days" };
     print_aside(&format!("\nThese keys will stay for at least {days} {unit} from now.\n\n"));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
+
     let mut results = Vec::new();
     for chunk in keys.chunks(BULK_MAX) {
         let selected = chunk.iter().map(Selected::of).collect();
@@ -53,19 +55,22 @@ pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Resu
                 if !results.is_empty() {
                     report(&results, change.server.json);
                 }
-                return Err(unknown(failure));
+                return Err(unknown_if_unreachable(failure));
             }
         }
     }
     report(&results, change.server.json);
+
     let count =
         |outcome| results.iter().filter(|result| result.outcome.or_unknown() == outcome).count();
-    let (all, kept) = (results.len(), count(OperationOutcome::Kept));
+    let all = results.len();
+    let kept = count(OperationOutcome::Kept);
     match count(OperationOutcome::Unknown) {
         0 if kept == all => Ok(()),
         0 => Err(Failure::NotDone(format!("{} of {all} keys were not kept.", all - kept))),
         unknown => Err(Failure::Unknown(format!(
-            "We don't know whether {unknown} of {all} keys were kept. You can safely run the command again."
+            "We don't know whether {unknown} of {all} keys were kept. You can safely run the \
+             command again."
         ))),
     }
 }

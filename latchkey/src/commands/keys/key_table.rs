@@ -23,11 +23,12 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         "ATTEMPTS",
         "RULE",
         "CLIENT",
+        "GATEWAY",
     ];
-    head.push("GATEWAY");
     if wide {
         head.extend(["NAMESPACE", "REQUEST", "REQUEST ID", "UPSTREAM KEY", "CHANGED"]);
     }
+
     let has_labels = keys.iter().any(|key| !key.label.is_empty());
     head.extend(has_labels.then_some("LABEL"));
     let has_warnings = keys.iter().any(|key| key.expiry_warning(now_us).is_some());
@@ -37,29 +38,24 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     // Scripts read the last column, so a pipe keeps the columns of 0.5.0.
     let has_headlines = is_for_people();
     head.extend(has_headlines.then_some("NEXT STEP"));
+
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
     for key in keys {
         let identity = if wide { key.identity.clone() } else { short(&key.identity) };
-        let cause = match (key.cause, key.last_status) {
-            _ if key.closed => "Did not run".to_owned(),
-            (Some(Open::Known(Cause::ErrorStatus)) | None, Some(status)) => {
-                format!("Status {status}")
-            }
-            (cause, _) => cause.map_or("", |cause| cause.text(Cause::label)).to_owned(),
+        let state = if has_headlines {
+            key.headline_label()
+        } else if key.is_earlier_try {
+            "Earlier try"
+        } else {
+            key.state_label_without_proposal()
         };
+
         let mut cells = vec![
             identity,
             name(&key.key),
-            if has_headlines {
-                key.headline_label()
-            } else if key.is_earlier_try {
-                "Earlier try"
-            } else {
-                key.state_label_without_proposal()
-            }
-            .to_owned(),
-            cause,
+            state.to_owned(),
+            cause(key),
             text::age(key.created_at_us, now_us),
             format!("{}/{}", key.sent, key.attempts_max),
             name(&key.rule),
@@ -67,15 +63,31 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
             name(&key.gateway),
         ];
         if wide {
-            let changed = text::age(key.changed_at_us, now_us);
-            let (request, id) = (key.request.clone(), key.request_id.clone());
-            cells.extend([key.namespace.clone(), request, id, key.upstream_key.clone(), changed]);
+            cells.extend([
+                key.namespace.clone(),
+                key.request.clone(),
+                key.request_id.clone(),
+                key.upstream_key.clone(),
+                text::age(key.changed_at_us, now_us),
+            ]);
         }
+
         cells.extend(has_labels.then(|| name(&key.label)));
         cells.extend(has_warnings.then(|| key.expiry_warning(now_us).unwrap_or_default()));
         cells.extend(has_proposals.then(|| name(key.proposed_by.as_deref().unwrap_or_default())));
-        cells.extend(has_headlines.then(|| next_step(key).0.to_owned()));
+        cells.extend(has_headlines.then(|| next_step(key).label.to_owned()));
         table.add(cells);
     }
     table
+}
+
+fn cause(key: &KeySummary) -> String {
+    if key.closed {
+        return "Did not run".to_owned();
+    }
+
+    match (key.cause, key.last_status) {
+        (Some(Open::Known(Cause::ErrorStatus)) | None, Some(status)) => format!("Status {status}"),
+        (cause, _) => cause.map_or("", |cause| cause.text(Cause::label)).to_owned(),
+    }
 }

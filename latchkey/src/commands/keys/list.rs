@@ -85,6 +85,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
         cursor: arguments.deprecated.cursor.clone(),
         ..filters
     };
+
     let ApiResponse { text, body: page } =
         if arguments.all { find::all(&client, query)? } else { client.get("/keys", &query)? };
     if arguments.watched.server.json {
@@ -92,15 +93,18 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
     } else {
         table(&page.keys, page.now_us, arguments.wide).print("");
     }
+
     if page.keys.iter().any(|key| key.expiry_warning(page.now_us).is_some()) {
         print_aside(
-            "Once a stuck key has expired, its next retry runs again. Decide it, or use `latchkey keys keep`.\n",
+            "Once a stuck key has expired, its next retry runs again. Decide it, or use \
+             `latchkey keys keep`.\n",
         );
     }
     if arguments.filters.state == Some(KeyState::Completed) {
         print_aside("Completed keys are not listed. Find one with `latchkey keys show`.\n");
     } else if arguments.deprecated.cursor.is_none() {
-        let (number, limit) = (arguments.page.unwrap_or(1), arguments.limit.unwrap_or(LIMIT));
+        let number = arguments.page.unwrap_or(1);
+        let limit = arguments.limit.unwrap_or(LIMIT);
         print_aside(&more(&page, number, limit));
     } else if let Some(next) = &page.next {
         print_aside(&format!("More: --cursor {}\n", text::shown(next)));

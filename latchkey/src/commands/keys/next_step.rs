@@ -5,12 +5,18 @@ use latchkey_api::keys::{Headline, KeyState, KeySummary};
 
 use crate::text::short;
 
-/// In two or three words for a list, and as a sentence.
-pub(super) fn next_step(key: &KeySummary) -> (&'static str, String) {
+pub(super) struct NextStep {
+    /// Two or three words, for a list.
+    pub(super) label: &'static str,
+    pub(super) sentence: String,
+}
+
+pub(super) fn next_step(key: &KeySummary) -> NextStep {
     let id = short(&key.identity);
     let is_unclear = key
         .headline
         .is_some_and(|headline| headline == Headline::Unknown || headline == Headline::Pending);
+
     let (label, sentence) = match key.state.known() {
         _ if key.proposed_by.is_some() => (
             "Needs approval",
@@ -34,7 +40,8 @@ pub(super) fn next_step(key: &KeySummary) -> (&'static str, String) {
         Some(KeyState::Lost | KeyState::Held | KeyState::Exhausted) => (
             "Needs decision",
             &*format!(
-                "Look it up at your provider. If it went through, run `latchkey keys resolve {id}`. If not, run `latchkey keys release {id}`."
+                "Look it up at your provider. If it went through, run \
+                 `latchkey keys resolve {id}`. If not, run `latchkey keys release {id}`."
             ),
         ),
         Some(KeyState::Completed) if is_unclear => (
@@ -47,5 +54,5 @@ pub(super) fn next_step(key: &KeySummary) -> (&'static str, String) {
         Some(KeyState::Completed) => ("", "Nothing. Retries get the stored result."),
         None => ("", "Upgrade the command line, which does not know this key's state."),
     };
-    (label, sentence.to_owned())
+    NextStep { label, sentence: sentence.to_owned() }
 }

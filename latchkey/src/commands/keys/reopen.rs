@@ -9,7 +9,7 @@ use latchkey_api::keys::operations::Operated;
 use latchkey_api::keys::orders::OrderTry;
 use latchkey_api::keys::{IDENTITY_DIGITS_MIN, KeyDetail, orders};
 
-use super::change::{is_done, report, unknown};
+use super::change::{ensure_done, report, unknown_if_unreachable};
 use super::{details, find};
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::arguments::named;
@@ -49,26 +49,31 @@ pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
     let client = Client::new(&change.server)?;
     let name = terminal::name_or_input(name)?;
     terminal::check_no_key_is_left([&arguments.name])?;
+
     let detail = find::detail(&client, order.as_ref().unwrap_or(&name), of_client.as_deref())?.body;
     print_aside(&details::all(&detail));
     let Some(upstream_key) = upstream_key_of_try(&client, &detail, &name)? else {
         return Err(Failure::NotDone(format!(
-            "{} does not name exactly one try of an order. Nothing was changed. Name the try that has failed \
-             by its upstream key.",
+            "{} does not name exactly one try of an order. Nothing was changed. Name the try that \
+             has failed by its upstream key.",
             text::shown(&arguments.name)
         )));
     };
+
     // A mistyped number or key can be that of another order. Nobody hits an upstream key by mistake.
-    let is_sure = upstream_key.eq_ignore_ascii_case(&name) && name != detail.summary.label;
+    let is_named_by_upstream_key =
+        upstream_key.eq_ignore_ascii_case(&name) && name != detail.summary.label;
     let has_paid = orders::with_upstream_key(&detail.tries, &upstream_key)
         .is_some_and(|tried| tried.standing == "succeeded" && !tried.is_pending);
-    if has_paid && !is_sure && !despite.contains(&DoubtKind::OrderPaid) {
+    if has_paid && !is_named_by_upstream_key && !despite.contains(&DoubtKind::OrderPaid) {
         return Err(Failure::NotDone(
-            "This try has succeeded, so the order could be paid twice. Nothing was changed. If its payment has \
-             failed after all, name the try by its upstream key, or add --despite order_paid."
+            "This try has succeeded, so the order could be paid twice. Nothing was changed. If its \
+             payment has failed after all, name the try by its upstream key, or add --despite \
+             order_paid."
                 .to_owned(),
         ));
     }
+
     confirm_and_send(&client, change, &detail, &upstream_key)
 }
 
@@ -84,12 +89,14 @@ fn upstream_key_of_try(
     if let Some(named) = orders::with_upstream_key(&detail.tries, name) {
         return Ok(Some(named.upstream_key.clone()));
     }
+
     let order = &detail.summary;
     let is_identity = name.len() >= IDENTITY_DIGITS_MIN && order.identity.starts_with(name);
     // A client's key may equal the order's number. The operator can then mean any try.
     if is_identity || name == order.label || name.ends_with(&format!(":{}", order.label)) {
         return Ok(try_meant_by_order(&detail.tries).map(|tried| tried.upstream_key.clone()));
     }
+
     // Only the server can tell which try had a client's key or a request id.
     let query =
         FindKeys { text: name.to_owned(), client: Some(order.client.clone()), namespace: None };
@@ -109,9 +116,12 @@ fn try_meant_by_order(tries: &[OrderTry]) -> Option<&OrderTry> {
     if let [only] = tries {
         return Some(only);
     }
-    let mut stopping =
+
+    // These tries keep the order from being paid again.
+    let mut blocking =
         tries.iter().filter(|tried| !matches!(&*tried.standing, "declined" | "waits_for_retry"));
-    let only = stopping.next().filter(|_| stopping.next().is_none())?;
+    let (Some(only), None) = (blocking.next(), blocking.next()) else { return None };
+
     let was_reopened = tries.iter().any(|tried| tried.is_reopened);
     (only.is_pending && !was_reopened).then_some(only)
 }
@@ -125,19 +135,23 @@ pub(super) fn confirm_and_send(
 ) -> Result<(), Failure> {
     let Some(named) = orders::with_upstream_key(&detail.tries, upstream_key) else {
         return Err(Failure::NotDone(format!(
-            "{} is not the upstream key of an order's try. Nothing was changed. Name the try that has failed by its upstream key.",
+            "{} is not the upstream key of an order's try. Nothing was changed. Name the try that \
+             has failed by its upstream key.",
             text::shown(upstream_key)
         )));
     };
+
     print_aside(&format!(
-        "\nThe try {} will count as declined, so the order can be paid again. First make sure that its \
-         payment has failed.\n\n",
+        "\nThe try {} will count as declined, so the order can be paid again. First make sure that \
+         its payment has failed.\n\n",
         text::shown(upstream_key)
     ));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
+
     let request = named.reopening(&detail.summary.identity, reason);
-    let results = [client.post::<Operated>("/orders/reopen", &request).map_err(unknown)?];
+    let results =
+        [client.post::<Operated>("/orders/reopen", &request).map_err(unknown_if_unreachable)?];
     report(&results, change.server.json);
-    is_done(KeyAction::Release, &results)
+    ensure_done(KeyAction::Release, &results)
 }

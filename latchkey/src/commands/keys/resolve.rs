@@ -51,12 +51,14 @@ pub(super) fn run(arguments: &ResolveArguments) -> Result<(), Failure> {
     let body = body_file.as_deref().map(read_body_file).transpose()?;
     let response = (body.is_some() || !headers.is_empty())
         .then(|| SuppliedResponse { headers: headers.clone(), body: body.unwrap_or_default() });
+
     let result = match &response {
         Some(response) => {
             format!("\nResult: status {status} with your body of {} bytes.\n", response.body.len())
         }
         None => format!("\nResult: status {status} without a response. Retries get 409.\n"),
     };
+
     let wanted = Wanted::new(KeyAction::Resolve, *force, overrides);
     change_keys(which, change, &Wanted { status: Some(*status), response, ..wanted }, &result)
 }

@@ -40,11 +40,13 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.server)?;
     let identity = deprecated::identity(&arguments.deprecated, arguments.client.as_deref())?;
     let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
+
     // A script that starts from a terminal must not wait.
     let is_for_person = terminal::is_there() && is_for_people() && !arguments.server.json;
     let lookup = if is_for_person { Lookup::Patient } else { Lookup::Part };
     let response = find::detail_by(&client, &name, arguments.client.as_deref(), lookup)?;
     terminal::check_no_key_is_left(arguments.key.iter().chain(&arguments.deprecated.client_key))?;
+
     if arguments.server.json {
         print_json(&response.text);
     } else if arguments.all_tries {

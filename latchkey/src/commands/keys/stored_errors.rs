@@ -83,19 +83,15 @@ pub(super) fn rerun(arguments: &RerunArguments) -> Result<(), Failure> {
         terminal::check(change)?;
     }
     let client = Client::new(&change.server)?;
+
     let mut errors = selection(arguments);
     let mut has_found_keys = false;
     let mut needs_approval = false;
     // A preview has a limited size, so many keys take several rounds.
     loop {
         let preview: RerunPreview = client.post("/stored-errors/preview", &errors)?;
-        if arguments.dry_run && change.server.json {
-            print_json(&serde_json::json!(preview).to_string());
-        } else if arguments.dry_run {
-            print(&lines(&preview.sentences(text::time)));
-        } else {
-            print_aside(&lines(&preview.sentences(text::time)));
-        }
+        print_preview(&preview, arguments);
+
         if !arguments.dry_run && !preview.keys.is_empty() {
             has_found_keys = true;
             print_aside(&format!("{WARNING}\n"));
@@ -104,11 +100,13 @@ pub(super) fn rerun(arguments: &RerunArguments) -> Result<(), Failure> {
             let rerun = Rerun { errors: errors.clone(), keys: preview.keys, reason };
             needs_approval |= send(&client, &rerun, change.server.json)?.needs_approval > 0;
         }
+
         if preview.next.is_none() {
             break;
         }
         errors.after = preview.next;
     }
+
     if needs_approval {
         return Err(Failure::NotDone("Some keys wait for a second operator.".to_owned()));
     }
@@ -117,6 +115,17 @@ pub(super) fn rerun(arguments: &RerunArguments) -> Result<(), Failure> {
         return Err(Failure::NotDone(why.to_owned()));
     }
     Ok(())
+}
+
+/// The preview is the result of a dry run, and otherwise only a message.
+fn print_preview(preview: &RerunPreview, arguments: &RerunArguments) {
+    if !arguments.dry_run {
+        print_aside(&lines(&preview.sentences(text::time)));
+    } else if arguments.change.server.json {
+        print_json(&serde_json::json!(preview).to_string());
+    } else {
+        print(&lines(&preview.sentences(text::time)));
+    }
 }
 
 fn selection(arguments: &RerunArguments) -> StoredErrors {

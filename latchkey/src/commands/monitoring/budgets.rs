@@ -44,10 +44,14 @@ pub(crate) fn run(arguments: &BudgetsArguments) -> Result<(), Failure> {
     let Some(rule) = raise.clone() else {
         return client.show("/budgets", &BudgetQuery { page: *page, limit: None }, list);
     };
-    let (per_s, reason) = (per_s.unwrap_or(0), reason.clone().unwrap_or_default());
+
+    let per_s = per_s.unwrap_or(0);
+    let reason = reason.clone().unwrap_or_default();
     let body = RaiseBudget { rule, per_s, minutes: *minutes, reason };
     let raise: BudgetRaise = client.post("/budgets/raise", &body)?;
-    let (rule, until) = (text::shown(&body.rule), text::time(raise.until_us));
+
+    let rule = text::shown(&body.rule);
+    let until = text::time(raise.until_us);
     match (watched.server.json, per_s) {
         (true, _) => print_json(&serde_json::json!(raise).to_string()),
         (false, 0) => print(&format!("The budgets of {rule} are no longer raised.\n")),
@@ -71,13 +75,16 @@ fn list(BudgetList { budgets, total, .. }: BudgetList) {
         "WINDOW",
         "RAISE",
     ];
-    let (mut table, listed) = (Table::new(&heads), budgets.len());
+    let listed = budgets.len();
+
+    let mut table = Table::new(&heads);
     for budget in budgets {
         let BudgetView { spent, quota, left, shed_in_a_minute, first_executions, .. } = budget;
         let numbers =
             [spent, quota, left, shed_in_a_minute, first_executions].map(|n| n.to_string());
-        let raise =
-            budget.raise.map(|it| format!("+{}/s until {}", it.per_s, text::time(it.until_us)));
+        let raise = budget
+            .raise
+            .map(|raise| format!("+{}/s until {}", raise.per_s, text::time(raise.until_us)));
         let limits = [
             format!("{} + {}/s", budget.ratio, budget.min_per_s),
             format!("{}s", budget.window_s),
@@ -86,6 +93,7 @@ fn list(BudgetList { budgets, total, .. }: BudgetList) {
         let name = [budget.rule, budget.client.unwrap_or_else(|| ALL.to_owned())];
         table.add(name.into_iter().chain(numbers).chain(limits));
     }
+
     table.print("No retry budget activity in the last day.\n");
     if listed < total {
         print_aside(&format!("{listed} of {total} budgets. Use --page for the others.\n"));

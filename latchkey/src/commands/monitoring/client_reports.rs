@@ -72,20 +72,24 @@ pub enum ReportLinkCommand {
 pub(crate) fn report(arguments: &ReportArguments) -> Result<(), Failure> {
     let ReportArguments { client, namespace, language, reason, server, .. } = arguments;
     let api = Client::new(server)?;
-    let (client, namespace, language) = (client.clone(), namespace.clone(), *language);
+    let client = client.clone();
+    let namespace = namespace.clone();
+    let language = *language;
+
     let Some(reason) = reason.clone() else {
         let query = ReportQuery { client, namespace, language };
         return api.show("/report", &query, |report: ClientReport| {
             print(&report.markdown);
             if query.namespace.is_none() && report.namespaces.len() > 1 {
                 print_aside(&format!(
-                    "This report joins the clients with this name in {}. Before you send it to one of \
-                     them, pass --namespace.\n",
+                    "This report joins the clients with this name in {}. Before you send it to one \
+                     of them, pass --namespace.\n",
                     text::shown(&report.namespaces.join(", "))
                 ));
             }
         });
     };
+
     let link: ReportLink =
         api.post("/report/links", &ShareReport { client, namespace, language, reason })?;
     if server.json {
@@ -110,7 +114,9 @@ pub(crate) fn report_link(command: &ReportLinkCommand) -> Result<(), Failure> {
 }
 
 fn revoke(id_or_link: &str, reason: &str, server: &ServerArguments) -> Result<(), Failure> {
-    let (api, reason) = (Client::new(server)?, terminal::valid_reason(reason)?);
+    let api = Client::new(server)?;
+    let reason = terminal::valid_reason(reason)?;
+
     let id = match id_or_link.split_once("link=") {
         // Mail programs add parameters of their own.
         Some((_, rest)) => report_link_id(rest.split(['&', '#']).next().unwrap_or(rest).trim()),
@@ -120,6 +126,7 @@ fn revoke(id_or_link: &str, reason: &str, server: &ServerArguments) -> Result<()
         let why = "This is neither a link nor its id. `latchkey report-link list` shows all ids.";
         return Err(Failure::Usage(why.to_owned()));
     }
+
     let link: ReportLinkInfo =
         api.post(&format!("/report/links/{id}/revoke"), &EndAccess { reason })?;
     print_aside(&format!("Revoked the link to the report of {}.\n", text::shown(&link.client)));
@@ -132,8 +139,8 @@ fn revoke(id_or_link: &str, reason: &str, server: &ServerArguments) -> Result<()
 fn print_report_links(ReportLinkList { links }: ReportLinkList) {
     let mut table = Table::new(&["ID", "CLIENT", "NAMESPACE", "WHO", "EXPIRES", "REASON"]);
     for ReportLinkInfo { id, client, namespace, actor, reason, expires_at_us } in links {
-        let (namespace, expires) = (namespace.unwrap_or_default(), text::time(expires_at_us));
-        table.add([id, client, namespace, actor, expires, reason]);
+        let namespace = namespace.unwrap_or_default();
+        table.add([id, client, namespace, actor, text::time(expires_at_us), reason]);
     }
     table.print("No links.\n");
 }

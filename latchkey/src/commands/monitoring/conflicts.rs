@@ -27,7 +27,9 @@ const CUT: &str = "The list of keys is cut, because the server keeps only the la
 pub(crate) fn run(
     WindowArguments { minutes, since, watched }: &WindowArguments,
 ) -> Result<(), Failure> {
-    let (client, minutes) = (Client::new(&watched.server)?, Some(since.unwrap_or(*minutes)));
+    let client = Client::new(&watched.server)?;
+    let minutes = Some(since.unwrap_or(*minutes));
+
     let query = StatisticsQuery {
         minutes,
         by: Some(By::Client),
@@ -36,21 +38,28 @@ pub(crate) fn run(
     };
     let mut clients = client.get::<Statistics>("/statistics", &query)?.body.wholes;
     let errors = error_rows(&clients);
-    let impatient: Vec<_> = conflicting(&clients).into_iter().cloned().collect();
-    clients.retain(|it| it.sums.rejected() + it.sums.state_failures > 0);
-    clients.sort_by_key(|it| Reverse(it.sums.rejected()));
+    let with_conflicts: Vec<_> = conflicting(&clients).into_iter().cloned().collect();
+    clients.retain(|whole| whole.sums.rejected() + whole.sums.state_failures > 0);
+    clients.sort_by_key(|whole| Reverse(whole.sums.rejected()));
+
     let ConflictList { keys, is_cut } =
         client.get::<ConflictList>("/conflicts", &ConflictQuery { minutes })?.body;
     if is_cut {
         print_aside(CUT);
     }
+
     if watched.server.json {
-        print_json(
-            &json!({ "errors": errors, "clients": clients, "conflicting": impatient, "keys": keys, "is_cut": is_cut })
-                .to_string(),
-        );
+        let json = json!({
+            "errors": errors,
+            "clients": clients,
+            "conflicting": with_conflicts,
+            "keys": keys,
+            "is_cut": is_cut,
+        });
+        print_json(&json.to_string());
         return Ok(());
     }
+
     // Scripts read the table by client, and a server up to 0.5.0 has nothing else.
     let begins_with_errors = !errors.is_empty() && (is_for_people() || clients.is_empty());
     if begins_with_errors {
@@ -58,6 +67,7 @@ pub(crate) fn run(
     } else {
         by_client(&clients).print("No rejected requests.\n");
     }
+
     let mut table =
         Table::new(&["IDENTITY", "LABEL", "TWICE", "RUNNING", "REUSED", "RULE", "CLIENT", "LAST"]);
     for key in keys.iter().take(KEYS_MAX).cloned() {
@@ -72,12 +82,13 @@ pub(crate) fn run(
         let rest = if is_cut { "the others that the server has kept" } else { "all" };
         print_aside(&format!("{KEYS_MAX} of {} keys. --json has {rest}.\n", keys.len()));
     }
+
     if !begins_with_errors && !errors.is_empty() {
         print(&format!("\n{}", by_code(&errors)));
     }
-    if !impatient.is_empty() {
+    if !with_conflicts.is_empty() {
         let mut table = Table::new(&["RULE", "CLIENT", "FOUND RUNNING"]);
-        for Whole { rule, client, sums, .. } in impatient {
+        for Whole { rule, client, sums, .. } in with_conflicts {
             table.add([rule, client, found_running(&sums)]);
         }
         print(&format!("\nConflicts, whether they waited or got 409\n{}", table.lines()));
@@ -96,6 +107,7 @@ fn by_code(errors: &[ErrorRow]) -> String {
             count.to_string(),
         ]);
     }
+
     let codes: BTreeSet<&str> = errors.iter().map(|row| row.code.as_str()).collect();
     let remedies =
         codes.into_iter().map(|code| format!("{}: {}\n", text::shown(code), remedy(code)));
@@ -115,17 +127,18 @@ fn by_client(clients: &[Whole]) -> Table {
         "OVER BUDGET",
         "UNAVAILABLE",
     ]);
-    for Whole { rule, client, sums: it, requests, .. } in clients {
+
+    for Whole { rule, client, sums, requests, .. } in clients {
         let rule = if rule.is_empty() { NO_RULE } else { rule };
         let numbers = [
             *requests,
-            it.conflicts,
-            it.mismatches,
-            it.held,
-            it.exhausted,
-            it.retry_later,
-            it.over_budget,
-            it.state_failures,
+            sums.conflicts,
+            sums.mismatches,
+            sums.held,
+            sums.exhausted,
+            sums.retry_later,
+            sums.over_budget,
+            sums.state_failures,
         ];
         table.add(
             [rule.to_owned(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())),

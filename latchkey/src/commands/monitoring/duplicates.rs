@@ -76,6 +76,7 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
     if let Some(DuplicatesCommand::Check { ids, note, server }) = &arguments.command {
         return check(ids, note, server);
     }
+
     let client = Client::new(&arguments.server)?;
     let query = DuplicateQuery {
         after_release: arguments.after_release.then_some(true),
@@ -88,6 +89,7 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
     if arguments.csv {
         return print_csv(&client, "/duplicates/csv", &query);
     }
+
     let page = first_page_with_entries(&client, query)?;
     if arguments.server.json {
         print_json(&serde_json::to_string(&page).unwrap_or_default());
@@ -95,6 +97,7 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
         table(&page.entries).print("No entries.\n");
         print_aside(&String::from_iter(page.entries.iter().filter_map(requests)));
     }
+
     if page.unreadable > 0 {
         let number = count(page.unreadable);
         print_aside(&format!("Left out as damaged, or written by a newer version: {number}.\n"));
@@ -170,6 +173,7 @@ fn table(entries: &[DuplicateEntry]) -> Table {
         "CHECKED BY",
         "NOTE",
     ]);
+
     for entry in entries.iter().cloned() {
         let cause = entry.cause_label();
         let (actor, note) = entry.check.map(|check| (check.actor, check.note)).unwrap_or_default();

@@ -12,29 +12,33 @@ use crate::text;
 use crate::text::short;
 
 pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
-    Client::new(server)?.show("/gateways", &(), |GatewayList { workers, rules }| {
-        let head = ["NODE", "WORKER", "FILTER", "CONFIGURATION", "RUNNING", "SEEN", "LIVE"];
-        let mut table = Table::new(&head);
-        for worker in workers {
-            table.add([
-                worker.node,
-                worker.worker,
-                worker.filter_version,
-                short(&worker.configuration_hash),
-                worker.executions_in_flight.to_string(),
-                format!("{} ago", text::span(worker.silent_s.saturating_mul(SECOND_US))),
-                text::yes_no(worker.live),
-            ]);
-        }
-        table.print("No gateways since this server started, or for over a day.\n");
-        // Scripts count the lines of the table of workers.
-        if !rules.is_empty() {
-            print_aside(&format!("\n{}", modes(rules).lines()));
-        }
-        print_aside(
-            "\nThis list has only the gateways that call this server. `latchkey status` covers those of all servers.\n",
-        );
-    })
+    Client::new(server)?.show("/gateways", &(), print_gateways)
+}
+
+fn print_gateways(GatewayList { workers, rules }: GatewayList) {
+    let head = ["NODE", "WORKER", "FILTER", "CONFIGURATION", "RUNNING", "SEEN", "LIVE"];
+    let mut table = Table::new(&head);
+    for worker in workers {
+        table.add([
+            worker.node,
+            worker.worker,
+            worker.filter_version,
+            short(&worker.configuration_hash),
+            worker.executions_in_flight.to_string(),
+            format!("{} ago", text::span(worker.silent_s.saturating_mul(SECOND_US))),
+            text::yes_no(worker.live),
+        ]);
+    }
+    table.print("No gateways since this server started, or for over a day.\n");
+
+    // Scripts count the lines of the table of workers.
+    if !rules.is_empty() {
+        print_aside(&format!("\n{}", modes(rules).lines()));
+    }
+    print_aside(
+        "\nThis list has only the gateways that call this server. `latchkey status` covers \
+             those of all servers.\n",
+    );
 }
 
 fn modes(rules: Vec<GatewayRule>) -> Table {

@@ -27,19 +27,21 @@ pub(crate) fn run(
 fn card(outage: &Outage) -> String {
     let title = text::shown(&outage.title(|at_s| text::time(at_s * 1_000_000)));
     let mut card = format!("{title}\n  {}\n", outage.summary.join("\n  "));
+
     let mut table = Table::new(&["  CLIENT", "KEYS", "WAITS SINCE", "RETRYING"]);
-    for it in &outage.clients {
-        let retrying = if it.is_retrying { "yes" } else { "no" }.to_owned();
+    for client in &outage.clients {
+        let retrying = if client.is_retrying { "yes" } else { "no" };
         table.add([
-            format!("  {}", it.client),
-            it.keys.to_string(),
-            text::time(it.since_us),
-            retrying,
+            format!("  {}", client.client),
+            client.keys.to_string(),
+            text::time(client.since_us),
+            retrying.to_owned(),
         ]);
     }
     if !outage.clients.is_empty() {
         card += &table.lines();
     }
+
     if outage.is_limited && outage.waiting > 0 && !outage.ongoing {
         card += "  If the service can take more retries, use `latchkey budgets --raise`.\n";
     }

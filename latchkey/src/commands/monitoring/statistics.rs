@@ -54,26 +54,13 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
         rule: arguments.rule.clone(),
         client: arguments.client.clone(),
     };
+
     let client = Client::new(&arguments.watched.server)?;
     client.show("/statistics", &query, |statistics: Statistics| {
-        let unnamed = if arguments.by == By::Total { ALL } else { NO_RULE };
-        let none = format!("No requests in the last {minutes} minutes.\n");
-        let table = if is_for_people() { outcomes } else { sums };
-table(&statistics.wholes, unnamed).print(&none);
-        let errors: u64 = error_rows(&statistics.wholes).iter().map(|row| row.count).sum();
-        if errors > 0 {
-            print_aside(&format!(
-                "Errors from gateways: {errors}, also of requests that reached no server. `latchkey conflicts` lists \
-                 them by code.\n"
-            ));
-        }
-        if let Some(sentence) = statistics.differing_events() {
-            print(&format!("\n{sentence}\n"));
-        }
-        observed(&statistics.wholes);
-        print(&format!("\n{}", now(&statistics)));
+        print_statistics(&statistics, arguments.by, minutes);
     })?;
-    // Older servers do not count them.
+
+    // Older servers do not count savings.
     if !arguments.watched.server.json
         && let Ok(savings) = client.get::<Savings>("/savings", &())
         && let Some((saved, trend)) = savings.body.sentences()
@@ -83,8 +70,32 @@ table(&statistics.wholes, unnamed).print(&none);
     Ok(())
 }
 
+fn print_statistics(statistics: &Statistics, by: By, minutes: u64) {
+    let unnamed = if by == By::Total { ALL } else { NO_RULE };
+    let table = if is_for_people() {
+        outcomes(&statistics.wholes, unnamed)
+    } else {
+        sums(&statistics.wholes, unnamed)
+    };
+    table.print(&format!("No requests in the last {minutes} minutes.\n"));
+
+    let errors: u64 = error_rows(&statistics.wholes).iter().map(|row| row.count).sum();
+    if errors > 0 {
+        print_aside(&format!(
+            "Errors from gateways: {errors}, also of requests that reached no server. \
+             `latchkey conflicts` lists them by code.\n"
+        ));
+    }
+    if let Some(sentence) = statistics.differing_events() {
+        print(&format!("\n{sentence}\n"));
+    }
+
+    print_observed(&statistics.wholes);
+    print(&format!("\n{}", open_keys(statistics)));
+}
+
 /// What rules in observe mode would have done, if there are any.
-fn observed(wholes: &[Whole]) {
+fn print_observed(wholes: &[Whole]) {
     let mut heads = vec![
         "RULE",
         "CLIENT",
@@ -97,36 +108,40 @@ fn observed(wholes: &[Whole]) {
         "ENVOY RETRIED",
     ];
     // Only rules with `once_per` know orders. For other rules, a 0 would promise too much.
-    let has_orders = wholes.iter().any(|it| it.sums.observed.orders_paid_twice > 0);
+    let has_orders = wholes.iter().any(|whole| whole.sums.observed.orders_paid_twice > 0);
     heads.extend(has_orders.then_some("ORDERS PAID TWICE"));
+
     let mut table = Table::new(&heads);
-    let observing: Vec<_> = wholes.iter().filter(|it| it.sums.observed.requests > 0).collect();
-    for Whole { rule, client, sums: Sums { observed: it, .. }, .. } in &observing {
+    let observing: Vec<_> =
+        wholes.iter().filter(|whole| whole.sums.observed.requests > 0).collect();
+    for Whole { rule, client, sums: Sums { observed, .. }, .. } in &observing {
         let numbers = [
-            it.requests,
-            it.ran_twice(),
-            it.prevented,
-            it.alike,
-            it.would_reject(),
-            it.blocked,
-            it.resent,
+            observed.requests,
+            observed.ran_twice(),
+            observed.prevented,
+            observed.alike,
+            observed.would_reject(),
+            observed.blocked,
+            observed.resent,
         ];
-        let numbers = numbers.into_iter().chain(has_orders.then_some(it.orders_paid_twice));
+        let numbers = numbers.into_iter().chain(has_orders.then_some(observed.orders_paid_twice));
         table.add([rule.clone(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())));
     }
     if !observing.is_empty() {
         print(&format!("\nObserve mode\n{}", table.lines()));
     }
+
     let cannot_tell: u64 = observing.iter().map(|whole| whole.sums.observed.cannot_tell).sum();
     if cannot_tell > 0 {
         print(&format!(
-            "Latchkey cannot tell what enforcing would have done with {cannot_tell} of these requests. The dashboard \
-             and /api/v1/observations say why.\n"
+            "Latchkey cannot tell what enforcing would have done with {cannot_tell} of these \
+             requests. The dashboard and /api/v1/observations say why.\n"
         ));
     }
-    if observing.iter().any(|it| it.sums.observed.resent > 0) {
+    if observing.iter().any(|whole| whole.sums.observed.resent > 0) {
         print(
-            "ENVOY RETRIED includes retries after a failed connection, which reached your service only once.\n",
+            "ENVOY RETRIED includes retries after a failed connection, which reached your service \
+             only once.\n",
         );
     }
 }
@@ -169,9 +184,11 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "UPSTREAM ERRORS",
         "FOUND RUNNING",
     ]);
+
     // Servers up to 0.6.0 counted failures under no rule.
-    let has_more = |it: &&Whole| {
-        !it.rule.is_empty() || it.requests + it.sums.unkeyed + it.sums.state_failures > 0
+    let has_more = |whole: &&Whole| {
+        !whole.rule.is_empty()
+            || whole.requests + whole.sums.unkeyed + whole.sums.state_failures > 0
     };
     for whole in wholes.iter().filter(has_more) {
         let Sums { first_executions, re_executions, mismatches, failures, .. } = whole.sums;
@@ -218,10 +235,11 @@ fn bound(whole: &Whole, ms: Option<u64>) -> String {
 }
 
 /// The open keys, and the totals since the store was created.
-fn now(statistics: &Statistics) -> String {
-    let (open, ever) = (&statistics.open, &statistics.ever);
+fn open_keys(statistics: &Statistics) -> String {
+    let Statistics { open, ever, .. } = statistics;
     let more = if open.more { "+" } else { "" };
     let number = |number: u64| format!("{number}{more}");
+
     let mut rows = vec![
         (KeyState::InProgress.label(), number(open.in_progress)),
         (KeyState::Lost.label(), number(open.lost)),

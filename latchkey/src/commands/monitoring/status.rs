@@ -2,7 +2,7 @@
 //! command fail. A *note* only informs. A *miss* is a request that passed the gateway unguarded.
 
 use latchkey_api::Named as _;
-use latchkey_api::overview::status::{Finding, Status};
+use latchkey_api::overview::status::Status;
 use latchkey_api::text::many;
 
 use crate::commands::shared::arguments::ServerArguments;
@@ -24,6 +24,7 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
             print(&tables(&status));
         }
     }
+
     if status.must_act {
         let findings = many(status.findings.len() as u64, "finding");
         let kind = status.findings.first().map_or("", |finding| finding.kind.name());
@@ -35,21 +36,28 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
 }
 
 fn lines(status: &Status) -> String {
-    let finding = |finding: &Finding| {
+    let mut lines = String::new();
+    if !status.must_act {
+        // Scripts compare the released sentence.
+        let calm = if is_for_people() {
+            text::shown(&status.calm_headline())
+        } else {
+            "All clear. Nothing needs your attention".to_owned()
+        };
+        lines += &format!("{calm}.\n");
+    }
+
+    for finding in &status.findings {
         let level = if finding.is_urgent { "URGENT" } else { "ACT" };
-        let (what, remedy) = (text::shown(&finding.text), text::shown(&finding.remedy));
-        format!("{level:6}  {what}.\n        {remedy}\n")
-    };
-    let note = |note: &Finding| format!("NOTE    {}.\n", text::shown(&note.text));
-    // Scripts compare the released sentence.
-    let calm = if is_for_people() {
-        text::shown(&status.calm_headline())
-    } else {
-        "All clear. Nothing needs your attention".to_owned()
-    };
-    let all_clear = (!status.must_act).then(|| format!("{calm}.\n"));
-    let findings = status.findings.iter().map(finding);
-    all_clear.into_iter().chain(findings).chain(status.notes.iter().map(note)).collect()
+        let what = text::shown(&finding.text);
+        let remedy = text::shown(&finding.remedy);
+        lines += &format!("{level:6}  {what}.\n        {remedy}\n");
+    }
+
+    for note in &status.notes {
+        lines += &format!("NOTE    {}.\n", text::shown(&note.text));
+    }
+    lines
 }
 
 /// The rows of the dashboard's overview, and the leading misses.
@@ -67,6 +75,7 @@ fn tables(status: &Status) -> String {
             row.last_success_s.map(|at_s| text::time(at_s * 1_000_000)).unwrap_or_default();
         rules.add([rule_name(&row.rule), mode].into_iter().chain(numbers).chain([last_success]));
     }
+
     let mut misses = Table::new(&["RULE", "MISSED", "REASON", "REQUEST"]);
     for miss in status.misses.iter().take(MISSES_MAX) {
         misses.add([
@@ -81,5 +90,6 @@ fn tables(status: &Status) -> String {
         1..=MISSES_MAX => format!("\n{}", misses.lines()),
         all => format!("\n{}{MISSES_MAX} of {all} rows. --json has all.\n", misses.lines()),
     };
+
     format!("\nThe last 15 minutes\n{}{misses}", rules.lines())
 }

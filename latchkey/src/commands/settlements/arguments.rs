@@ -169,6 +169,6 @@ fn condition(text: &str) -> Result<Condition, &'static str> {
 }
 
 fn id(text: &str) -> Result<String, &'static str> {
-    let is_valid = text.len() == 16 && text.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_valid = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     is_valid.then(|| text.to_owned()).ok_or("use an id from `latchkey keys settle --list`")
 }

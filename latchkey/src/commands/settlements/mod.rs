@@ -31,30 +31,36 @@ use preview::{flag, shown};
 pub(crate) use arguments::{HELP, SettleArguments};
 
 /// How often the progress is read.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long to wait for a server that restarts.
-const RESTART: Duration = Duration::from_secs(60);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn run(arguments: &SettleArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.change.server)?;
-    let switch =
+    let post_action =
         |id, verb| client.post_without_body::<Settlement>(&format!("/settlements/{id}/{verb}"));
+
     if let Some(id) = &arguments.delete {
-        report_deleted(&switch(id, "delete")?, arguments);
+        report_deleted(&post_action(id, "delete")?, arguments);
         return Ok(());
     }
-    let file = arguments.file.as_deref().map(read).transpose()?.unwrap_or_default();
-    let started = match (&arguments.file, &arguments.stop, &arguments.resume) {
-        (Some(path), ..) => start(&client, arguments, path, file.clone())?,
-        (_, Some(id), _) => {
-            report(&switch(id, "stop")?, arguments);
-            None
-        }
-        (_, _, Some(id)) => Some(switch(id, "continue")?),
-        (None, None, None) => return client.show("/settlements", &(), list),
-    };
-    started.map_or(Ok(()), |it| finish(&client, arguments, it, file))
+    if let Some(path) = &arguments.file {
+        let file = read(path)?;
+        return match start(&client, arguments, path, file.clone())? {
+            Some(started) => finish(&client, arguments, started, file),
+            None => Ok(()),
+        };
+    }
+    if let Some(id) = &arguments.stop {
+        report(&post_action(id, "stop")?, arguments);
+        return Ok(());
+    }
+    if let Some(id) = &arguments.resume {
+        return finish(&client, arguments, post_action(id, "continue")?, String::new());
+    }
+
+    client.show("/settlements", &(), list)
 }
 
 /// Starts a settlement, unless you only want its preview.
@@ -65,20 +71,20 @@ fn start(
     file: String,
 ) -> Result<Option<Settlement>, Failure> {
     let SettleArguments { change, dry_run, output, .. } = arguments;
-    if output
-        .as_ref()
-        .and_then(|it| it.canonicalize().ok())
-        .is_some_and(|it| path.canonicalize().is_ok_and(|path| path == it))
+    if let Some(output) = output
+        && is_same_file(output, path)
     {
         return Err(Failure::Usage(
             "--output would replace the provider's file. Choose another name.".to_owned(),
         ));
     }
-    let table_path = output.as_ref().filter(|_| *dry_run);
+
+    let table_path = if *dry_run { output.as_ref() } else { None };
     let with_csv = table_path.is_some();
     let asked = PreviewSettlement { file, choices: choices(arguments)?, with_csv };
     let mut preview: SettlementPreview = client.post("/settlements/preview", &asked)?;
     preview.notes.extend(preview::age_warning(path, &asked.choices));
+
     if let Some(table_path) = table_path {
         let csv = preview.csv.take().ok_or_else(|| {
             Failure::NotDone("The server is too old to return the table. Upgrade it.".to_owned())
@@ -86,24 +92,17 @@ fn start(
         std::fs::write(table_path, csv).map_err(|why| unwritable(table_path, &why))?;
     }
     if *dry_run {
-        match change.server.json {
-            true => print_json(&serde_json::to_string(&preview).unwrap_or_default()),
-            false => print(&shown(&preview)),
+        if change.server.json {
+            print_json(&serde_json::to_string(&preview).unwrap_or_default());
+        } else {
+            print(&shown(&preview));
         }
         return Ok(None);
     }
+
     print_aside(&shown(&preview));
     if preview.changes == 0 {
-        let SettleChoices { template, paid, unpaid, .. } = &asked.choices;
-        let why = if preview.actions.iter().any(|count| count.action == RowAction::PaidTwice) {
-            "Nothing to change. An order was paid more than once: see the table above."
-        } else if template.is_empty() || paid.len() + unpaid.len() == 0 {
-            "Nothing to change. Name the keys with --label or --key, and say what the values mean \
-             with --paid and --unpaid."
-        } else {
-            "Nothing to change. The preview above says why."
-        };
-        return Err(Failure::NotDone(why.to_owned()));
+        return Err(Failure::NotDone(why_nothing_changes(&preview, &asked.choices).to_owned()));
     }
     if change.yes && asked.choices.template.is_empty() {
         let flag = flag(&preview.choices);
@@ -111,6 +110,7 @@ fn start(
             "--yes does not confirm a guess. Pass {flag}. Nothing was changed."
         )));
     }
+
     terminal::check(change)?;
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
@@ -122,13 +122,31 @@ fn start(
             .open(output)
             .map_err(|why| unwritable(output, &why))?;
     }
+
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let SettlementPreview { choices, seen, .. } = preview;
     let start = StartSettlement { name, file: asked.file, choices, seen, reason };
-    let started: Settlement = client.post("/settlements", &start).map_err(unknown)?;
+    let started: Settlement = client.post("/settlements", &start).map_err(unknown_if_unclear)?;
     let id = text::shown(&started.id);
     print_aside(&format!("Started on the server. To stop it: latchkey keys settle --stop {id}\n"));
     Ok(Some(started))
+}
+
+fn is_same_file(one: &Path, other: &Path) -> bool {
+    let (Ok(one), Ok(other)) = (one.canonicalize(), other.canonicalize()) else { return false };
+    one == other
+}
+
+fn why_nothing_changes(preview: &SettlementPreview, choices: &SettleChoices) -> &'static str {
+    let SettleChoices { template, paid, unpaid, .. } = choices;
+    if preview.actions.iter().any(|count| count.action == RowAction::PaidTwice) {
+        "Nothing to change. An order was paid more than once: see the table above."
+    } else if template.is_empty() || (paid.is_empty() && unpaid.is_empty()) {
+        "Nothing to change. Name the keys with --label or --key, and say what the values mean \
+         with --paid and --unpaid."
+    } else {
+        "Nothing to change. The preview above says why."
+    }
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
@@ -143,43 +161,54 @@ fn read(path: &Path) -> Result<String, Failure> {
     Ok(encode_file(&bytes))
 }
 
-fn choices(it: &SettleArguments) -> Result<SettleChoices, Failure> {
-    let names = [
-        (MatchBy::Label, &it.label),
-        (MatchBy::Key, &it.key),
-        (MatchBy::UpstreamKey, &it.upstream_key),
-    ];
-    let (by, template) =
-        names.into_iter().find_map(|(by, it)| Some((by, it.clone()?))).unwrap_or_default();
-    let body = it.body_file.as_deref().map(read_body_file).transpose()?.or_else(|| it.body.clone());
-    let mut headers = it.headers.clone();
-    if body.is_some() && !headers.iter().any(|it| it.name == "content-type") {
+fn choices(arguments: &SettleArguments) -> Result<SettleChoices, Failure> {
+    let (by, template) = match (&arguments.label, &arguments.key, &arguments.upstream_key) {
+        (Some(template), _, _) => (MatchBy::Label, template.clone()),
+        (_, Some(template), _) => (MatchBy::Key, template.clone()),
+        (_, _, Some(template)) => (MatchBy::UpstreamKey, template.clone()),
+        (None, None, None) => (MatchBy::default(), String::new()),
+    };
+
+    Ok(SettleChoices {
+        by,
+        template,
+        client: arguments.client.clone().unwrap_or_default(),
+        rule: arguments.rule.clone().unwrap_or_default(),
+        column: arguments.column.clone(),
+        paid: arguments.paid.clone(),
+        unpaid: arguments.unpaid.clone(),
+        status: arguments.status,
+        response: response(arguments)?,
+        keep_columns: arguments.keep_columns.clone(),
+        ignore: arguments.ignore.clone(),
+        contains: arguments.contains,
+        only: selection(&arguments.only)?,
+        time_column: arguments.time_column.clone(),
+        time_zone: arguments.time_zone.clone().unwrap_or_default(),
+        exported_at: arguments.exported_at.clone().unwrap_or_default(),
+        sheet: arguments.sheet.clone().unwrap_or_default(),
+    })
+}
+
+/// The template of the response for paid keys. `None` without a body or a header.
+fn response(arguments: &SettleArguments) -> Result<Option<SuppliedResponse>, Failure> {
+    let body = match &arguments.body_file {
+        Some(path) => Some(read_body_file(path)?),
+        None => arguments.body.clone(),
+    };
+
+    let mut headers = arguments.headers.clone();
+    if body.is_some() && !headers.iter().any(|header| header.name == "content-type") {
         headers.push(HeaderLine {
             name: "content-type".to_owned(),
             value: "application/json".to_owned(),
         });
     }
-    let response =
-        (!headers.is_empty()).then(|| SuppliedResponse { headers, body: body.unwrap_or_default() });
-    Ok(SettleChoices {
-        by,
-        template,
-        client: it.client.clone().unwrap_or_default(),
-        rule: it.rule.clone().unwrap_or_default(),
-        column: it.column.clone(),
-        paid: it.paid.clone(),
-        unpaid: it.unpaid.clone(),
-        status: it.status,
-        response,
-        keep_columns: it.keep_columns.clone(),
-        ignore: it.ignore.clone(),
-        contains: it.contains,
-        only: selection(&it.only)?,
-        time_column: it.time_column.clone(),
-        time_zone: it.time_zone.clone().unwrap_or_default(),
-        exported_at: it.exported_at.clone().unwrap_or_default(),
-        sheet: it.sheet.clone().unwrap_or_default(),
-    })
+
+    if headers.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(SuppliedResponse { headers, body: body.unwrap_or_default() }))
 }
 
 fn selection(conditions: &[Condition]) -> Result<Option<LineSelection>, Failure> {
@@ -196,43 +225,29 @@ fn selection(conditions: &[Condition]) -> Result<Option<LineSelection>, Failure>
 fn finish(
     client: &Client,
     arguments: &SettleArguments,
-    mut it: Settlement,
+    started: Settlement,
     sent_file: String,
 ) -> Result<(), Failure> {
-    let mut answered = Instant::now();
-    while it.state == SettlementState::Running {
-        std::thread::sleep(LOOK);
-        let all = match client.get::<SettlementList>("/settlements", &()) {
-            Ok(response) => response.body.settlements,
-            Err(why) if why.exit_code() == EXIT_UNREACHABLE && answered.elapsed() < RESTART => {
-                continue;
-            }
-            Err(why) => return Err(lost(&why)),
-        };
-        answered = Instant::now();
-        let now = all.into_iter().find(|other| other.id == it.id);
-        let now = now.ok_or_else(|| lost(&"The server no longer lists it."))?;
-        if now.done != it.done {
-            print_aside(&format!("{} of {} keys\n", now.done, now.changes));
-        }
-        it = now;
-    }
-    report(&it, arguments);
-    let again = format!("latchkey keys settle --continue {}", text::shown(&it.id));
+    let settlement = wait_for_end(client, started)?;
+    report(&settlement, arguments);
+
+    let again = format!("latchkey keys settle --continue {}", text::shown(&settlement.id));
     if let Some(output) = &arguments.output {
-        let file =
-            client.text(&format!("/settlements/{}/result", it.id)).map_err(|why| lost(&why))?;
+        let file = client
+            .text(&format!("/settlements/{}/result", settlement.id))
+            .map_err(|why| result_unknown(&why))?;
         // The server keeps only some columns.
         let sheet = arguments.sheet.as_deref().unwrap_or_default();
         let file = restore_columns(&file, sent_file, sheet).unwrap_or(file);
-        std::fs::write(output, file).map_err(|why| lost(&unwritable(output, &why)))?;
-    } else if it.state == SettlementState::Done {
+        std::fs::write(output, file).map_err(|why| result_unknown(&unwritable(output, &why)))?;
+    } else if settlement.state == SettlementState::Done {
         print_aside(&format!("For the result of each line: {again} --output result.csv\n"));
     }
-    match it {
+
+    match settlement {
         Settlement { unknown: 1.., .. } => Err(Failure::Unknown(format!(
             "We don't know whether {} keys were changed. Settle the file again.",
-            it.unknown
+            settlement.unknown
         ))),
         Settlement { state: Open::Known(SettlementState::Stopped), .. } => {
             Err(Failure::NotDone(format!("Stopped. To go on: {again}")))
@@ -240,11 +255,39 @@ fn finish(
         Settlement { state: Open::Unknown(state), .. } => Err(Failure::Unknown(format!(
             "The settlement is {state}. Upgrade this command line, and run: {again}"
         ))),
-        Settlement { failed: 1.., .. } => {
-            Err(Failure::NotDone(format!("{} of the lines could not be settled.", it.failed)))
-        }
+        Settlement { failed: 1.., .. } => Err(Failure::NotDone(format!(
+            "{} of the lines could not be settled.",
+            settlement.failed
+        ))),
         _ => Ok(()),
     }
+}
+
+fn wait_for_end(client: &Client, mut settlement: Settlement) -> Result<Settlement, Failure> {
+    let mut last_response = Instant::now();
+    while settlement.state == SettlementState::Running {
+        std::thread::sleep(POLL_INTERVAL);
+        let all = match client.get::<SettlementList>("/settlements", &()) {
+            Ok(response) => response.body.settlements,
+            Err(why)
+                if why.exit_code() == EXIT_UNREACHABLE
+                    && last_response.elapsed() < RESTART_TIMEOUT =>
+            {
+                continue;
+            }
+            Err(why) => return Err(result_unknown(&why)),
+        };
+        last_response = Instant::now();
+
+        let Some(current) = all.into_iter().find(|other| other.id == settlement.id) else {
+            return Err(result_unknown(&"The server no longer lists it."));
+        };
+        if current.done != settlement.done {
+            print_aside(&format!("{} of {} keys\n", current.done, current.changes));
+        }
+        settlement = current;
+    }
+    Ok(settlement)
 }
 
 fn report_deleted(settlement: &Settlement, arguments: &SettleArguments) {
@@ -255,37 +298,44 @@ fn report_deleted(settlement: &Settlement, arguments: &SettleArguments) {
     }
 }
 
-fn report(it: &Settlement, arguments: &SettleArguments) {
+fn report(settlement: &Settlement, arguments: &SettleArguments) {
     if arguments.change.server.json {
-        print_json(&serde_json::to_string(it).unwrap_or_default());
+        print_json(&serde_json::to_string(settlement).unwrap_or_default());
     } else {
         print(&format!(
             "{}: {}\n",
-            it.state.text(SettlementState::label),
-            text::shown(&it.summary)
+            settlement.state.text(SettlementState::label),
+            text::shown(&settlement.summary)
         ));
     }
 }
 
 fn list(SettlementList { settlements }: SettlementList) {
     let mut table = Table::new(&["ID", "STARTED", "WHO", "FILE", "STATE", "RESULT"]);
-    for it in settlements {
-        let state = it.state.text(SettlementState::label).to_owned();
-        table.add([it.id, text::time(it.started_at_us), it.actor, it.name, state, it.summary]);
+    for settlement in settlements {
+        let state = settlement.state.text(SettlementState::label).to_owned();
+        table.add([
+            settlement.id,
+            text::time(settlement.started_at_us),
+            settlement.actor,
+            settlement.name,
+            state,
+            settlement.summary,
+        ]);
     }
     table.print("No settlements in the last 7 days.\n");
 }
 
 /// A start that got no clear response may have happened.
-fn unknown(failure: Failure) -> Failure {
+fn unknown_if_unclear(failure: Failure) -> Failure {
     if matches!(failure, Failure::Unreachable(_) | Failure::ErrorResponse { status: 500, .. }) {
-        lost(&failure)
+        result_unknown(&failure)
     } else {
         failure
     }
 }
 
-fn lost(why: &dyn std::fmt::Display) -> Failure {
+fn result_unknown(why: &dyn std::fmt::Display) -> Failure {
     Failure::Unknown(format!(
         "{why} Keys may have changed. Check with `latchkey keys settle --list`."
     ))

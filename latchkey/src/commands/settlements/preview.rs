@@ -33,6 +33,7 @@ pub(super) fn shown(preview: &SettlementPreview) -> String {
     }
     let advice: Vec<_> =
         preview.missing.iter().map(|choice| choice.text(advice).to_owned()).collect();
+
     let mut shown = paragraph(&reading(preview)) + &table(preview);
     for lines in [&preview.summary, &preview.notes, &sample, &advice] {
         shown += &paragraph(lines);
@@ -100,6 +101,7 @@ fn table(preview: &SettlementPreview) -> String {
         "ACTION",
         "DOUBT",
     ]);
+
     for row in &preview.rows {
         let key = row.key.as_ref();
         table.add([
@@ -114,6 +116,7 @@ fn table(preview: &SettlementPreview) -> String {
             row.doubt.clone(),
         ]);
     }
+
     let more = match preview.rows_left_out {
         0 => String::new(),
         rows => format!("And {rows} more. To see all rows: --dry-run --output table.csv\n"),
@@ -124,8 +127,8 @@ fn table(preview: &SettlementPreview) -> String {
 const fn advice(choice: MissingChoice) -> &'static str {
     match choice {
         MissingChoice::ExportedAt => {
-            "To release keys, add --exported-at with the time of the export. For a new file, now will \
-             do, unless the key has run again."
+            "To release keys, add --exported-at with the time of the export. For a new file, now \
+             will do, unless the key has run again."
         }
         MissingChoice::TimeZone => {
             "The file does not name the zone of its times. If you know it, add --time-zone."

@@ -21,10 +21,11 @@ pub(crate) fn base(server: &str) -> Result<String, Failure> {
             "Example: http://127.0.0.1:7072, followed by the base path if the server has one";
         Failure::Usage(format!("--server or LATCHKEY_SERVER: {why}. {example}."))
     };
+
     let uri: Uri = server.trim().parse().map_err(|_| wrong("not a URL"))?;
     let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme));
     let scheme = scheme.ok_or_else(|| wrong("must start with http:// or https://"))?;
-    let authority = uri.authority().map(|it| it.as_str()).unwrap_or_default();
+    let authority = uri.authority().map(|authority| authority.as_str()).unwrap_or_default();
     if authority.contains('@') {
         return Err(wrong("must not contain a user name or a password"));
     }
@@ -48,6 +49,7 @@ pub(crate) fn token(file: Option<&Path>) -> Result<String, Failure> {
             }
         },
     };
+
     let token = text.trim();
     // Do not show the content: it may be another secret.
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {

@@ -23,7 +23,7 @@ pub(crate) fn tls(own: Option<&Path>) -> Result<TlsConfig, Failure> {
 
 /// Trusts only `authorities`.
 pub(crate) fn trusting(authorities: &[CertificateDer<'_>]) -> TlsConfig {
-    let trusted = authorities.iter().map(|it| Certificate::from_der(it).to_owned());
+    let trusted = authorities.iter().map(|authority| Certificate::from_der(authority).to_owned());
     let config = TlsConfig::builder().root_certs(RootCerts::from(trusted));
     config.unversioned_rustls_crypto_provider(provider()).build()
 }

@@ -48,6 +48,7 @@ pub(crate) fn print_csv(
         print(&format!("{mark}{}\n", text::shown(content)));
         has_begun = true;
     });
+
     if result.is_err() && has_begun {
         print_aside("The file is incomplete. Export it again, or choose fewer days.\n");
     }

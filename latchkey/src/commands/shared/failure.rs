@@ -53,8 +53,6 @@ pub(crate) enum Failure {
     Unreachable(String),
 }
 
-// === impl Failure ===
-
 impl Failure {
     /// The process's exit code.
     #[must_use]
@@ -73,11 +71,13 @@ impl Failure {
     pub(crate) fn problem(status: u16, json: &str) -> Option<Self> {
         let problem: Value = serde_json::from_str(json).ok()?;
         let field = |name: &str| problem.get(name).and_then(Value::as_str);
-        let (slug, detail) = (field("code")?, field("detail")?);
+        let slug = field("code")?;
+        let detail = field("detail")?;
         let code = serde_json::from_value(Value::from(slug)).ok();
         let title = field("title").unwrap_or("Request failed");
         let request = field("request").unwrap_or_default();
         let subcode = field("subcode").or_else(|| deprecated::subcode_of(detail));
+
         let remedy = code.and_then(|code| remedy(code, subcode));
         let remedy = remedy.map(|advice| format!(" {advice}")).unwrap_or_default();
         let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
@@ -113,9 +113,9 @@ fn remedy(code: Code, subcode: Option<&str>) -> Option<&'static str> {
     match code {
         Code::Unauthenticated | Code::Forbidden if subcode == Some(UNUSABLE_TOKEN) => None,
         Code::Unauthenticated => Some(
-            "The token is invalid or has been revoked. Create one on the server with `latchkey \
-             token create`, and set LATCHKEY_ADMIN_TOKEN or --token-file. The gateways' token, from \
-             `latchkey serve --token-file` or LATCHKEY_TOKEN, does not work here.",
+            "The token is invalid or has been revoked. Create one on the server with \
+             `latchkey token create`, and set LATCHKEY_ADMIN_TOKEN or --token-file. The gateways' \
+             token, from `latchkey serve --token-file` or LATCHKEY_TOKEN, does not work here.",
         ),
         Code::Forbidden => Some(
             "`latchkey me` shows your role and namespaces. To change keys, you need a token from \

@@ -27,8 +27,8 @@ pub(crate) fn server() -> String {
         others => {
             for up in others.iter().filter(|up| up.admin != DEFAULT_ADMIN) {
                 print_aside(&format!(
-                    "Using the server at {DEFAULT_ADMIN}. For the `latchkey up` in {}, pass --server \
-                     http://{}.\n",
+                    "Using the server at {DEFAULT_ADMIN}. For the `latchkey up` in {}, pass \
+                     --server http://{}.\n",
                     up.data_dir.display(),
                     up.admin
                 ));
@@ -45,11 +45,13 @@ pub(crate) fn store_variables(mut variables: Variables) -> Variables {
     if STORE_VARIABLES.iter().any(|name| variables.contains_key(*name)) {
         return variables;
     }
+
     match RunningUp::all().as_slice() {
         [up] if !has_default_store(&variables)
             && prepared::find_settings(&variables).is_empty() =>
         {
             variables.insert("LATCHKEY_DATA_DIR".to_owned(), up.data_dir.display().to_string());
+
             let secrets = environment::read(&up.data_dir.join(environment::FILE), &up.secret_names);
             if let Some(secrets) = secrets
                 && !variables.contains_key("LATCHKEY_SECRET_FILE")

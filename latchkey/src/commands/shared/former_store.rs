@@ -16,11 +16,11 @@ const MOVES_MAX: usize = 8;
 pub(crate) enum Former {
     /// The target has all of it.
     Included,
-    /// Or a server runs on it, and may store one at any moment.
+    /// It has keys, or a server runs on it and may store a key at any moment.
     HasKeys(StoreUrl),
     NoKeys,
     Unreadable,
-    /// To a store that cannot be read.
+    /// It has moved to this address, which cannot be read.
     Moved(String),
     /// It has moved to this address, which has no keys or cannot be read. The target may be that store.
     Gone(String),
@@ -61,56 +61,69 @@ impl Former {
         ours: Option<&Expected>,
         moves: usize,
     ) -> Self {
-        let read = async {
-            let store = wait_for_store(connect(&url.clone().patient().existing())).await?;
-            // This waits for a server's next stamp, which a second address of the store gets, and a copy does not.
-            let is_served = is_served(&*store).await?;
-            let old = find(&*store).await?;
-            let (new, _) = look(target).await?;
-            let is_included = new.includes(&old);
-            Ok(match judge(&old, ours) {
-                Verdict::Moved(address) => {
-                    let next = match StoreUrl::at(&address).filter(|_| moves < MOVES_MAX) {
-                        Some(next) if next.address() == target.address() => target.clone(),
-                        Some(next) => next,
-                        None => return Ok(Self::Moved(address)),
-                    };
-                    // A mark has no login. The target may be a second address of that store, or its restored backup.
-                    let may_be_next =
-                        is_included && next.file().is_some() == target.file().is_some();
-                    let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
-                    match Box::pin(Self::at(&next, target, ours, moves + 1)).await {
-                        Self::NoKeys | Self::Unreadable if may_be_next => Self::Gone(address),
-                        Self::Unreadable if reports_loss => Self::Unreadable,
-                        Self::Unreadable => Self::Moved(address),
-                        former @ (Self::Included
-                        | Self::HasKeys(_)
-                        | Self::NoKeys
-                        | Self::Moved(_)
-                        | Self::Gone(_)) => former,
-                    }
-                }
-                _ if is_included => {
-                    if !is_served && moves == 0 {
-                        print_aside(&format!(
-                            "{url} stays usable. If that is a separate store, and a server starts on it, payments can run \
-                             twice. To close it, {}\n",
-                            how_to_move(url, target)
-                        ));
-                    }
-                    Self::Included
-                }
-                Verdict::Another => Self::NoKeys,
-                _ if is_served || has_any(&*store, &[Collection::Records]).await? => {
-                    Self::HasKeys(url.clone())
-                }
-                Verdict::Same | Verdict::New | Verdict::Older => Self::NoKeys,
-            })
-        };
-        match read.await {
+        match Self::read(url, target, ours, moves).await {
             Ok(former) => former,
             Err(StoreError::Absent) => Self::NoKeys,
             Err(_) => Self::Unreadable,
         }
+    }
+
+    async fn read(
+        url: &StoreUrl,
+        target: &StoreUrl,
+        ours: Option<&Expected>,
+        moves: usize,
+    ) -> Result<Self, StoreError> {
+        let store = wait_for_store(connect(&url.clone().patient().existing())).await?;
+        // This waits for a server's next stamp, which a second address of the store gets, and a copy does not.
+        let is_served = is_served(&*store).await?;
+        let old = find(&*store).await?;
+        let (new, _) = look(target).await?;
+        let is_included = new.includes(&old);
+        let verdict = judge(&old, ours);
+
+        if let Verdict::Moved(address) = verdict {
+            if moves >= MOVES_MAX {
+                return Ok(Self::Moved(address));
+            }
+            let next = match StoreUrl::at(&address) {
+                Some(next) if next.address() == target.address() => target.clone(),
+                Some(next) => next,
+                None => return Ok(Self::Moved(address)),
+            };
+
+            // A mark has no login. The target may be a second address of that store, or its restored backup.
+            let may_be_next = is_included && next.file().is_some() == target.file().is_some();
+            let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
+            return Ok(match Box::pin(Self::at(&next, target, ours, moves + 1)).await {
+                Self::NoKeys | Self::Unreadable if may_be_next => Self::Gone(address),
+                Self::Unreadable if reports_loss => Self::Unreadable,
+                Self::Unreadable => Self::Moved(address),
+                former @ (Self::Included
+                | Self::HasKeys(_)
+                | Self::NoKeys
+                | Self::Moved(_)
+                | Self::Gone(_)) => former,
+            });
+        }
+
+        if is_included {
+            if !is_served && moves == 0 {
+                print_aside(&format!(
+                    "{url} stays usable. If that is a separate store, and a server starts on it, \
+                     payments can run twice. To close it, {}\n",
+                    how_to_move(url, target)
+                ));
+            }
+            return Ok(Self::Included);
+        }
+        if verdict == Verdict::Another {
+            return Ok(Self::NoKeys);
+        }
+
+        if is_served || has_any(&*store, &[Collection::Records]).await? {
+            return Ok(Self::HasKeys(url.clone()));
+        }
+        Ok(Self::NoKeys)
     }
 }

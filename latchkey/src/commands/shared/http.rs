@@ -21,15 +21,15 @@ use crate::output::print_json;
 use crate::text;
 
 /// How long to wait for a connection.
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long an answer may take: longer than a bulk of 200 keys.
-const ANSWER: Duration = Duration::from_secs(60);
+/// How long a response may take to begin: longer than a bulk of 200 keys.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the rest of an answer may take after that: an export is long.
-const REST: Duration = Duration::from_secs(300);
+/// How long the response's body may take after that: an export is long.
+const BODY_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The longest answer that is read as a whole, in bytes.
+/// The longest response that is read as a whole, in bytes.
 const BYTES_MAX: u64 = 64 << 20;
 
 /// The server, and the token for it.
@@ -46,12 +46,11 @@ pub(crate) struct ApiResponse<T> {
     pub(crate) body: T,
 }
 
-// === impl Client ===
-
 impl Client {
     pub(crate) fn new(arguments: &ServerArguments) -> Result<Self, Failure> {
         let base = address::base(&arguments.server.clone().unwrap_or_else(find_up::server))?;
         let token = address::token(arguments.token_file.as_deref())?;
+
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .max_redirects(0)
@@ -59,12 +58,13 @@ impl Client {
             .proxy(None)
             .tls_config(tls(arguments.ca_file.as_deref())?)
             .user_agent(concat!("latchkey-cli/", env!("CARGO_PKG_VERSION")))
-            .timeout_connect(Some(CONNECT))
-            .timeout_recv_response(Some(ANSWER))
-            .timeout_recv_body(Some(REST))
+            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_recv_response(Some(RESPONSE_TIMEOUT))
+            .timeout_recv_body(Some(BODY_TIMEOUT))
             .build();
-        let (agent, bearer) = (config.new_agent(), format!("Bearer {token}"));
-        Ok(Self { agent, base, bearer, json: arguments.json })
+
+        let bearer = format!("Bearer {token}");
+        Ok(Self { agent: config.new_agent(), base, bearer, json: arguments.json })
     }
 
     /// The server's address, without a final slash.
@@ -119,7 +119,10 @@ impl Client {
     fn download(&self, path: &str, query: &impl Serialize) -> Result<Body, Failure> {
         let response = self.send_get(path, query)?;
         if response.status() != 200 {
-            return Err(self.read::<Value>(response).err().unwrap_or_else(|| self.another("")));
+            return Err(self
+                .read::<Value>(response)
+                .err()
+                .unwrap_or_else(|| self.not_admin_api("")));
         }
         Ok(response.into_body())
     }
@@ -170,6 +173,7 @@ impl Client {
         let kind = body.mime_type().unwrap_or_default().to_owned();
         let read = body.with_config().limit(BYTES_MAX).read_to_string();
         let text = read.map_err(|why| self.unreachable(&why.to_string()))?;
+
         if kind == "application/problem+json"
             && let Some(problem) = Failure::problem(status, &text)
         {
@@ -178,11 +182,12 @@ impl Client {
             }
             return Err(problem);
         }
+
         let found = format!("status {status}, {kind}");
         match (status, serde_json::from_str(&text)) {
             (200 | 404 | 409 | 504, Ok(body)) => Ok(ApiResponse { text, body }),
-            (200 | 404 | 409, Err(why)) => Err(self.another(&format!("{found}: {why}"))),
-            _ if of_status(status) == EXIT_USAGE => Err(self.another(&found)),
+            (200 | 404 | 409, Err(why)) => Err(self.not_admin_api(&format!("{found}: {why}"))),
+            _ if of_status(status) == EXIT_USAGE => Err(self.not_admin_api(&found)),
             _ => Err(self.unreachable(&format!("it returned {found}"))),
         }
     }
@@ -190,8 +195,8 @@ impl Client {
     fn failed(&self, error: &ureq::Error) -> Failure {
         let Some(why) = why_untrusted(error) else { return self.unreachable(&error.to_string()) };
         Failure::Usage(format!(
-            "The certificate of {} is not trusted: {}. If your own authority issued it, set --ca-file \
-             or LATCHKEY_CA_FILE to the certificate of this authority.",
+            "The certificate of {} is not trusted: {}. If your own authority issued it, set \
+             --ca-file or LATCHKEY_CA_FILE to the certificate of this authority.",
             self.base,
             text::shown(&why),
         ))
@@ -199,15 +204,15 @@ impl Client {
 
     fn unreachable(&self, why: &str) -> Failure {
         Failure::Unreachable(format!(
-            "{} cannot be reached: {}. Is `latchkey serve` running there with admin_listen on? With \
-             TLS, its address begins with https://. To use another address, set --server or \
+            "{} cannot be reached: {}. Is `latchkey serve` running there with admin_listen on? \
+             With TLS, its address begins with https://. To use another address, set --server or \
              LATCHKEY_SERVER.",
             self.base,
             text::shown(why),
         ))
     }
 
-    fn another(&self, found: &str) -> Failure {
+    fn not_admin_api(&self, found: &str) -> Failure {
         Failure::Usage(format!(
             "{} is not the admin API, or has another version ({}). Set --server or LATCHKEY_SERVER \
              to the address in admin_listen (port 7072 by default), with the base path.",

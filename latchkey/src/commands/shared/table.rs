@@ -22,11 +22,9 @@ const GAP: &str = "  ";
 /// An empty cell.
 const NOTHING: &str = "-";
 
-// === impl Table ===
-
 impl Table {
     pub(crate) fn new(head: &[&str]) -> Self {
-        Self { rows: vec![head.iter().map(|it| (*it).to_owned()).collect()] }
+        Self { rows: vec![head.iter().map(|name| (*name).to_owned()).collect()] }
     }
 
     pub(crate) fn add(&mut self, cells: impl IntoIterator<Item = String>) {
@@ -44,24 +42,29 @@ impl Table {
     /// Its lines, without trailing spaces.
     pub(crate) fn lines(&self) -> String {
         let columns = self.rows.first().map_or(0, Vec::len);
-        let width = |column: usize| {
-            let cells = self.rows.iter().filter_map(|row| row.get(column));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-        };
-        let widths: Vec<_> = (0..columns).map(width).collect();
-        let line = |row: &Vec<String>| {
-            let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
-            let line = cells.collect::<Vec<_>>().join(GAP);
-            format!("{}\n", line.trim_end())
-        };
-        self.rows.iter().map(line).collect()
+        let widths: Vec<_> = (0..columns).map(|column| self.width(column)).collect();
+
+        let mut lines = String::new();
+        for row in &self.rows {
+            let cells: Vec<_> =
+                row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
+            lines += &format!("{}\n", cells.join(GAP).trim_end());
+        }
+        lines
+    }
+
+    fn width(&self, column: usize) -> usize {
+        let cells = self.rows.iter().filter_map(|row| row.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
     }
 }
 
 /// Fields, a line each, with the values below each other.
 pub(crate) fn fields(fields: &[(&str, String)]) -> String {
     let mut table = Table { rows: Vec::new() };
-    fields.iter().for_each(|(name, value)| table.add([(*name).to_owned(), value.clone()]));
+    for (name, value) in fields {
+        table.add([(*name).to_owned(), value.clone()]);
+    }
     table.lines()
 }
 

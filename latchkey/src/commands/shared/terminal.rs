@@ -34,6 +34,7 @@ pub(crate) fn check(arguments: &ChangeArguments) -> Result<(), Failure> {
     if let Some(reason) = &arguments.reason {
         valid_reason(reason)?;
     }
+
     let missing = match (&arguments.reason, arguments.yes) {
         (Some(_), true) => return Ok(()),
         (None, true) => "--reason",
@@ -99,6 +100,7 @@ pub(crate) fn check_no_key_is_left<'a>(
     if !has_read || std::io::stdin().is_terminal() {
         return Ok(());
     }
+
     let mut rest = Vec::new();
     let mut input = std::io::Read::take(std::io::stdin().lock(), LINE_BYTES_MAX);
     let read = std::io::Read::read_to_end(&mut input, &mut rest);
@@ -106,6 +108,7 @@ pub(crate) fn check_no_key_is_left<'a>(
     if rest.trim_ascii().is_empty() && input.limit() > 0 {
         return Ok(());
     }
+
     let why = "Standard input has more lines than expected: each `-` reads one key. Pass the keys \
                as arguments, or run the command once for each key. Nothing was changed.";
     Err(Failure::Usage(why.to_owned()))

@@ -16,14 +16,17 @@ pub(super) async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Res
     let (driver, location) = store.open().await?;
     let log = open_store::audit_log_to_append(&driver, arguments).await?;
     let failed = |error| opened::failure(&location, &error);
+
     let stamps = driver.stamps().await.map_err(failed)?;
-    if let Some(loss) =
-        stamps.first().and_then(|stamp| stamp.unrecorded_loss(&store.expected?.seen?, None))
+    if let Some(stamp) = stamps.first()
+        && let Some(seen_here) = store.expected.and_then(|expected| expected.seen)
+        && let Some(loss) = stamp.unrecorded_loss(&seen_here, None)
     {
         let recorded = driver
             .change_stamps(|stamp, moment| stamp.record_unwitnessed(loss.clone(), moment.now));
         recorded.await.map_err(failed)?;
     }
+
     let seen = data_loss::status(&driver).await.map_err(failed)?.loss;
     let mut text = format!("{location} has no loss to acknowledge.\n");
     if let Some(seen) = &seen {
@@ -35,6 +38,7 @@ pub(super) async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Res
         }
         text = format!("Acknowledged: {}\n", data_loss::sentence(seen));
     }
+
     report(arguments.json, &json!({ "acknowledged": seen }), &text);
     Ok(())
 }

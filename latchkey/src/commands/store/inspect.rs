@@ -22,26 +22,17 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let opened = Opened::to_read(url).await?;
     opened.verify(true).await?;
     let stamp = opened.ask(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
-    let (mut entries, mut keys, mut open, mut unreadable) = (0, 0, 0, Vec::new());
-    let look = async |page: Vec<Entry>| {
-        entries += page.len();
-        keys += count_keys(&page);
-        for entry in page.iter().filter(|it| it.collection == Collection::Records) {
-            match decode_stored(&entry.value.bytes) {
-                Ok(Stored::Mark(_)) => {}
-                Ok(Stored::Record(record)) => open += u64::from(record.unresolved()),
-                Err(_) => unreadable.push(format!("{:?}", entry.name)),
-            }
-        }
-        Ok(())
-    };
-    opened.read("Checking", look).await?;
+    let Scan { entries, keys, open, unreadable } = scan(&opened).await?;
+
     let verdict = judge(&opened.find().await?, expected.as_ref());
     let loss = Found { stamp: stamp.clone(), has_data: true }.loss(expected.as_ref());
     let loss = loss.as_ref().map(data_loss::view);
-    let id = stamp.as_ref().map(|it| format!("{:016x}", it.id));
-    let doubts_tokens = stamp.as_ref().is_some_and(|it| it.doubts_tokens_before_us > 0);
-    let (created, written) = stamp.map(|it| (it.born_us, it.written_at_us())).unzip();
+
+    let id = stamp.as_ref().map(|stamp| format!("{:016x}", stamp.id));
+    let doubts_tokens = stamp.as_ref().is_some_and(|stamp| stamp.doubts_tokens_before_us > 0);
+    let created = stamp.as_ref().map(|stamp| stamp.born_us);
+    let written = stamp.as_ref().map(|stamp| stamp.written_at_us());
+
     let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
     let mut text = fields(&[
         ("Store", opened.url.to_string()),
@@ -50,6 +41,7 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
         ("Last written", known(written.map(time))),
         ("Keys", format!("{keys}, {open} of them without an outcome")),
     ]);
+
     let mut problems = Vec::new();
     if id.is_none() && (entries == 0 || expected.is_some()) {
         problems.push("The store is empty, or has lost its id. Check its address.".to_owned());
@@ -59,16 +51,17 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     }
     if let Some(first) = unreadable.first() {
         problems.push(format!(
-            "{} keys are unreadable, such as {first}. Their retries get 503. `latchkey store restore` \
-             replaces those that a backup has.",
+            "{} keys are unreadable, such as {first}. Their retries get 503. \
+             `latchkey store restore` replaces those that a backup has.",
             unreadable.len()
         ));
     }
-    problems.extend(
-        loss.as_ref()
-            .filter(|_| verdict != Verdict::Another)
-            .map(|it| format!("{} {}", data_loss::sentence(it), data_loss::ADVICE)),
-    );
+    if verdict != Verdict::Another
+        && let Some(loss) = &loss
+    {
+        problems.push(format!("{} {}", data_loss::sentence(loss), data_loss::ADVICE));
+    }
+
     if problems.is_empty() {
         text += "No damage, and no open loss.\n";
     }
@@ -76,12 +69,47 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
         text +=
             "A server on this store rejects older tokens until you run `latchkey token confirm`.\n";
     }
+
     let json = json!({
-        "id": id, "created_at_us": created, "written_at_us": written, "keys": keys, "open_keys": open,
-        "unreadable": unreadable, "loss": loss,
+        "id": id,
+        "created_at_us": created,
+        "written_at_us": written,
+        "keys": keys,
+        "open_keys": open,
+        "unreadable": unreadable,
+        "loss": loss,
     });
     report(arguments.json, &json, &text);
     if problems.is_empty() { Ok(()) } else { Err(Failure::NotDone(problems.join("\n"))) }
+}
+
+/// What reading all entries has shown.
+#[derive(Default)]
+struct Scan {
+    entries: usize,
+    keys: usize,
+    /// The keys without an outcome.
+    open: u64,
+    /// The names of the records that cannot be decoded.
+    unreadable: Vec<String>,
+}
+
+async fn scan(opened: &Opened) -> Result<Scan, Failure> {
+    let mut scan = Scan::default();
+    let add = async |page: Vec<Entry>| {
+        scan.entries += page.len();
+        scan.keys += count_keys(&page);
+        for entry in page.iter().filter(|entry| entry.collection == Collection::Records) {
+            match decode_stored(&entry.value.bytes) {
+                Ok(Stored::Mark(_)) => {}
+                Ok(Stored::Record(record)) => scan.open += u64::from(record.unresolved()),
+                Err(_) => scan.unreadable.push(format!("{:?}", entry.name)),
+            }
+        }
+        Ok(())
+    };
+    opened.read("Checking", add).await?;
+    Ok(scan)
 }
 
 #[derive(Default, Serialize)]
@@ -109,6 +137,7 @@ pub(super) async fn size(arguments: &StoreArguments) -> Result<(), Failure> {
         Ok(())
     };
     opened.read("Reading", add).await?;
+
     let bytes = opened.ask(opened.store.space()).await?.used;
     let mut table = Table::new(&["KIND", "ENTRIES", "CONTENT"]);
     for (kind, size) in &kinds {

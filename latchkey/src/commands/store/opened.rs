@@ -17,7 +17,7 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::wait_for_store;
 use crate::output::print_aside;
 
-const PROGRESS: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Opened {
     pub(super) store: Arc<dyn Inventory>,
@@ -77,16 +77,14 @@ impl Opened {
         if let Some(stamp) = self.ask(whole_stamp(&*self.store)).await? {
             return Ok(stamp);
         }
+
         let mut latest = None;
         let look = async |page: Vec<Entry>| {
-            let changed = |it: &Entry| match (it.collection, decode_record(&it.value.bytes)) {
-                (Collection::Records, Ok(record)) => record.changed_at,
-                _ => StoreTime(0),
-            };
-            latest = page.iter().map(changed).max().max(latest);
+            latest = page.iter().map(changed_at).max().max(latest);
             Ok(())
         };
         self.read("Reading", look).await?;
+
         let empty = || {
             Failure::NotDone(format!("{} is empty. Check that it is the server's store.", self.url))
         };
@@ -99,11 +97,13 @@ impl Opened {
         doing: &str,
         mut take: impl AsyncFnMut(Vec<Entry>) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let (mut pages, mut count, mut shown) = (Pages::of(&*self.store), 0, Instant::now());
+        let mut pages = Pages::of(&*self.store);
+        let mut count = 0;
+        let mut shown = Instant::now();
         while let Some(page) = self.ask(pages.next()).await? {
             count += page.len();
             take(page).await?;
-            if shown.elapsed() > PROGRESS {
+            if shown.elapsed() > PROGRESS_INTERVAL {
                 shown = Instant::now();
                 print_aside(&format!("{doing} {}: {count} entries\n", self.url));
             }
@@ -113,6 +113,14 @@ impl Opened {
 
     pub(super) async fn take_counts(&self, from: &Self) -> Result<(), Failure> {
         self.ask(raise_counts(&*self.store, from.ask(from.store.counts()).await?)).await
+    }
+}
+
+/// When a record was last changed. Other entries count as never changed.
+fn changed_at(entry: &Entry) -> StoreTime {
+    match (entry.collection, decode_record(&entry.value.bytes)) {
+        (Collection::Records, Ok(record)) => record.changed_at,
+        _ => StoreTime(0),
     }
 }
 

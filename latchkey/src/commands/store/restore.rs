@@ -61,16 +61,18 @@ pub(super) async fn restore(
 ) -> Result<(), Failure> {
     let backup = Opened::file(file)?;
     backup.verify(true).await?;
-    // A backup of an older version does not name its store.
-    // If the new store fails, the file that has moved there may be the only backup.
+
     let found = backup.find().await?;
+    // A backup of an older version does not name its store.
     let is_named = found.stamp.is_some();
     let mut stamp = match found.stamp.clone() {
         Some(stamp) => stamp,
         None => backup.stamp().await?,
     };
     stamp.incomplete = false;
+    // If the new store fails, the file that has moved there may be the only backup.
     stamp.moved_to = None;
+
     let arguments = &arguments.without_running_up();
     let Located { url, expected, .. } = locate(arguments, Absent::Restore)?;
     let of_another_store = || {
@@ -80,6 +82,7 @@ pub(super) async fn restore(
             backup.url
         ))
     };
+
     // An emptied store has no id to compare. After a fresh start, our own older backups have the former id.
     let is_predecessor = expected
         .and_then(|expected| expected.seen)
@@ -87,20 +90,25 @@ pub(super) async fn restore(
     if judge(&found, expected.as_ref()) == Verdict::Another && !is_predecessor && !merge {
         return Err(of_another_store());
     }
+
     let to = Opened::at(url.clone()).await?;
     to.verify(false).await?;
     let driver = to.ask(drive(to.store.clone())).await?;
     let log = audit_log_to_append(&driver, arguments).await?;
+
     let filling = to.ask(Filling::begin(&*to.store)).await?;
-    let is_own = to.ask(driver.stamps()).await?.first().is_none_or(|it| it.follows(&stamp));
+    let is_own =
+        to.ask(driver.stamps()).await?.first().is_none_or(|present| present.follows(&stamp));
     if filling.is_none() && is_named && !is_own && !merge {
         return Err(of_another_store());
     }
     if filling.is_none() && is_own {
         to.ask(record_loss(&driver, &stamp)).await?;
     }
+
     // Losses are measured in the stamp's own time, which stays ahead after the clock has gone back.
-    let (at_us, written_at_us) = (stamp.at_us, stamp.written_at_us());
+    let at_us = stamp.at_us;
+    let written_at_us = stamp.written_at_us();
     let tokens_before = token::all(&driver).await?;
     let removed = to.ask(removed_since(&driver, written_at_us)).await?;
     let mut report = add(&backup, &to, &driver, &removed).await?;
@@ -110,9 +118,12 @@ pub(super) async fn restore(
             stamp.record_unwitnessed(Loss::new(stamp.id, Cause::Older, at_us, now.0), now);
             to.ask(filling.finish(&stamp)).await?;
         }
-        None if is_own => to.ask(driver.change_stamps(|it, _| it.restored(at_us))).await?,
+        None if is_own => {
+            to.ask(driver.change_stamps(|present, _| present.restored(at_us))).await?
+        }
         None => {}
     }
+
     let reason = format!("{} keys from a backup of {}", report.keys, time(written_at_us));
     let text = format!("Restored {reason} into {}.\n", to.url);
     let entry = AuditEntry {
@@ -122,15 +133,17 @@ pub(super) async fn restore(
     };
     to.ask(log.append(&[entry])).await?;
 
-    let losses = to.ask(driver.stamps()).await?.into_iter().filter_map(|it| it.loss);
-    let loss =
-        losses.filter(|it| it.until_us > at_us || !it.acknowledged).min_by_key(|it| it.from_us);
+    let losses = to.ask(driver.stamps()).await?.into_iter().filter_map(|stamp| stamp.loss);
+    let loss = losses
+        .filter(|loss| loss.until_us > at_us || !loss.acknowledged)
+        .min_by_key(|loss| loss.from_us);
     report.loss = loss.as_ref().map(data_loss::view);
     report.revoked_tokens =
-        removed.into_iter().filter(|it| it.action == Action::RevokeToken).collect();
+        removed.into_iter().filter(|entry| entry.action == Action::RevokeToken).collect();
     report.restored_tokens = token::all(&driver).await?;
-    report.restored_tokens.retain(|it| tokens_before.iter().all(|before| before.id != it.id));
+    report.restored_tokens.retain(|token| tokens_before.iter().all(|before| before.id != token.id));
     report.tokens_need_confirmation = !token::in_doubt(&driver).await?.tokens.is_empty();
+
     super::report(arguments.json, &json!(report), &(text + &report.text()));
     Ok(())
 }
@@ -150,21 +163,26 @@ pub(super) async fn removed_since(
     driver: &Driver,
     since_us: u64,
 ) -> Result<Vec<AuditEntry>, StoreError> {
-    let (mut removed, mut before) = (Vec::new(), None);
+    let mut removed = Vec::new();
+    let mut before = None;
     loop {
         let mut page = driver.side_data().audit_entries().latest(before, 500).await?;
         page.retain(|(number, _)| *number >= since_us);
         let Some((last, _)) = page.last() else { return Ok(removed) };
         before = Some(*last);
-        let entries =
-            page.iter().filter_map(|(_, text)| serde_json::from_str::<AuditEntry>(text).ok());
-        removed.extend(entries.filter(|it| {
-            it.action == Action::RevokeToken
-                || it.outcome == Some(OperationOutcome::Forgotten.into())
-        }));
+
+        for (_, text) in &page {
+            let Ok(entry) = serde_json::from_str::<AuditEntry>(text) else { continue };
+            if entry.action == Action::RevokeToken
+                || entry.outcome == Some(OperationOutcome::Forgotten.into())
+            {
+                removed.push(entry);
+            }
+        }
     }
 }
 
+/// Adds the backup's entries to the store `to`, except what operators have `removed` since.
 async fn add(
     backup: &Opened,
     to: &Opened,
@@ -172,53 +190,95 @@ async fn add(
     removed: &[AuditEntry],
 ) -> Result<Report, Failure> {
     // A token's name is its id, and zeros.
-    let names = removed.iter().filter_map(|it| Some(format!("{:0<64}", it.subject.as_ref()?)));
-    let (removed, mut report) = (names.collect::<BTreeSet<_>>(), Report::default());
+    let subjects = removed.iter().filter_map(|entry| entry.subject.as_ref());
+    let removed_names: BTreeSet<_> = subjects.map(|subject| format!("{subject:0<64}")).collect();
+
+    let mut report = Report::default();
     let write = async |mut page: Vec<Entry>| {
         // Users may have signed out since.
-        page.retain(|it| {
-            it.collection != Collection::Sessions && !removed.contains(&format!("{:?}", it.name))
-        });
-        let mut displaced_blocks = Vec::new();
-        // By name, because `decide` runs again if a server changes the key meanwhile.
-        let (mut repeated, mut repeated_keys) = (BTreeMap::new(), BTreeMap::new());
-        let decide = |entry: &mut Entry, present: &Value| {
-            if entry.collection == Collection::Chain {
-                displaced_blocks.push(entry.clone());
-            }
-            let Ok(present) = decode_record(&present.bytes) else { return record(entry).is_some() };
-            let Some(old) = record(entry).or_else(|| observed_order(entry, &present)) else {
-                return false;
-            };
-            if ran_twice(&old, &present) {
-                repeated_keys.insert(entry.name, Key::new(entry.name, old.clone()));
-                let cause = duplicates::Cause::DataLoss;
-                let finding = Finding::of_latest_attempt(&present, cause, driver.moment().now);
-                repeated
-                    .insert(entry.name, Duplicate::new(Identity(entry.name.0), &present, finding));
-            }
-            joined(&old, &present).map(|joined| set_record(entry, joined)).is_some()
-        };
-        for entry in to.ask(put(&*to.store, page, decide)).await? {
-            report.keys += u64::from(record(&entry).is_some());
-            let open = record(&entry).filter(Record::unresolved);
-            report.without_outcome.extend(open.map(|it| Key::new(entry.name, it)));
-        }
-        report.ran_twice.extend(repeated_keys.into_values());
-        to.ask(driver.bookkeeping().duplicates.write(repeated.into_values().collect())).await?;
-        // Without them, the backup's part of the audit log would look as if someone had deleted blocks.
-        for block in &displaced_blocks {
-            to.ask(driver.side_data().audit_blocks().add_displaced(block)).await?;
-        }
-        Ok(())
+        page.retain(|entry| entry.collection != Collection::Sessions);
+        page.retain(|entry| !removed_names.contains(&format!("{:?}", entry.name)));
+        add_page(page, to, driver, &mut report).await
     };
     backup.read("Restoring", write).await?;
+
     to.take_counts(backup).await?;
     Ok(report)
 }
 
+async fn add_page(
+    page: Vec<Entry>,
+    to: &Opened,
+    driver: &Driver,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let mut conflicts = Conflicts::default();
+    let decide = |entry: &mut Entry, present: &Value| conflicts.merge(entry, present, driver);
+    let written = to.ask(put(&*to.store, page, decide)).await?;
+
+    for entry in written {
+        let Some(record) = record(&entry) else { continue };
+        report.keys += 1;
+        if record.unresolved() {
+            report.without_outcome.push(Key::new(entry.name, record));
+        }
+    }
+
+    report.ran_twice.extend(conflicts.ran_twice.into_values());
+    let duplicates = conflicts.duplicates.into_values().collect();
+    to.ask(driver.bookkeeping().duplicates.write(duplicates)).await?;
+
+    // Without them, the backup's part of the audit log would look as if someone had deleted blocks.
+    for block in &conflicts.displaced_blocks {
+        to.ask(driver.side_data().audit_blocks().add_displaced(block)).await?;
+    }
+    Ok(())
+}
+
+/// What is found where the backup and the store have an entry with the same name.
+///
+/// The maps are by name, because [`Self::merge`] runs again if a server changes the key meanwhile.
+#[derive(Default)]
+struct Conflicts {
+    /// The backup's blocks of the audit log's chain whose names are taken.
+    displaced_blocks: Vec<Entry>,
+    ran_twice: BTreeMap<Name, Key>,
+    duplicates: BTreeMap<Name, Duplicate>,
+}
+
+impl Conflicts {
+    /// Merges the store's `present` value into the backup's `entry`. Returns whether `entry` must
+    /// replace that value.
+    fn merge(&mut self, entry: &mut Entry, present: &Value, driver: &Driver) -> bool {
+        if entry.collection == Collection::Chain {
+            self.displaced_blocks.push(entry.clone());
+        }
+
+        // The backup's record replaces a value that is no readable record.
+        let Ok(present) = decode_record(&present.bytes) else { return record(entry).is_some() };
+        let Some(old) = record(entry).or_else(|| observed_order(entry, &present)) else {
+            return false;
+        };
+
+        if ran_twice(&old, &present) {
+            self.ran_twice.insert(entry.name, Key::new(entry.name, old.clone()));
+            let cause = duplicates::Cause::DataLoss;
+            let finding = Finding::of_latest_attempt(&present, cause, driver.moment().now);
+            let duplicate = Duplicate::new(Identity(entry.name.0), &present, finding);
+            self.duplicates.insert(entry.name, duplicate);
+        }
+
+        let Some(joined) = joined(&old, &present) else { return false };
+        set_record(entry, joined);
+        true
+    }
+}
+
 pub(super) fn record(entry: &Entry) -> Option<Record> {
-    (entry.collection == Collection::Records).then(|| decode_record(&entry.value.bytes).ok())?
+    if entry.collection != Collection::Records {
+        return None;
+    }
+    decode_record(&entry.value.bytes).ok()
 }
 
 /// The order that 0.5.0 has observed, if `entry` is its placeholder. The `present` record says whose order that is.
@@ -226,45 +286,67 @@ fn observed_order(entry: &Entry, present: &Record) -> Option<Record> {
     let Ok(Stored::Mark(placeholder)) = decode_stored(&entry.value.bytes) else { return None };
     // A try that was observed may be this very placeholder.
     let is_missing = present.is_order() && !present.tries().any(Record::is_observed);
+    if !is_missing {
+        return None;
+    }
+
     let subject =
         Subject { key: String::new(), request_id: String::new(), ..present.subject.clone() };
-    placeholder.record(subject, present.created_at).filter(|_| is_missing)
+    placeholder.record(subject, present.created_at)
 }
 
 impl Key {
     fn new(name: Name, Record { subject, candidate, .. }: Record) -> Self {
-        let (rule, client) = (subject.rule, subject.client);
-        Self { identity: format!("{name:?}"), rule, client, upstream_key: candidate.derived_key }
+        Self {
+            identity: format!("{name:?}"),
+            rule: subject.rule,
+            client: subject.client,
+            upstream_key: candidate.derived_key,
+        }
     }
 }
 
 impl Report {
     fn text(&self) -> String {
-        let gap = self.loss.as_ref().map_or_else(
-            || "No loss since then is known.\n".to_owned(),
-            |it| format!("{}\nIf you have not yet, tell the owners of your services, and run `latchkey store acknowledge --reason TEXT`.\n", data_loss::sentence(it)),
-        );
-        let keys = |title, keys: &[Key]| {
-            let row = |it: &Key| {
-                [&it.identity[..12], &it.rule, &it.client, &it.upstream_key].map(str::to_owned)
-            };
-            list(title, ["IDENTITY", "RULE", "CLIENT", "UPSTREAM KEY"], keys.iter().map(row))
+        let mut text = match &self.loss {
+            Some(loss) => format!(
+                "{}\nIf you have not yet, tell the owners of your services, and run \
+                 `latchkey store acknowledge --reason TEXT`.\n",
+                data_loss::sentence(loss)
+            ),
+            None => "No loss since then is known.\n".to_owned(),
         };
+
+        text += &key_list(
+            "Keys without an outcome. They may have ended since, so ask the service before you \
+             release one",
+            &self.without_outcome,
+        );
+        text += &key_list(
+            "Keys that ran again while they were missing. Undo the duplicates in the service",
+            &self.ran_twice,
+        );
+
         let revoked = self
             .revoked_tokens
             .iter()
-            .map(|it| [it.subject.clone().unwrap_or_default(), it.reason.clone()]);
-        let restored = self.restored_tokens.iter().map(|it| [it.id.clone(), it.name.clone()]);
-        [
-            gap,
-            keys("Keys without an outcome. They may have ended since, so ask the service before you release one", &self.without_outcome),
-            keys("Keys that ran again while they were missing. Undo the duplicates in the service", &self.ran_twice),
-            list("Tokens that were revoked since. They stay revoked", ["ID", "NAME"], revoked),
-            list("Tokens that are back", ["ID", "NAME"], restored),
-            if self.tokens_need_confirmation { format!("\n{}\n", token::IN_DOUBT) } else { String::new() },
-        ]
-        .concat()
+            .map(|entry| [entry.subject.clone().unwrap_or_default(), entry.reason.clone()]);
+        text += &list("Tokens that were revoked since. They stay revoked", ["ID", "NAME"], revoked);
+        let restored =
+            self.restored_tokens.iter().map(|token| [token.id.clone(), token.name.clone()]);
+        text += &list("Tokens that are back", ["ID", "NAME"], restored);
+        if self.tokens_need_confirmation {
+            text += &format!("\n{}\n", token::IN_DOUBT);
+        }
+        text
     }
+}
+
+fn key_list(title: &str, keys: &[Key]) -> String {
+    let row = |key: &Key| {
+        [&key.identity[..12], &key.rule, &key.client, &key.upstream_key].map(str::to_owned)
+    };
+    list(title, ["IDENTITY", "RULE", "CLIENT", "UPSTREAM KEY"], keys.iter().map(row))
 }
 
 fn list<const N: usize>(

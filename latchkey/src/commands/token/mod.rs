@@ -29,21 +29,22 @@ use arguments::{CreateArguments, RevokeArguments};
 pub(crate) use arguments::{HELP, TokenCommand};
 
 /// What to do about tokens [in doubt](in_doubt).
-pub(super) const IN_DOUBT: &str = "The store may have lost that you revoked a token, so servers reject those from before \
-    the loss. Revoke it again with `latchkey token revoke ID`, then run `latchkey token confirm`.";
+pub(super) const IN_DOUBT: &str = "The store may have lost that you revoked a token, so servers \
+    reject those from before the loss. Revoke it again with `latchkey token revoke ID`, then run \
+    `latchkey token confirm`.";
 
 /// What to do about the warnings of `token list`.
 const ADVICE: [(TokenWarning, &str); 3] = [
     (TokenWarning::NoSecret, "the token cannot resolve keys or open responses. Create a new one."),
     (
         TokenWarning::UnknownSecret,
-        "the token cannot resolve keys or open responses. Give a server the old secret after the new \
-         one, or create a new token.",
+        "the token cannot resolve keys or open responses. Give a server the old secret after the \
+         new one, or create a new token.",
     ),
     (
         TokenWarning::OlderSecret,
-        "keep that secret until this warning is gone. A server that has the new secret first signs the \
-         token again within ten seconds.",
+        "keep that secret until this warning is gone. A server that has the new secret first signs \
+         the token again within ten seconds.",
     ),
 ];
 
@@ -67,29 +68,32 @@ pub(crate) async fn run(command: &TokenCommand) -> Result<(), Failure> {
 
 async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
     let CreateArguments { name, role, bodies, namespaces, expires, store } = arguments;
-    let (opened, location) = open_store::open(store, Absent::Make).await?;
+    let (driver, location) = open_store::open(store, Absent::Make).await?;
     let secrets = resolve_secrets(store.config.as_deref(), &store.flags(), store.variables())?;
     let signer = secrets.signer().await;
+
     let rights = Rights { role: *role, may_see_bodies: *bodies, namespaces: namespaces.clone() };
-    let log = open_store::audit_log_to_append(&opened, store).await?;
-    let (info, secret) = create_audited(&opened, &log, &signer, name, rights, expires.0).await?;
+    let log = open_store::audit_log_to_append(&driver, store).await?;
+    let (info, secret) = create_audited(&driver, &log, &signer, name, rights, expires.0).await?;
+
     print_aside(&format!(
-        "Created token {} for {} ({}) in {location}. It expires: {}. Copy it now. It won't be shown \
-         again.\n",
+        "Created token {} for {} ({}) in {location}. It expires: {}. Copy it now. It won't be \
+         shown again.\n",
         info.id,
         text::shown(&info.name),
-        may(&info),
+        rights_in_words(&info),
         expiry(&info),
     ));
-    if token_texts(&opened).await.is_ok_and(|all| all.len() == 1) {
+    if token_texts(&driver).await.is_ok_and(|all| all.len() == 1) {
         print_aside("From now on, the dashboard needs a token or single sign-on.\n");
     }
     if matches!(secrets, GatewaySecrets::None) && *role == Role::Operator {
         print_aside(
-            "It cannot resolve keys or open responses. For that, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE \
-             before you create a token.\n",
+            "It cannot resolve keys or open responses. For that, set LATCHKEY_SECRET or \
+             LATCHKEY_SECRET_FILE before you create a token.\n",
         );
     }
+
     if store.json {
         // Texts and numbers, which serialise.
         let created = Created { token: &secret, info: &info };
@@ -123,21 +127,23 @@ pub(super) async fn create_audited(
 }
 
 async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
-    let (opened, location) = open_store::open(arguments, Absent::Tell).await?;
+    let (driver, location) = open_store::open(arguments, Absent::Tell).await?;
     // Without the secret, the list only lacks its warnings about signatures.
     let secrets =
         resolve_secrets(arguments.config.as_deref(), &arguments.flags(), arguments.variables());
     let signer = secrets.unwrap_or_default().signer().await;
-    let tokens = listed(&opened, &signer).await?;
+    let tokens = listed(&driver, &signer).await?;
     if arguments.json {
         print_json(&serde_json::to_string(&TokenList { tokens }).unwrap_or_default());
         return Ok(());
     }
+
     let mut head = vec!["ID", "NAME", "ROLE", "BODIES", "CREATED", "EXPIRES", "NAMESPACES"];
     let has_warnings = tokens.iter().any(|token| token.warning.is_some());
     if has_warnings {
         head.push("WARNING");
     }
+
     let mut table = Table::new(&head);
     for token in &tokens {
         let mut cells = vec![
@@ -155,30 +161,33 @@ async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
         table.add(cells);
     }
     table.print(&format!("No tokens in {location}.\n"));
+
     for (warning, advice) in ADVICE {
         if tokens.iter().any(|token| token.warning == Some(warning.into())) {
             print_aside(&format!("{}: {advice}\n", warning.label()));
         }
     }
-    if !in_doubt(&opened).await?.tokens.is_empty() {
+    if !in_doubt(&driver).await?.tokens.is_empty() {
         print_aside(&format!("{IN_DOUBT}\n"));
     }
     Ok(())
 }
 
 async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
-    let (opened, location) = open_store::open(arguments, Absent::Tell).await?;
-    let log = open_store::audit_log_to_append(&opened, arguments).await?;
-    let InDoubt { tokens, before_us } = in_doubt(&opened).await?;
+    let (driver, location) = open_store::open(arguments, Absent::Tell).await?;
+    let log = open_store::audit_log_to_append(&driver, arguments).await?;
+
+    let InDoubt { tokens, before_us } = in_doubt(&driver).await?;
     for token in &tokens {
-        audit(&opened, &log, Action::ConfirmTokens, token).await.map_err(unavailable)?;
+        audit(&driver, &log, Action::ConfirmTokens, token).await.map_err(unavailable)?;
     }
     if !tokens.is_empty() {
-        opened
+        driver
             .change_stamps(|stamp, _| stamp.confirm_tokens(before_us))
             .await
             .map_err(unavailable)?;
     }
+
     print_aside(&match tokens.len() {
         0 => format!("No token in {location} needs to be confirmed.\n"),
         count => format!(
@@ -200,23 +209,25 @@ pub(super) struct InDoubt {
 
 pub(super) async fn in_doubt(driver: &Driver) -> Result<InDoubt, Failure> {
     let stamps = driver.stamps().await.map_err(unavailable)?;
-    let before_us = stamps.iter().map(|it| it.doubts_tokens_before_us).max().unwrap_or(0);
+    let before_us = stamps.iter().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(0);
     let mut tokens = token_infos(driver).await.map_err(unavailable)?;
-    tokens.retain(|it| it.created_at_us < before_us);
+    tokens.retain(|token| token.created_at_us < before_us);
     Ok(InDoubt { tokens, before_us })
 }
 
 async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
     let RevokeArguments { id, store } = arguments;
-    let (opened, location) = open_store::open(store, Absent::Tell).await?;
-    let log = open_store::audit_log_to_append(&opened, store).await?;
-    let known = all(&opened).await?.into_iter().find(|token| token.id == *id);
-    if !remove_token(&opened, id).await.map_err(unavailable)? {
+    let (driver, location) = open_store::open(store, Absent::Tell).await?;
+    let log = open_store::audit_log_to_append(&driver, store).await?;
+
+    let known = all(&driver).await?.into_iter().find(|token| token.id == *id);
+    if !remove_token(&driver, id).await.map_err(unavailable)? {
         return Err(Failure::NotDone(format!(
             "No token with the id {} in {location}. `latchkey token list` shows all ids.",
             text::shown(id)
         )));
     }
+
     // A damaged one can be revoked, too.
     let info = known.unwrap_or_else(|| TokenInfo {
         id: id.clone(),
@@ -228,9 +239,10 @@ async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
         expires_at_us: None,
         warning: None,
     });
-    audit(&opened, &log, Action::RevokeToken, &info).await.map_err(|error| {
+    audit(&driver, &log, Action::RevokeToken, &info).await.map_err(|error| {
         Failure::Unreachable(format!("Token {id} is revoked, but not in the audit log: {error}."))
     })?;
+
     print_aside(&format!(
         "Revoked token {id} of {} in {location}. Servers reject it within two seconds.\n",
         text::shown(&info.name)
@@ -269,7 +281,7 @@ async fn audit(
 ) -> Result<(), StoreError> {
     let entry = AuditEntry {
         phase: Phase::Outcome,
-        reason: format!("{} ({})", token.name, may(token)),
+        reason: format!("{} ({})", token.name, rights_in_words(token)),
         subject: Some(token.id.clone()),
         ..audit_entry(driver, &open_store::actor(), action)
     };
@@ -291,7 +303,7 @@ fn warning(token: &TokenInfo) -> String {
 }
 
 /// What a token's bearer may do, in words.
-fn may(token: &TokenInfo) -> String {
+fn rights_in_words(token: &TokenInfo) -> String {
     let bodies = if token.may_see_bodies { ", can see bodies" } else { "" };
     let only = if token.namespaces.is_empty() { "" } else { ", only in " };
     format!("{}{bodies}{only}{}", token.role.name(), text::shown(&token.namespaces.join(", ")))

@@ -98,12 +98,14 @@ fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
     if is_for_people() {
         print_aside("Waiting for each server.\n");
     }
+
     loop {
         sleep(Duration::from_millis(300));
         let mut setup: Setup = get(client, "/setup", &())?;
         setup.servers.retain(|server| setup.now_us.saturating_sub(server.seen_at_us) <= SILENCE_US);
         let expected = setup.servers.len();
         setup.servers.retain(|server| !first.servers.contains(server));
+
         let have_all_renewed = expected > 0 && setup.servers.len() == expected;
         if have_all_renewed || began.elapsed() > Duration::from_micros(SILENCE_US) {
             return Ok(setup);

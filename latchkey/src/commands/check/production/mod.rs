@@ -70,12 +70,14 @@ pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output
             "no such file. Name Envoy's file or its admin address with --envoy".to_owned(),
         ));
     }
+
     let server = ServerArguments {
         server: server.clone(),
         ca_file: ca_file.as_ref().map(PathBuf::from),
         token_file: token_file.clone(),
         json: false,
     };
+
     let check = |filters: &[Filter<'_>], findings: &Findings| {
         let facts = Facts::gather(filters, &server);
         let line = |item: &Item| Line::of(*item, judge(*item, &facts, findings), accept, envoy);
@@ -128,6 +130,7 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
             Err(ItemResult::Question.because(item.explained().0))
         }
     };
+
     let mut flaws = rules::flaws(item, findings);
     if flaws.is_empty() {
         return own;
@@ -144,12 +147,14 @@ impl Line {
         let Err(Flaw { result, what, remedy }) = judgement else {
             return Self { id, result: ItemResult::Pass, what: plain(requirement), remedy: None };
         };
+
         let mut remedy = plain(remedy.unwrap_or(&usual_remedy));
         if result == ItemResult::Unacceptable {
             remedy += " --accept does not cover this.";
         } else if accepted.contains(&id) {
             return Self { id, result: ItemResult::Accepted, what, remedy: None };
         }
+
         remedy = remedy.replace("--envoy FILE", &format!("--envoy {}", envoy.display()));
         if envoy.is_file() {
             remedy = remedy.replace("--into FILE", &format!("--into {}", envoy.display()));

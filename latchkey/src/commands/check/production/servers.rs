@@ -26,11 +26,13 @@ pub(super) fn durable_store(facts: &Facts<'_>) -> Judgement {
     if let Ok(Some(loss)) = facts.finding(FindingKind::DataLoss) {
         return Err(Unacceptable.with_remedy(format!("{}.", loss.text), RUN_STATUS));
     }
+
     let setup = known(&facts.setup)?;
     if setup.is_memory_only {
         let what = "Redis has no append-only file and no replica, so a crash loses keys.";
         return Err(Unacceptable.with_remedy(what, WRITE_TO_DISK));
     }
+
     // A managed service can keep its data safe in ways that its settings do not show.
     let status = known(&facts.status)?;
     let mut lines = status.findings.iter().chain(&status.notes);
@@ -39,6 +41,7 @@ pub(super) fn durable_store(facts: &Facts<'_>) -> Judgement {
         let remedy = if risk.remedy.is_empty() { ACCEPT_IF_SAFE } else { RUN_STATUS };
         return Err(result.with_remedy(format!("{}.", risk.text), remedy));
     }
+
     // Servers that share a store have the same kind.
     match facts.servers()?[0].store.as_str() {
         "sqlite" => Err(Fail.because("The keys are in a SQLite file, and so on only one machine.")),
@@ -66,7 +69,8 @@ pub(super) fn store_must_exist(facts: &Facts<'_>) -> Judgement {
     }
     unknown_if(
         !facts.servers()?.iter().any(|server| server.remembers_store),
-        "No server has saved the store's last write outside the store's folder, so only a running gateway would notice an old dump.",
+        "No server has saved the store's last write outside the store's folder, so only a running \
+         gateway would notice an old dump.",
     )
 }
 
@@ -74,10 +78,12 @@ pub(super) fn two_servers(facts: &Facts<'_>) -> Judgement {
     let all = facts.servers()?;
     let servers: Vec<_> = all.iter().filter(|server| server.listen.is_some()).collect();
     fails_if(servers.len() < 2, "Fewer than two servers run for gateways.")?;
+
     let tokens: BTreeSet<_> = servers.iter().filter_map(|server| server.token_checksum).collect();
     fails_if(tokens.len() > 1, "The servers accept different tokens of gateways.")?;
     let secrets: BTreeSet<_> = all.iter().filter_map(|server| server.secret_checksum).collect();
     fails_if(secrets.len() > 1, "The servers have different secrets.")?;
+
     facts.filters()?.iter().try_for_each(|filter| can_use_two(filter, &servers))
 }
 
@@ -93,11 +99,13 @@ fn can_use_two(filter: &Filter<'_>, servers: &[&ServerSetup]) -> Judgement {
             has_own_address |= endpoint.host.parse() == Ok(own.ip());
         }
     }
+
     if endpoints.len() >= 2 && listed.len() >= 2 {
         let checked = servers.iter().filter(|server| server.is_checked_by_envoy).count();
         return fails_if(checked < 2, "No running Envoy checks the health of both servers.");
     }
     fails_if(has_own_address, "Envoy has the address of only one running server.")?;
+
     // Behind a Service or a load balancer, only the gateways' calls show where an address leads.
     let hash = hash(filter);
     let calls = servers.iter().flat_map(|server| &server.configurations);
@@ -132,10 +140,12 @@ pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
     let mut live: Vec<_> =
         facts.servers()?.iter().flat_map(|server| &server.configurations).collect();
     live.retain(|seen| now_us.saturating_sub(seen.seen_at_us) < MINUTE_US);
+
     for (filter, hash) in facts.filters()?.iter().zip(&hashes) {
         let began_us =
             live.iter().filter(|seen| seen.hash == *hash).map(|seen| seen.started_at_us).max();
         fails_if(began_us.is_none(), "No gateway has used this configuration in the last minute.")?;
+
         let mut others = live.iter().filter(|seen| {
             seen.namespace == filter.config().namespace && !hashes.contains(&seen.hash)
         });
@@ -144,10 +154,12 @@ pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
             "A gateway has run another configuration in the last minute.",
         )?;
     }
+
     let hour = &known(&facts.hour)?.wholes;
     unknown_if(
         hour.iter().any(|whole| whole.sums.count_of(RequestResult::RuleChanged) > 0),
-        "In the last hour, a gateway could not read a stored key. It may have another secret or rule than before.",
+        "In the last hour, a gateway could not read a stored key. It may have another secret or \
+         rule than before.",
     )
 }
 
@@ -157,6 +169,7 @@ pub(super) fn alerts(facts: &Facts<'_>) -> Judgement {
     if scrapes.any(|at_us| setup.now_us.saturating_sub(at_us) < SCRAPE_AGE_MAX_US) {
         return Ok(());
     }
+
     let notifies = setup.servers.iter().any(|server| server.notifies);
     fails_if(!notifies, "Nobody would hear of a stuck key.")?;
     unknown_if(setup.was_notified.is_none(), "No notification has been sent yet.")?;
@@ -166,7 +179,8 @@ pub(super) fn alerts(facts: &Facts<'_>) -> Judgement {
 pub(super) fn on_call(facts: &Facts<'_>) -> Judgement {
     fails_if(
         !known(&facts.setup)?.has_operator,
-        "Nobody can resolve a key on this server. That needs an operator's token, and the gateways' secret.",
+        "Nobody can resolve a key on this server. That needs an operator's token, and the \
+         gateways' secret.",
     )
 }
 
@@ -179,8 +193,8 @@ fn address(server: &ServerSetup) -> Option<SocketAddr> {
 }
 
 fn name(server: &ServerSetup) -> String {
-    server
-        .listen
-        .as_ref()
-        .map_or("The server for operators".to_owned(), |address| format!("The server at {address}"))
+    match &server.listen {
+        Some(address) => format!("The server at {address}"),
+        None => "The server for operators".to_owned(),
+    }
 }

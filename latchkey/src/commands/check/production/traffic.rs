@@ -9,7 +9,8 @@ use super::facts::{Facts, known};
 use super::judgement::ItemResult::{Fail, Question};
 use super::judgement::{Judgement, RUN_STATUS, fails_if, unknown_if};
 
-/// Before a rule has real traffic, somebody who tries its errors sends most of its requests.
+/// Up to this many requests without a valid key may be tests by hand. Before a rule has real
+/// traffic, such tests are most of its requests.
 const TESTS_BY_HAND_MAX: u64 = 9;
 
 pub(super) fn routes(facts: &Facts<'_>) -> Judgement {
@@ -27,6 +28,7 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
             "{} requests under the rule {name} ended without a known result in the last hour.",
             sums.unknown_results
         );
+
         // Retries of one stuck key get this error too, so count only as many as there were attempts without a result.
         let lost = sums.count_of(RequestResult::OutcomeUnknown).min(sums.unknown_results);
         let are_mostly_errors = 2 * sums.unknown > sums.unknown_results;
@@ -49,11 +51,13 @@ pub(super) fn client_keys(facts: &Facts<'_>, Rule { name, key, .. }: &Rule) -> J
     let what =
         format!("{wrong} requests under the rule {name} lacked a valid key in the last hour.");
     fails_if(are_many_wrong && wrong > TESTS_BY_HAND_MAX, &what)?;
+
     let sums = last_hour(facts, |whole| whole.rule == *name)?;
     unknown_if(
         sums.outcomes().succeeded + sums.redirected + sums.observed.succeeded == 0,
         format!("No request under the rule {name} has succeeded in the last hour."),
     )?;
+
     if are_many_wrong {
         return Err(Question.because(format!("{what} Were they all your own tests?")));
     }
