@@ -13,7 +13,8 @@ use crate::Result;
 /// Writes `index.html`, the other files, and their list `assets.rs` to `out`.
 pub(crate) fn write(module: &Path, sources: &Path, out: &Path) -> Result<()> {
     let text = |name| fs::read_to_string(sources.join(name));
-    let (mut index, mut assets) = (text("index.html")?, String::new());
+    let mut index = text("index.html")?;
+    let mut assets = String::new();
     let mut add = |placeholder: &str, pattern: &str, bytes: &[u8]| -> Result<String> {
         let name = pattern.replace('*', &hash(bytes));
         // Compressed once, so that requests without a token cost next to nothing.
@@ -23,6 +24,7 @@ pub(crate) fn write(module: &Path, sources: &Path, out: &Path) -> Result<()> {
         index = index.replace(placeholder, &name);
         Ok(name)
     };
+
     let (glue, module) = bind(fs::read(module)?)?;
     let module = add("{{module}}", "latchkey-*.wasm", &module)?;
     let glue = add("{{glue}}", "latchkey-*.js", glue.as_bytes())?;
@@ -31,6 +33,7 @@ pub(crate) fn write(module: &Path, sources: &Path, out: &Path) -> Result<()> {
     add("{{theme}}", "theme-*.js", text("theme.js")?.as_bytes())?;
     add("{{style}}", "style-*.css", style(&sources.join("style"))?.as_bytes())?;
     add("{{icon}}", "icon-*.svg", text("icon.svg")?.as_bytes())?;
+
     fs::write(out.join("index.html"), index)?;
     Ok(fs::write(out.join("assets.rs"), format!("[{assets}]"))?)
 }
@@ -50,12 +53,14 @@ fn bind(module: Vec<u8>) -> Result<(String, Vec<u8>)> {
     let output = bindgen.web(true).and_then(Bindgen::generate_output);
     let mut output =
         output.map_err(|error| format!("wasm-bindgen cannot read the dashboard: {error:#}"))?;
+
     let inline = output.snippets().values().any(|snippets| !snippets.is_empty());
     if inline || !output.local_modules().is_empty() {
         return Err(
             "a dependency of the dashboard has its own JavaScript, which is not served".into()
         );
     }
+
     let unindented: Vec<_> = output.js().lines().map(str::trim_start).collect();
     Ok((unindented.join("\n"), output.wasm_mut().emit_wasm()))
 }
@@ -63,8 +68,9 @@ fn bind(module: Vec<u8>) -> Result<(String, Vec<u8>)> {
 /// All style sheets of a folder, in the order of their names, without comments and layout.
 fn style(folder: &Path) -> std::io::Result<String> {
     let mut paths: Vec<_> = fs::read_dir(folder)?.flatten().map(|entry| entry.path()).collect();
-    paths.retain(|path| path.extension().is_some_and(|it| it == "css"));
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "css"));
     paths.sort();
+
     let all = paths.iter().map(fs::read_to_string).collect::<std::io::Result<String>>()?;
     let is_comment = |line: &str| line.starts_with("/*") && line.ends_with("*/");
     let lines: Vec<_> =

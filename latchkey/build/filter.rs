@@ -30,8 +30,12 @@ pub(crate) fn for_envoy(filter: &[u8]) -> Result<Vec<u8>> {
 
     let table = module.tables.main_function_table()?.ok_or("the filter has no table")?;
     let first_slot = i32::try_from(module.tables.get(table).initial)?;
-    let large = module.funcs.iter_local().filter(|(_, it)| it.size() > INLINED_INSTRUCTIONS_MAX);
-    let (mut functions, mut slots) = (Vec::new(), BTreeMap::new());
+    let large = module
+        .funcs
+        .iter_local()
+        .filter(|(_, function)| function.size() > INLINED_INSTRUCTIONS_MAX);
+    let mut functions = Vec::new();
+    let mut slots = BTreeMap::new();
     for ((id, function), slot) in large.zip(first_slot..) {
         functions.push(id);
         slots.insert(id, (slot, function.ty()));
@@ -40,8 +44,8 @@ pub(crate) fn for_envoy(filter: &[u8]) -> Result<Vec<u8>> {
     let grown = module.tables.get_mut(table);
     grown.initial += functions.len() as u64;
     grown.maximum = Some(grown.initial);
-    let place = ElementKind::Active { table, offset: ConstExpr::Value(Value::I32(first_slot)) };
-    grown.elem_segments.insert(module.elements.add(place, ElementItems::Functions(functions)));
+    let segment = ElementKind::Active { table, offset: ConstExpr::Value(Value::I32(first_slot)) };
+    grown.elem_segments.insert(module.elements.add(segment, ElementItems::Functions(functions)));
 
     let mut indirect_calls = IndirectCalls { table, slots };
     for (_, function) in module.funcs.iter_local_mut() {

@@ -18,7 +18,9 @@ const SOURCES: [&str; 7] =
 
 fn main() {
     if let Err(error) = embed() {
-        error.to_string().lines().for_each(|line| println!("cargo::error={line}"));
+        for line in error.to_string().lines() {
+            println!("cargo::error={line}");
+        }
     }
 }
 
@@ -27,18 +29,25 @@ fn embed() -> Result<()> {
     println!("cargo::rerun-if-env-changed=CLIPPY_ARGS");
     // Clippy makes no program.
     if env::var_os("CLIPPY_ARGS").is_some() {
-        let files = [("filter.wasm", ""), ("index.html", ""), ("assets.rs", "[]")];
-        return Ok(files.iter().try_for_each(|(name, text)| fs::write(out.join(name), text))?);
+        for (name, text) in [("filter.wasm", ""), ("index.html", ""), ("assets.rs", "[]")] {
+            fs::write(out.join(name), text)?;
+        }
+        return Ok(());
     }
+
     println!("cargo::rerun-if-env-changed=LATCHKEY_BUILD_VERSION");
-    SOURCES.iter().for_each(|source| println!("cargo::rerun-if-changed=../{source}"));
+    for source in SOURCES {
+        println!("cargo::rerun-if-changed=../{source}");
+    }
+
     let workspace = Path::new("..").canonicalize()?;
     // `out` is TARGET/PROFILE/build/PACKAGE/out. Each profile has its own lock, so TARGET can be shared.
     let target = out.ancestors().nth(4).ok_or("OUT_DIR is not in a target folder")?;
     // The other flags are for this machine's processor and linker.
     let flags = env::var("CARGO_ENCODED_RUSTFLAGS")?;
-    let flags = flags.split('\x1f').filter(|it| it.starts_with("--remap-path-prefix="));
+    let flags = flags.split('\x1f').filter(|flag| flag.starts_with("--remap-path-prefix="));
     let flags: Vec<_> = flags.map(str::to_owned).collect();
+
     let build = |module: &wasm::Module| -> Result<PathBuf> {
         let built = module.command(&workspace, target, &flags)?.arg("--quiet").output()?;
         if !built.status.success() {
@@ -51,6 +60,7 @@ fn embed() -> Result<()> {
         }
         Ok(module.file(target))
     };
+
     let linked = fs::read(build(&wasm::FILTER)?)?;
     fs::write(out.join("filter.wasm"), filter::for_envoy(&linked)?)?;
     dashboard::write(&build(&wasm::DASHBOARD)?, &workspace.join("dashboard/static"), &out)

@@ -43,7 +43,7 @@ const OF_THE_CALLER: [&str; 5] =
 pub(crate) fn cargo(workspace: &Path) -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     for (name, _) in env::vars_os() {
-        if OF_THE_CALLER.iter().any(|it| name.to_string_lossy().starts_with(it)) {
+        if OF_THE_CALLER.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             command.env_remove(name);
         }
     }
@@ -100,13 +100,15 @@ impl Module {
         let mut rustc = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
         let folder = rustc.args(["--print", "target-libdir", "--target", triple]).output();
         let folder = folder.map_err(|error| format!("cannot run rustc: {error}"))?.stdout;
+
         let is_there = || Path::new(String::from_utf8_lossy(&folder).trim()).is_dir();
         let add = || Command::new("rustup").args(["target", "add", triple]).status();
-        if is_there() || add().is_ok() && is_there() {
+        if is_there() || (add().is_ok() && is_there()) {
             return Ok(());
         }
         Err(format!(
-            "{name} needs the Rust target {triple}, which could not be added. Run `rustup target add {triple}`"
+            "{name} needs the Rust target {triple}, which could not be added. Run \
+             `rustup target add {triple}`"
         ))
     }
 }

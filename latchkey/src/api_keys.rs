@@ -23,16 +23,20 @@ pub(crate) fn find(
     if !keys.is_empty() || listen.ip().is_loopback() {
         return Ok(keys);
     }
-    let Some(file) = folder.map(|it| it.join(environment::FILE)) else {
+
+    let Some(file) = folder.map(|folder| folder.join(environment::FILE)) else {
         return Err(format!(
-            "other machines can reach {listen}, and the example's API keys are public. Set {VARIABLE} to CLIENT:KEY,CLIENT:KEY"
+            "other machines can reach {listen}, and the example's API keys are public. Set \
+             {VARIABLE} to CLIENT:KEY,CLIENT:KEY"
         ));
     };
     let kept = environment::keep(&file, &[VARIABLE.to_owned()]);
     let kept =
         kept.map_err(|error| format!("cannot write {}: {error}. Set {VARIABLE}", file.display()))?;
+
     crate::output::print_aside(&format!(
-        "latchkey: other machines can reach {listen}, so clients need a key from {VARIABLE} in {}\n",
+        "latchkey: other machines can reach {listen}, so clients need a key from {VARIABLE} in \
+         {}\n",
         file.display()
     ));
     parse(&kept.concat())
@@ -40,28 +44,41 @@ pub(crate) fn find(
 
 /// The keys that you have set, if any.
 pub(crate) fn given() -> Result<Vec<(String, String)>, String> {
-    let text = std::env::var(VARIABLE).ok().filter(|it| !it.trim().is_empty());
-    text.map_or(Ok(Vec::new()), |it| parse(&it))
+    match std::env::var(VARIABLE) {
+        Ok(text) if !text.trim().is_empty() => parse(&text),
+        Ok(_) | Err(_) => Ok(Vec::new()),
+    }
 }
 
 fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut keys = Vec::<(String, String)>::new();
-    for (at, entry) in (1..).zip(text.split(',').map(str::trim)).filter(|(_, it)| !it.is_empty()) {
+    for (number, entry) in (1..).zip(text.split(',').map(str::trim)) {
+        if entry.is_empty() {
+            continue;
+        }
+
         let (client, key) = entry.rsplit_once(':').unwrap_or((CLIENT, entry));
-        let is_key = key.len() >= KEY_BYTES_MIN && key.bytes().all(|it| it.is_ascii_graphic());
-        let why = if client.is_empty() || client.contains(char::is_whitespace) {
-            Some("the client's name is empty, or has a space")
-        } else if !is_key {
-            Some("a key needs 16 or more ASCII characters, and no space")
-        } else {
-            keys.iter().any(|(_, known)| known == key).then_some("an earlier entry has this key")
-        };
-        if let Some(why) = why {
+        if let Some(why) = why_invalid(client, key, &keys) {
             return Err(format!(
-                "entry {at} of {VARIABLE} is invalid: {why}. Write CLIENT:KEY,CLIENT:KEY, and create each key with `openssl rand -hex 16`"
+                "entry {number} of {VARIABLE} is invalid: {why}. Write CLIENT:KEY,CLIENT:KEY, and \
+                 create each key with `openssl rand -hex 16`"
             ));
         }
         keys.push((client.to_owned(), key.to_owned()));
     }
+
     if keys.is_empty() { Err(format!("{VARIABLE} has no key. Write CLIENT:KEY")) } else { Ok(keys) }
+}
+
+fn why_invalid(client: &str, key: &str, earlier: &[(String, String)]) -> Option<&'static str> {
+    if client.is_empty() || client.contains(char::is_whitespace) {
+        return Some("the client's name is empty, or has a space");
+    }
+    if key.len() < KEY_BYTES_MIN || !key.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Some("a key needs 16 or more ASCII characters, and no space");
+    }
+    if earlier.iter().any(|(_, known)| known == key) {
+        return Some("an earlier entry has this key");
+    }
+    None
 }

@@ -5,12 +5,15 @@ use latchkey_api::data_loss::StoreLoss;
 
 use crate::text::time;
 
-pub(crate) const ADVICE: &str = "Restore your latest backup, if you have not yet. Then run `latchkey store acknowledge --reason TEXT`.";
+pub(crate) const ADVICE: &str = "Restore your latest backup, if you have not yet. Then run \
+    `latchkey store acknowledge --reason TEXT`.";
 
 pub(crate) fn sentence(StoreLoss { cause, from_us, until_us }: &StoreLoss) -> String {
     // Whole seconds that contain all of it.
-    let (from, until) = (time(*from_us), time(until_us.saturating_add(999_999)));
+    let from = time(*from_us);
+    let until = time(until_us.saturating_add(999_999));
     format!(
-        "{cause}. It has lost keys from {from} to {until}, so retries of these requests can run again."
+        "{cause}. It has lost keys from {from} to {until}, so retries of these requests can run \
+         again."
     )
 }

@@ -19,9 +19,10 @@ pub(crate) fn keep(path: &Path, names: &[String]) -> io::Result<Vec<String>> {
         OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
     hide_from_git(path);
     file.lock()?;
+
     let mut text = String::new();
     file.read_to_string(&mut text)?;
-    let known = text.len();
+    let old_length = text.len();
     for name in names {
         if value(&text, name).is_none() {
             let mut random = [0; 32];
@@ -30,7 +31,8 @@ pub(crate) fn keep(path: &Path, names: &[String]) -> io::Result<Vec<String>> {
             text += &format!("{start}{name}={}\n", hex::encode(&random));
         }
     }
-    file.write_all(&text.as_bytes()[known..])?;
+
+    file.write_all(&text.as_bytes()[old_length..])?;
     file.sync_all()?;
     Ok(names.iter().filter_map(|name| value(&text, name)).map(str::to_owned).collect())
 }
@@ -44,6 +46,7 @@ pub(crate) fn hide_from_git(file: &Path) {
     if file.starts_with("/etc") || text.lines().any(|line| line == entry) {
         return;
     }
+
     let start = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
     let opened = OpenOptions::new().append(true).create(true).open(&list);
     if let Err(error) = opened.and_then(|mut opened| writeln!(opened, "{start}{entry}")) {
@@ -67,13 +70,15 @@ pub(crate) fn all(text: &str) -> BTreeMap<String, String> {
 }
 
 pub(crate) fn assignments(text: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
-    text.trim_start_matches('\u{feff}').lines().filter_map(|line| {
-        let (name, value) = line.split_once('=')?;
-        Some((
-            name.trim().trim_start_matches("export "),
-            value.split(" #").next()?.trim().trim_matches(['"', '\'']),
-        ))
-    })
+    text.trim_start_matches('\u{feff}').lines().filter_map(assignment)
+}
+
+/// The name and the value in a line such as `export NAME='value' # comment`.
+fn assignment(line: &str) -> Option<(&str, &str)> {
+    let (name, rest) = line.split_once('=')?;
+    let name = name.trim().trim_start_matches("export ");
+    let value = rest.split(" #").next()?.trim().trim_matches(['"', '\'']);
+    Some((name, value))
 }
 
 #[cfg(test)]

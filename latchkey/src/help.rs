@@ -43,6 +43,7 @@ pub(crate) fn with_groups(command_line: Command) -> Command {
     let literal = *command_line.get_styles().get_literal();
     let names = GROUPS.iter().flat_map(|(_, names)| names.iter());
     let width = names.map(|name| name.len()).max().unwrap_or_default();
+
     let mut list = String::new();
     for (title, names) in GROUPS {
         let _infallible = writeln!(list, "{heading}{title}:{heading:#}");
@@ -53,6 +54,7 @@ pub(crate) fn with_groups(command_line: Command) -> Command {
         }
         list.push('\n');
     }
+
     command_line.mut_subcommand("envoy-config", with_short_help).help_template(format!(
         "{{about}}\n\n{WHERE_TO_START}\n\n{{usage-heading}} {{usage}}\n\n\
          {list}{heading}Options:{heading:#}\n{{options}}\n\n{WHERE_TO_READ_ON}"
@@ -63,7 +65,7 @@ pub(crate) fn with_groups(command_line: Command) -> Command {
 fn with_short_help(command: Command) -> Command {
     const USUAL: [&str; 6] = ["into", "config", "write", "diff", "state", "filter"];
     let arrange = |flag: Arg| match USUAL.iter().position(|id| flag.get_id() == id) {
-        Some(place) => flag.help_heading(None).display_order(place),
+        Some(index) => flag.help_heading(None).display_order(index),
         None => flag.hide_short_help(true).display_order(USUAL.len()),
     };
     command.mut_args(arrange).after_help(

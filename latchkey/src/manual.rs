@@ -27,6 +27,7 @@ pub fn append(program: &mut Vec<u8>, files: &ManualFiles) -> io::Result<()> {
         program.extend_from_slice(format!("{name}\n{}\n", bytes.len()).as_bytes());
         program.extend_from_slice(bytes);
     }
+
     let length = u32::try_from(program.len() - start).ok().filter(|length| *length <= BYTES_MAX);
     let length = length.ok_or_else(|| io::Error::other("the manual has more than 64 MiB"))?;
     program.extend_from_slice(&length.to_le_bytes());
@@ -45,20 +46,24 @@ pub(crate) fn files() -> &'static ManualFiles {
 }
 
 fn read(mut program: impl Read + Seek) -> Option<ManualFiles> {
-    let (mut length, mut mark) = ([0; size_of::<u32>()], [0; MARK.len()]);
+    let mut length = [0; size_of::<u32>()];
+    let mut mark = [0; MARK.len()];
     let end_of_site = -i64::try_from(length.len() + mark.len()).ok()?;
     program.seek(SeekFrom::End(end_of_site)).ok()?;
     program.read_exact(&mut length).ok()?;
     program.read_exact(&mut mark).ok()?;
+
     let length = u32::from_le_bytes(length);
     if mark != *MARK || length > BYTES_MAX {
         return None;
     }
+
     let mut site = vec![0; usize::try_from(length).ok()?];
     program.seek(SeekFrom::End(end_of_site - i64::from(length))).ok()?;
     program.read_exact(&mut site).ok()?;
 
-    let (mut files, mut rest) = (ManualFiles::new(), site.as_slice());
+    let mut files = ManualFiles::new();
+    let mut rest = site.as_slice();
     while !rest.is_empty() {
         let mut parts = rest.splitn(3, |byte| *byte == b'\n');
         let name = str::from_utf8(parts.next()?).ok()?;

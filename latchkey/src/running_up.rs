@@ -39,6 +39,7 @@ impl RunningUp {
         DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
         let name = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         let path = folder.join(format!("{name:016x}.json"));
+
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
         file.lock()?;
         serde_json::to_writer(&file, self)?;
@@ -58,6 +59,7 @@ impl RunningUp {
         if !metadata.is_file() || !is_own || can_others_write {
             return None;
         }
+
         let file = File::open(path).ok()?;
         match file.try_lock_shared() {
             Err(TryLockError::WouldBlock) => {

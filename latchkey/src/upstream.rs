@@ -26,20 +26,29 @@ impl Upstream {
         &self,
         authorities: Option<&Path>,
     ) -> Result<Option<UpstreamTls>, &'static str> {
-        match authorities {
-            Some(_) if !self.is_https => Err("--upstream-ca needs an --upstream with https://"),
-            _ => Ok(self.is_https.then(|| UpstreamTls {
-                server: self.endpoint.clone(),
-                authorities: authorities.map_or_else(system_authorities, Path::to_owned),
-            })),
+        if !self.is_https {
+            return match authorities {
+                Some(_) => Err("--upstream-ca needs an --upstream with https://"),
+                None => Ok(None),
+            };
         }
+
+        Ok(Some(UpstreamTls {
+            server: self.endpoint.clone(),
+            authorities: authorities.map_or_else(system_authorities, Path::to_owned),
+        }))
     }
 }
 
 fn system_authorities() -> PathBuf {
-    let chosen = std::env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty());
+    if let Some(file) = std::env::var_os("SSL_CERT_FILE")
+        && !file.is_empty()
+    {
+        return file.into();
+    }
+
     let found = SYSTEM_AUTHORITIES.into_iter().find(|file| Path::new(file).is_file());
-    chosen.map_or_else(|| found.unwrap_or(SYSTEM_AUTHORITIES[0]).into(), PathBuf::from)
+    found.unwrap_or(SYSTEM_AUTHORITIES[0]).into()
 }
 
 impl FromStr for Upstream {

@@ -7,9 +7,9 @@ use latchkey_api::keys::doubts::DoubtKind;
 pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
     match kind {
         DoubtKind::StillWorking => [
-            "An attempt [may still run](guarantees.md#what-attempts-mean): nobody has seen its end, and the last \
-            contact was less than five minutes ago. A gateway that listens for a [late \
-            answer](timeouts.md#late-answers) is still in contact.",
+            "An attempt [may still run](guarantees.md#what-attempts-mean): nobody has seen its \
+             end, and the last contact was less than five minutes ago. A gateway that listens for \
+             a [late answer](timeouts.md#late-answers) is still in contact.",
             "A release, and resolving as failed.",
             "Wait until the time in the message, then look at your service again.",
         ],
@@ -25,19 +25,22 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
         ],
         DoubtKind::OtherKeyOpen => [
             "The order has another key, which is running or has an unknown outcome.",
-            "A release, and resolving as paid. A key that only waits for a retry speaks against a release.",
-            "Look up each key's upstream key at your provider. Resolve the extra key as failed first.",
+            "A release, and resolving as paid. A key that only waits for a retry speaks against a \
+             release.",
+            "Look up each key's upstream key at your provider. Resolve the extra key as failed \
+             first.",
         ],
         DoubtKind::OrderPaid => [
             "A try has paid this [order](orders.md).",
             "Deleting the order, after which any request pays it again.",
-            "If the payment has failed after its answer, [reopen the order](orders.md#202-and-3-d-secure) instead.",
+            "If the payment has failed after its answer, [reopen the \
+             order](orders.md#202-and-3-d-secure) instead.",
         ],
         DoubtKind::LineFitsOtherKey => [
             "A line of a file could be about another key, such as the payment of a stuck refund.",
             "Settling from that file.",
-            "Match by the upstream key, or choose the rule, or `--client '{column}'`. Choose one client only if the \
-            file has no lines of others.",
+            "Match by the upstream key, or choose the rule, or `--client '{column}'`. Choose one \
+             client only if the file has no lines of others.",
         ],
         DoubtKind::OldEvidence => [
             "The line, its payment or its file may be older than the last attempt.",
@@ -45,8 +48,8 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
             "Export the file again, and give the [time of the export](settlement-rules.md#times).",
         ],
         DoubtKind::CannotCheck => [
-            "The store did not return the other keys, or the client has more than 16 with this label. For a file that \
-            does not name the client, the keys of all clients count.",
+            "The store did not return the other keys, or the client has more than 16 with this \
+             label. For a file that does not name the client, the keys of all clients count.",
             "A release, and resolving as paid.",
             "Try again. If labels repeat on purpose, [say so](doubts.md#labels-that-repeat).",
         ],

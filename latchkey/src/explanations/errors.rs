@@ -9,60 +9,66 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         Kind::KeyMissing => ("400", "The rule requires a key."),
         Kind::KeyInvalid => (
             "400",
-            "The header is repeated, or the key is malformed, too long, or a placeholder such as `undefined` or the \
-            nil UUID. Or the key belongs in the body, and [the body is unreadable](keys.md#keys-in-bodies).",
+            "The header is repeated, or the key is malformed, too long, or a placeholder such as \
+             `undefined` or the nil UUID. Or the key belongs in the body, and [the body is \
+             unreadable](keys.md#keys-in-bodies).",
         ),
         Kind::KeyReused => (
             "422",
-            "The key belongs to [a different request](keys.md#what-makes-a-request-the-same), or to another order.",
+            "The key belongs to [a different request](keys.md#what-makes-a-request-the-same), or \
+             to another order.",
         ),
         Kind::RequestInProgress => (
             "409",
-            "An earlier attempt or another request for [the same order](orders.md) is running, or Latchkey is [asking \
-            the service](asking.md) about it. Under [`one_at_a_time`](sessions.md), this error is not retryable, because \
-            the retry could pay again.",
+            "An earlier attempt or another request for [the same order](orders.md) is running, or \
+             Latchkey is [asking the service](asking.md) about it. Under \
+             [`one_at_a_time`](sessions.md), this error is not retryable, because the retry could \
+             pay again.",
         ),
         Kind::OutcomeUnknown => (
             "409, 502, 504",
-            "The request, or another one for the same order, may have run. The 502 or 504 is retryable under [`ask` \
-            and `reexecute`](doubts.md#unknown-outcomes), and the 504 also while the gateway listens for a late \
-            answer. The 409 means that a person must decide.",
+            "The request, or another one for the same order, may have run. The 502 or 504 is \
+             retryable under [`ask` and `reexecute`](doubts.md#unknown-outcomes), and the 504 also \
+             while the gateway listens for a late answer. The 409 means that a person must decide.",
         ),
         Kind::ReplayUnavailable => (
             "409",
-            "The request ran, but Latchkey has no response to replay. It was too large, `no-store`, or from observe \
-            mode, or the key was resolved without a response. Or it [cannot get a JSON-RPC retry's \
-            `id`](protocols.md#a-retry-with-a-new-id).",
+            "The request ran, but Latchkey has no response to replay. It was too large, \
+             `no-store`, or from observe mode, or the key was resolved without a response. Or it \
+             [cannot get a JSON-RPC retry's `id`](protocols.md#a-retry-with-a-new-id).",
         ),
         Kind::OrderMissing => (
             "400",
-            "The rule has [`once_per`](orders.md), and the request has no order, or a placeholder such as \
-            `undefined`.",
+            "The rule has [`once_per`](orders.md), and the request has no order, or a placeholder \
+             such as `undefined`.",
         ),
         Kind::MayHavePaid => (
             "409",
-            "An earlier request of this [session](sessions.md) may have paid. This request did not run. Look at the \
-            orders before you pay again.",
+            "An earlier request of this [session](sessions.md) may have paid. This request did not \
+             run. Look at the orders before you pay again.",
         ),
         Kind::OrderCompleted => (
             "409",
-            "Another request has completed the order. The member `order_status` has its status. This request did not \
-            run, and a new key does not help.",
+            "Another request has completed the order. The member `order_status` has its status. \
+             This request did not run, and a new key does not help.",
         ),
         Kind::ClientUnknown => {
             ("400", "Authentication [named no valid client](keys.md#if-the-name-is-missing).")
         }
         Kind::RetryLater => (
             "503",
-            "The retry came before the time that the service asked for, or the order has had many tries.",
+            "The retry came before the time that the service asked for, or the order has had many \
+             tries.",
         ),
         Kind::AttemptsExhausted => (
             "409",
-            "Too many attempts had an unknown outcome. A person must [decide the key](stuck-keys.md).",
+            "Too many attempts had an unknown outcome. A person must [decide the \
+             key](stuck-keys.md).",
         ),
         Kind::OverBudget => (
             "503, 429",
-            "A [retry budget](rule-details.md#retry-budgets) is spent: the rule's (503), or the client's (429).",
+            "A [retry budget](rule-details.md#retry-budgets) is spent: the rule's (503), or the \
+             client's (429).",
         ),
         Kind::StateUnavailable => {
             ("503", "The Latchkey server or its store is down, or the gateway's token is wrong.")
@@ -70,23 +76,26 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         Kind::UpstreamUnavailable => ("503", "This attempt did not reach the service."),
         Kind::GatewayOverloaded => (
             "503",
-            "The gateway has reached its `limits`, usually because the service or the store is slow.",
+            "The gateway has reached its `limits`, usually because the service or the store is \
+             slow.",
         ),
         Kind::TooManyHeld => (
             "503",
-            "The event is new, and its rule has [as many held events as it may keep](event-details.md#forged-events).",
+            "The event is new, and its rule has [as many held events as it may \
+             keep](event-details.md#forged-events).",
         ),
         Kind::PayloadTooLarge => ("413", "The body exceeds the rule's limit."),
         Kind::HeaderInvalid => ("400", "The method, host or path is not UTF-8."),
         Kind::NotGuardable => (
             "400",
             "gRPC calls and protocol upgrades, such as WebSockets, cannot be replayed. Under \
-            [`match.when`](rule-details.md#guard-one-operation-on-a-shared-path), it also means invalid JSON, or a batch \
-            with a guarded operation.",
+             [`match.when`](rule-details.md#guard-one-operation-on-a-shared-path), it also means \
+             invalid JSON, or a batch with a guarded operation.",
         ),
         Kind::RuleChanged => (
             "503",
-            "An earlier attempt ran under [another configuration](changes.md), which this gateway does not know.",
+            "An earlier attempt ran under [another configuration](changes.md), which this gateway \
+             does not know.",
         ),
         Kind::BodyUnavailable => (
             "500",
@@ -108,7 +117,8 @@ pub(super) const fn admin_remedy(code: Code) -> &'static str {
         Code::BadCursor => "Begin the list again, without a cursor.",
         Code::Unauthenticated => "Sign in again, or create a token with `latchkey token create`.",
         Code::Forbidden => {
-            "Ask for a token with the role and the namespace that you need. `latchkey me` shows yours."
+            "Ask for a token with the role and the namespace that you need. `latchkey me` shows \
+             yours."
         }
         Code::ReadOnly => "Use a server without `admin_read_only`.",
         Code::CrossOrigin => {

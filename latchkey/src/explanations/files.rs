@@ -20,17 +20,20 @@ pub(super) fn alerts() -> Vec<Entry> {
         .flatten()
         .filter_map(|group| group["rules"].as_array())
         .flatten();
-    let alert = |rule: &Value| {
-        let [summary, description] =
-            ["summary", "description"].map(|name| rule["annotations"][name].as_str());
-        // What comes before the reason has the values of one firing alert.
-        let (why, remedy) = description?.split_once("Why: ")?.1.split_once(" What to do: ")?;
-        Some(Entry::new(
-            rule["alert"].as_str()?,
-            (format!("{}. Why: {}", summary?, without_values(why)), without_values(remedy)),
-        ))
-    };
     rules.filter_map(alert).collect()
+}
+
+fn alert(rule: &Value) -> Option<Entry> {
+    let name = rule["alert"].as_str()?;
+    let summary = rule["annotations"]["summary"].as_str()?;
+    let description = rule["annotations"]["description"].as_str()?;
+
+    // What comes before the reason has the values of one firing alert.
+    let (_, explanation) = description.split_once("Why: ")?;
+    let (why, remedy) = explanation.split_once(" What to do: ")?;
+
+    let meaning = format!("{summary}. Why: {}", without_values(why));
+    Some(Entry::new(name, (meaning, without_values(remedy))))
 }
 
 fn without_values(template: &str) -> String {
@@ -46,21 +49,21 @@ pub(super) fn fields() -> Vec<Entry> {
     for (source, place) in
         [("Config", "at the top of the filter's configuration"), ("Rule", "in a rule")]
     {
-        let generated = FIELDS
-            .split(&format!("<!-- generated from {source} -->"))
-            .nth(1)
-            .and_then(|rest| rest.split("<!-- end -->").next());
-        for (name, text) in generated
-            .unwrap_or_default()
-            .split("\n### `")
-            .skip(1)
-            .filter_map(|section| section.split_once("`\n"))
-        {
+        for section in generated_from(source).split("\n### `").skip(1) {
+            let Some((name, text)) = section.split_once("`\n") else { continue };
             let remedy = format!(
-                "Write it {place}. Before you deploy the change, run `latchkey check NEW --against OLD`."
+                "Write it {place}. Before you deploy the change, run \
+                 `latchkey check NEW --against OLD`."
             );
             entries.push(Entry::new(name, (text.trim(), remedy)));
         }
     }
     entries
+}
+
+/// The part of the page that is generated from the type `source`.
+fn generated_from(source: &str) -> &'static str {
+    let start = format!("<!-- generated from {source} -->");
+    let rest = FIELDS.split(&start).nth(1).unwrap_or_default();
+    rest.split("<!-- end -->").next().unwrap_or_default()
 }

@@ -12,40 +12,49 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::SuspectedDuplicates => (
             "A request may have run twice, or your service has contradicted itself.",
-            "Look up each entry of `latchkey duplicates` at your provider, and [mark it as checked](duplicates.md).",
+            "Look up each entry of `latchkey duplicates` at your provider, and [mark it as \
+             checked](duplicates.md).",
         ),
         FindingKind::Outage => (
-            "At least ten of a rule's attempts fail, and at least half, and retries do not make up for that.",
+            "At least ten of a rule's attempts fail, and at least half, and retries do not make up \
+             for that.",
             "Repair the service. The finding ends once payments succeed again.",
         ),
         FindingKind::Unavailable => (
-            "This server cannot write to the store. Or gateways have reported requests that could not reach Latchkey, \
-            or servers have rejected a gateway's token, in three spans of ten seconds within the last minute.",
+            "This server cannot write to the store. Or gateways have reported requests that could \
+             not reach Latchkey, or servers have rejected a gateway's token, in three spans of ten \
+             seconds within the last minute.",
             "Check the store, the network and the gateway's token.",
         ),
         FindingKind::Errors => (
             "[Payments fail](status.md#payments-that-stop-succeeding). The finding names the \
             leading error, and a client that has most of the failures.",
-            "Follow the remedy of that error. The finding ends when the payments succeed again, or no longer come.",
+            "Follow the remedy of that error. The finding ends when the payments succeed again, or \
+             no longer come.",
         ),
         FindingKind::Unguarded => (
-            "[Misses](status.md#missed-requests) have taken the place of a rule's guarded requests. The finding names \
-            the reason and the path.",
-            "Let the rule guard these requests, if they are payments. The finding also ends when they do.",
+            "[Misses](status.md#missed-requests) have taken the place of a rule's guarded \
+             requests. The finding names the reason and the path.",
+            "Let the rule guard these requests, if they are payments. The finding also ends when \
+             they do.",
         ),
         FindingKind::StoreAtRisk => (
-            "Redis may evict keys, or Latchkey [may not read its policy](store-details.md#managed-services). Or this server \
-            has failed three times in a row to open a new connection to the store.",
-            "Change the store's setting that the finding names, or check its password and certificate.",
+            "Redis may evict keys, or Latchkey [may not read its \
+             policy](store-details.md#managed-services). Or this server has failed three times in \
+             a row to open a new connection to the store.",
+            "Change the store's setting that the finding names, or check its password and \
+             certificate.",
         ),
         FindingKind::UnansweredQuestions => (
             "An address for [questions](asking.md) has given no valid answer for a minute.",
-            "Repair that endpoint. The finding ends with a valid answer, or after three minutes without a question.",
+            "Repair that endpoint. The finding ends with a valid answer, or after three minutes \
+             without a question.",
         ),
         FindingKind::StuckKeys => (
-            "A key needs a decision, is out of attempts, or runs for longer than `admin_stuck_after_s`.",
-            "Find out whether its request went through, and [decide the key](stuck-keys.md), unless the service's \
-            answer does.",
+            "A key needs a decision, is out of attempts, or runs for longer than \
+             `admin_stuck_after_s`.",
+            "Find out whether its request went through, and [decide the key](stuck-keys.md), \
+             unless the service's answer does.",
         ),
         FindingKind::Proposals => (
             "A change waits for a second person.",
@@ -53,30 +62,34 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::RefusedEvents => (
             "[Events did not reach your service](events.md#refused-events).",
-            "Mend the cause, and let the sender deliver them again. The finding ends when they leave that list.",
+            "Mend the cause, and let the sender deliver them again. The finding ends when they \
+             leave that list.",
         ),
         FindingKind::StoredErrors => (
             "Many clients have got [one stored error](stored-errors.md) that is no decline.",
-            "If these requests did nothing, let them run again. Otherwise the finding ends after an hour.",
+            "If these requests did nothing, let them run again. Otherwise the finding ends after \
+             an hour.",
         ),
         FindingKind::MissingAddress => (
             "A rule says `ask`, and the server has no address for it.",
             "Start the server with `--ask`.",
         ),
         FindingKind::SpentBudgets => (
-            "A retry budget rejects retries, although its service works. The finding names the client with most of them.",
-            "Raise the budget with `latchkey budgets`, or ask that client to retry less. The finding ends after a \
-            minute without a rejection.",
+            "A retry budget rejects retries, although its service works. The finding names the \
+             client with most of them.",
+            "Raise the budget with `latchkey budgets`, or ask that client to retry less. The \
+             finding ends after a minute without a rejection.",
         ),
         FindingKind::Gateways => (
-            "A gateway has [fallen silent](status.md#silent-gateways), none has called any server for a minute, or \
-            gateways have differed for 15 minutes.",
-            "Check that each gateway runs and reaches a server, with one configuration and version. `latchkey \
-            gateways` lists those of one server.",
+            "A gateway has [fallen silent](status.md#silent-gateways), none has called any server \
+             for a minute, or gateways have differed for 15 minutes.",
+            "Check that each gateway runs and reaches a server, with one configuration and \
+             version. `latchkey gateways` lists those of one server.",
         ),
         FindingKind::ObservedDuplicates => (
             "An [observing rule](observe.md) has seen a request run twice.",
-            "Check [the duplicates](duplicates.md), and enforce the rule. The finding then stays a note for a day.",
+            "Check [the duplicates](duplicates.md), and enforce the rule. The finding then stays a \
+             note for a day.",
         ),
         FindingKind::Idle => (
             "A note: no request was guarded lately.",
@@ -91,9 +104,10 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "[Check the request](order-details.md#find-unknown-outcomes) at your provider.",
         ),
         FindingKind::Conflicts => (
-            "A note: a tenth of the requests in the last 15 minutes found their key running. Latchkey has \
-            stopped these duplicates.",
-            "If clients time out early, [let duplicates wait](rule-details.md#duplicates-that-wait).",
+            "A note: a tenth of the requests in the last 15 minutes found their key running. \
+             Latchkey has stopped these duplicates.",
+            "If clients time out early, [let duplicates \
+             wait](rule-details.md#duplicates-that-wait).",
         ),
         FindingKind::Other => (
             "A newer server has a finding that this version does not know.",

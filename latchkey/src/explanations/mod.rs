@@ -54,21 +54,6 @@ impl Entry {
 
 pub(crate) fn topics() -> Vec<Topic> {
     let topic = |title, page, entries| Topic { title, page, entries };
-    let admin_error = |code: Code| {
-        Entry::new(
-            code.name(),
-            (format!("Status {}. {}.", code.status(), code.title()), errors::admin_remedy(code)),
-        )
-    };
-    let miss = |reason: Reason| {
-        Entry::new(
-            reason.name(),
-            (
-                format!("A request passed unguarded: {}.", reason.explained().0),
-                reason.explained().1,
-            ),
-        )
-    };
     vec![
         topic("Errors that clients get", "problems.md", gateway_errors()),
         topic("Errors of the admin API", "api.md", Code::all().map(admin_error).collect()),
@@ -79,13 +64,7 @@ pub(crate) fn topics() -> Vec<Topic> {
         topic("Findings of check", "check.md", Lint::ALL.iter().map(lint).collect()),
         topic("Findings about a recording", "check.md", recording_findings()),
         topic("Items of check --production", "production.md", checklist_items()),
-        topic(
-            "Results of a decision",
-            "api.md",
-            OperationOutcome::all()
-                .map(|outcome| Entry::new(outcome.name(), decisions::result(outcome)))
-                .collect(),
-        ),
+        topic("Results of a decision", "api.md", decision_results()),
         topic("Fields of the rules", "filter.md", files::fields()),
         topic("Settings of the server", "settings.md", settings()),
     ]
@@ -116,12 +95,27 @@ fn status_findings() -> Vec<Entry> {
     FindingKind::all().map(|kind| Entry::new(kind.name(), findings::finding(kind))).collect()
 }
 
+fn admin_error(code: Code) -> Entry {
+    let meaning = format!("Status {}. {}.", code.status(), code.title());
+    Entry::new(code.name(), (meaning, errors::admin_remedy(code)))
+}
+
+fn miss(reason: Reason) -> Entry {
+    let (why, remedy) = reason.explained();
+    Entry::new(reason.name(), (format!("A request passed unguarded: {why}."), remedy))
+}
+
 fn recording_findings() -> Vec<Entry> {
     verdict::FindingKind::all().map(|kind| Entry::new(kind.name(), kind.explained())).collect()
 }
 
 fn checklist_items() -> Vec<Entry> {
     Item::value_variants().iter().map(|item| Entry::new(item.id(), item.explained())).collect()
+}
+
+fn decision_results() -> Vec<Entry> {
+    let outcomes = OperationOutcome::all();
+    outcomes.map(|outcome| Entry::new(outcome.name(), decisions::result(outcome))).collect()
 }
 
 fn doubt(kind: DoubtKind) -> Entry {
@@ -139,21 +133,25 @@ fn lint(lint: &Lint) -> Entry {
 }
 
 fn settings() -> Vec<Entry> {
-    let setting = |Row { name, default, help, example, .. }: &Row| {
-        let default =
-            if default.is_empty() { String::new() } else { format!(" Default: `{default}`.") };
-        let example =
-            if example.is_empty() { String::new() } else { format!(" Example: `{example}`.") };
-        let (flag, variable) = (name.replace('_', "-"), name.to_uppercase());
-        let remedy = format!(
-            "Add `{name}` to server.toml, or use --{flag} or LATCHKEY_{variable}. Then restart the server."
-        );
-        Entry::new(*name, (format!("{help}.{default}{example}"), remedy))
-    };
     let variables = OTHER_VARIABLES.map(|(name, meaning)| {
         Entry::new(format!("LATCHKEY_{name}"), (meaning, "Set it in the environment."))
     });
     SETTINGS.iter().map(setting).chain(variables).collect()
+}
+
+fn setting(Row { name, default, help, example, .. }: &Row) -> Entry {
+    let default =
+        if default.is_empty() { String::new() } else { format!(" Default: `{default}`.") };
+    let example =
+        if example.is_empty() { String::new() } else { format!(" Example: `{example}`.") };
+
+    let flag = name.replace('_', "-");
+    let variable = name.to_uppercase();
+    let remedy = format!(
+        "Add `{name}` to server.toml, or use --{flag} or LATCHKEY_{variable}. Then restart the \
+         server."
+    );
+    Entry::new(*name, (format!("{help}.{default}{example}"), remedy))
 }
 
 /// Markdown for a terminal: a link becomes its text, and a block of code loses its fence.
@@ -164,8 +162,10 @@ pub(crate) fn plain(markdown: &str) -> String {
         .collect::<Vec<_>>()
         .join("\n")
         .replace("**", "");
+
     while let Some(middle) = text.find("](")
-        && let Some((start, length)) = text[..middle].rfind('[').zip(text[middle..].find(')'))
+        && let Some(start) = text[..middle].rfind('[')
+        && let Some(length) = text[middle..].find(')')
     {
         text.replace_range(middle..=middle + length, "");
         text.remove(start);

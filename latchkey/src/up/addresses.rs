@@ -53,8 +53,10 @@ pub(super) fn service(Endpoint { host, port }: &Endpoint) -> Result<SocketAddr> 
     let mut found: Vec<_> = found.map(reachable).collect();
     found.sort();
     let first = found.first().with_context(|| format!("unknown host {host}. Check --upstream"))?;
-    let open =
-        found.iter().find(|it| TcpStream::connect_timeout(it, Duration::from_secs(1)).is_ok());
+
+    let open = found
+        .iter()
+        .find(|address| TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok());
     if open.is_none() {
         log(
             "up",

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 const GUARD: &str = r#"exec 3<&0; (read -r _ <&3; kill 0) >/dev/null 2>&1 & exec "$@" 3<&-"#;
 
 /// How long a program may take to stop, before it is killed.
-const STOP: Duration = Duration::from_secs(12);
+const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 
 pub(super) struct Child {
     name: &'static str,
@@ -34,7 +34,9 @@ pub(super) fn command(program: &Path) -> Command {
     let mut command = Command::new("/bin/sh");
     // In its own group, it does not get Ctrl-C before running requests have finished.
     command.args(["-c", GUARD, "sh"]).arg(program).process_group(0);
-    for name in crate::config::process_variables().keys().filter(|it| it.starts_with("LATCHKEY_")) {
+    for name in
+        crate::config::process_variables().keys().filter(|name| name.starts_with("LATCHKEY_"))
+    {
         command.env_remove(name);
     }
     command
@@ -50,10 +52,13 @@ impl Child {
         let started = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut process =
             started.with_context(|| format!("cannot start the {name} with /bin/sh"))?;
+
         let mut lines = BufReader::new(process.stderr.take().context("no output")?).split(b'\n');
         let logging = tokio::spawn(async move {
             while let Ok(Some(line)) = lines.next_segment().await {
-                shorten(&String::from_utf8_lossy(&line)).lines().for_each(|it| log(name, it));
+                for line in shorten(&String::from_utf8_lossy(&line)).lines() {
+                    log(name, line);
+                }
             }
         });
         Ok(Self { name, guard: process.stdin.take(), process, logging })
@@ -65,8 +70,10 @@ impl Child {
 
     /// Waits until it ends without being stopped.
     pub(super) async fn ended(&mut self) -> anyhow::Error {
-        let status =
-            self.process.wait().await.map_or_else(|it| it.to_string(), |it| it.to_string());
+        let status = match self.process.wait().await {
+            Ok(status) => status.to_string(),
+            Err(error) => error.to_string(),
+        };
         drop(self.guard.take());
         let _last_lines = (&mut self.logging).await;
         anyhow!("the {} has ended ({status}). See the log above", self.name)
@@ -74,7 +81,7 @@ impl Child {
 
     pub(super) async fn stop(mut self) {
         drop(self.guard.take());
-        if tokio::time::timeout(STOP, self.process.wait()).await.is_err() {
+        if tokio::time::timeout(STOP_TIMEOUT, self.process.wait()).await.is_err() {
             let _gone = self.process.kill().await;
         }
     }

@@ -26,30 +26,15 @@ impl Example {
         let rule = config.rules.iter().find(|rule| rule.once_per.is_some() || rule.key.is_session);
         let rule = rule.or(config.rules.first().filter(|rule| rule.matches.when.is_some()));
         let matches = rule.map_or(Match::NONE, |rule| &rule.matches);
-        let wanted = matches
-            .when
-            .iter()
-            .flat_map(|when| &when.parts)
-            .filter(|(_, choices)| !choices.contains(&Choice::Present(false)));
-        let of_rule = rule.and_then(|rule| match rule.matches.paths.first()? {
-            PathMatch::Prefix(prefix) if sample::PATH.starts_with(prefix) => None,
-            PathMatch::Prefix(path) | PathMatch::Exact(path) => Some(path.as_str()),
-            PathMatch::Regex(regex) => regex.template(),
-        });
+
+        let path = paths.first().map(String::as_str).or(rule.and_then(path_of));
+        let guards_post = matches.methods.iter().any(|method| method == "POST");
         Self {
-            path: paths.first().map(String::as_str).or(of_rule).unwrap_or(sample::PATH).to_owned(),
+            path: path.unwrap_or(sample::PATH).to_owned(),
             order: rule.and_then(|rule| Some(rule.once_per.clone()?.parts)).unwrap_or_default(),
             session: rule.and_then(Rule::one_at_a_time).cloned(),
-            conditions: wanted
-                .map(|(part, choices)| {
-                    (part.clone(), choices.iter().find_map(Choice::text).map(str::to_owned))
-                })
-                .collect(),
-            method: matches
-                .methods
-                .first()
-                .filter(|_| matches.methods.iter().all(|method| method != "POST"))
-                .cloned(),
+            conditions: conditions_of(matches),
+            method: if guards_post { None } else { matches.methods.first().cloned() },
             host: matches.hosts.first().map(|host| match host {
                 Host::Exact(host) => host.clone(),
                 Host::Below(end) => format!("www{end}"),
@@ -59,23 +44,19 @@ impl Example {
 
     /// A `curl` command that pays with `key`. The key is also the value of each part.
     pub(super) fn curl(&self, address: &str, key: &str, api_key: Option<&str>) -> String {
-        let mut headers =
-            Vec::from_iter(self.session.is_none().then(|| format!("idempotency-key: {key}")));
-        headers.extend(api_key.map(|api_key| format!("x-api-key: {api_key}")));
-        let mut parameters = Vec::new();
-        let mut body = json!({ "amount": 1200, "currency": "EUR", "reference": key });
-        let mut values: Vec<_> = self
-            .conditions
-            .iter()
-            .map(|(part, value)| (part, value.as_deref().unwrap_or(key)))
-            .collect();
-        for part in self.order.iter().chain(&self.session) {
-            if values.iter().all(|(known, _)| *known != part) {
-                values.push((part, key));
-            }
+        let mut headers = Vec::new();
+        if self.session.is_none() {
+            headers.push(format!("idempotency-key: {key}"));
         }
-        let (mut path, mut cookies) = (self.path.clone(), Vec::new());
-        for (part, value) in values {
+        if let Some(api_key) = api_key {
+            headers.push(format!("x-api-key: {api_key}"));
+        }
+
+        let mut path = self.path.clone();
+        let mut parameters = Vec::new();
+        let mut cookies = Vec::new();
+        let mut body = json!({ "amount": 1200, "currency": "EUR", "reference": key });
+        for (part, value) in self.values(key) {
             match part {
                 Part::Header(name) => headers.push(format!("{name}: {value}")),
                 Part::Cookie(name) => cookies.push(format!("{name}={}", escaped(value))),
@@ -87,12 +68,19 @@ impl Example {
                 Part::Body => {}
             }
         }
-        headers.extend((!cookies.is_empty()).then(|| format!("cookie: {}", cookies.join("; "))));
-        headers.extend(self.host.as_ref().map(|host| format!("host: {host}")));
+        if !cookies.is_empty() {
+            headers.push(format!("cookie: {}", cookies.join("; ")));
+        }
+        if let Some(host) = &self.host {
+            headers.push(format!("host: {host}"));
+        }
+
+        // The key replaces each `{name}` that is left.
         let mut path = path.split(['{', '}']).step_by(2).collect::<Vec<_>>().join(key);
         if path.contains(|sign: char| !sign.is_ascii_alphanumeric() && !"/-_.".contains(sign)) {
             path = quoted(&path);
         }
+
         let mut command = format!("curl -i http://{address}{path}");
         if !parameters.is_empty() {
             command += &quoted(&format!("?{}", parameters.join("&")));
@@ -108,6 +96,42 @@ impl Example {
             quoted(&body.to_string())
         )
     }
+
+    /// Each part that the request needs, with its value.
+    fn values<'a>(&'a self, key: &'a str) -> Vec<(&'a Part, &'a str)> {
+        let mut values = Vec::new();
+        for (part, value) in &self.conditions {
+            values.push((part, value.as_deref().unwrap_or(key)));
+        }
+        for part in self.order.iter().chain(&self.session) {
+            if values.iter().all(|(known, _)| *known != part) {
+                values.push((part, key));
+            }
+        }
+        values
+    }
+}
+
+/// A path that `rule` guards. `None` if the sample's path fits, or if no path can be derived.
+fn path_of(rule: &Rule) -> Option<&str> {
+    match rule.matches.paths.first()? {
+        PathMatch::Prefix(prefix) if sample::PATH.starts_with(prefix) => None,
+        PathMatch::Prefix(path) | PathMatch::Exact(path) => Some(path.as_str()),
+        PathMatch::Regex(regex) => regex.template(),
+    }
+}
+
+/// The parts of `match.when` that a request must have, each with a value that fits.
+fn conditions_of(matches: &Match) -> Vec<(Part, Option<String>)> {
+    let mut conditions = Vec::new();
+    for (part, choices) in matches.when.iter().flat_map(|when| &when.parts) {
+        let may_be_absent = choices.contains(&Choice::Present(false));
+        if !may_be_absent {
+            let value = choices.iter().find_map(Choice::text).map(str::to_owned);
+            conditions.push((part.clone(), value));
+        }
+    }
+    conditions
 }
 
 fn set(body: &mut Value, path: &[String], value: &str) {
@@ -122,14 +146,15 @@ fn set(body: &mut Value, path: &[String], value: &str) {
 }
 
 fn escaped(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte);
-    text.bytes()
-        .map(
-            |byte| {
-                if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }
-            },
-        )
-        .collect()
+    let mut escaped = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte) {
+            escaped.push(char::from(byte));
+        } else {
+            escaped += &format!("%{byte:02X}");
+        }
+    }
+    escaped
 }
 
 fn quoted(text: &str) -> String {

@@ -51,20 +51,23 @@ impl Gateway {
         let config = Config::from_json(rules.text.as_bytes())?;
         questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
         let example = Example::new(&config, &arguments.path);
+
         let reserved_ports = [
             chosen("--listen", arguments.listen, 10000)?,
             chosen("--admin-listen", arguments.admin_listen, 7072)?,
             free(0)?,
             free(0)?,
         ];
-        let [listen, dashboard, state, envoy_admin] =
-            reserved_ports.each_ref().map(|it| it.local_addr());
-        let (listen, dashboard, state, envoy_admin) = (listen?, dashboard?, state?, envoy_admin?);
+        let listen = reserved_ports[0].local_addr()?;
+        let dashboard = reserved_ports[1].local_addr()?;
+        let state = reserved_ports[2].local_addr()?;
+        let envoy_admin = reserved_ports[3].local_addr()?;
         let upstream = match &arguments.upstream {
             Some(upstream) => service(&upstream.endpoint)?,
             None => sample::start(&example.path, &dashboard_url(dashboard)).await?,
         };
         drop(reserved_ports);
+
         ensure!(
             reachable(listen) != upstream,
             "the gateway and your service cannot both use {upstream}. Pass another --listen"
@@ -72,29 +75,35 @@ impl Gateway {
         if !listen.ip().is_loopback() {
             log(
                 "up",
-                "other machines can reach this gateway, and it does not verify clients. A client that knows another's key and request gets its response",
+                "other machines can reach this gateway, and it does not verify clients. A client \
+                 that knows another's key and request gets its response",
             );
         }
-        let endpoint = |it: SocketAddr| Endpoint { host: it.ip().to_string(), port: it.port() };
-        let filter = FILTER_FILE.to_owned();
-        let needs_key = reads_client_header(&config);
-        let api_keys = needs_key.then(|| api_keys::find(listen, Some(&folder))).transpose();
-        let api_keys = api_keys.map_err(anyhow::Error::msg)?.unwrap_or_default();
-        let api_key =
-            needs_key.then(|| api_keys.first().map_or("acme-demo-key", |it| &it.1).to_owned());
-        // A provider's addresses change, so Envoy resolves its name.
-        let provider = upstream_tls.as_ref().filter(|_| !upstream.ip().is_loopback());
+
+        let mut api_keys = Vec::new();
+        let mut api_key = None;
+        if reads_client_header(&config) {
+            api_keys = api_keys::find(listen, Some(&folder)).map_err(anyhow::Error::msg)?;
+            api_key = Some(api_keys.first().map_or("acme-demo-key", |(_, key)| key).to_owned());
+        }
+
+        let upstream_endpoint = match &upstream_tls {
+            // A provider's addresses change, so Envoy resolves its name.
+            Some(tls) if !upstream.ip().is_loopback() => tls.server.clone(),
+            Some(_) | None => endpoint(upstream),
+        };
         let url = upstream_tls.as_ref().map(|tls| format!("https://{}", tls.host_header()));
         let values = Values {
             api_keys,
             listen,
-            upstream: provider.map_or_else(|| endpoint(upstream), |tls| tls.server.clone()),
+            upstream: upstream_endpoint,
             upstream_tls,
             state: endpoint(state),
             state_tls: None,
-            filter,
+            filter: FILTER_FILE.to_owned(),
         };
         let envoy = local(&values, &rules, envoy_admin.port())?;
+
         let upstream = url.unwrap_or_else(|| upstream.to_string());
         let example_rules = built_in_rules(arguments, "local")?;
         let write = || {
@@ -107,11 +116,14 @@ impl Gateway {
             environment::keep(&folder.join(environment::FILE), &names)
         };
         let secrets = write().with_context(|| format!("cannot write to {}", folder.display()))?;
+
         print_findings(arguments, &envoy.findings);
         ensure!(
             envoy.findings.exit_code(false) == 0,
-            "these rules do not work here. Correct them, or adapt the output of `latchkey envoy-config`"
+            "these rules do not work here. Correct them, or adapt the output of \
+             `latchkey envoy-config`"
         );
+
         let variables = names.into_iter().zip(secrets).collect();
         Ok(Self {
             folder,
@@ -125,6 +137,10 @@ impl Gateway {
             example,
         })
     }
+}
+
+fn endpoint(address: SocketAddr) -> Endpoint {
+    Endpoint { host: address.ip().to_string(), port: address.port() }
 }
 
 pub(super) fn upstream_tls(arguments: &UpArguments) -> Result<Option<UpstreamTls>> {
@@ -163,7 +179,7 @@ fn built_in_rules(arguments: &UpArguments, namespace: &str) -> Result<Document> 
 fn print_findings(arguments: &UpArguments, findings: &Findings) {
     if arguments.config.is_none() {
         let shown = [Lint::OrderNumbersGuessable, Lint::OrderIsSession, Lint::BareWord];
-        for finding in findings.all().iter().filter(|it| shown.contains(&it.lint)) {
+        for finding in findings.all().iter().filter(|finding| shown.contains(&finding.lint)) {
             log("up", &format!("{}. Use {}", finding.what, finding.instead));
         }
     } else if !findings.all().is_empty() {
@@ -173,7 +189,9 @@ fn print_findings(arguments: &UpArguments, findings: &Findings) {
 
 /// Warns if the service has another address than the last time. It may be another service.
 fn remember(file: &Path, upstream: &str) -> std::io::Result<()> {
-    if let Some(last) = std::fs::read_to_string(file).ok().filter(|it| it != upstream) {
+    if let Ok(last) = std::fs::read_to_string(file)
+        && last != upstream
+    {
         log(
             "up",
             &format!(

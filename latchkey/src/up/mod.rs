@@ -14,7 +14,7 @@ use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::{default_data_dir, has_default_store, process_variables};
@@ -31,10 +31,12 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     let (folder, _lock) = folder(arguments)?;
     let program = envoy::find(arguments.envoy.as_deref(), &folder)?;
     let gateway = Gateway::prepare(arguments, rules, upstream_tls, folder).await?;
-    let (mut interrupt, mut terminate) =
-        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let mut signalled =
         async || tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} };
+
     let start = async {
         let (server, dashboard) = server::start(arguments, &gateway).await?;
         let envoy = envoy::start(&program, &gateway).await?;
@@ -48,6 +50,7 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
         started = start => started?,
         () = signalled() => return Ok(()),
     };
+
     let ended = tokio::select! {
         error = server.ended() => Err(error),
         error = envoy.ended() => Err(error),
@@ -56,6 +59,7 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     if ended.is_ok() {
         tokio::select! { () = envoy::drain(gateway.envoy_admin) => {}, () = signalled() => {} }
     }
+
     drop(registration);
     envoy.stop().await;
     server.stop().await;
@@ -68,15 +72,17 @@ fn folder(arguments: &UpArguments) -> Result<(PathBuf, File)> {
     let default = || Some(default_data_dir(&process_variables())?.join("up"));
     let folder =
         arguments.data_dir.clone().or_else(default).context("HOME is not set. Pass --data-dir")?;
+    let name = folder.display();
+
     let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
-    let (lock, name) = (made.and_then(|()| File::create(folder.join("up.lock"))), folder.display());
-    let lock = lock.map_err(|error| {
+    let lock = made.and_then(|()| File::create(folder.join("up.lock"))).map_err(|error| {
         anyhow::anyhow!("cannot write to {name}: {error}. Pass another --data-dir")
     })?;
-    let locked = lock.try_lock().ok();
-    locked.with_context(|| {
-        format!("another `latchkey up` uses {name}. Stop it, or pass another --data-dir")
-    })?;
+    ensure!(
+        lock.try_lock().is_ok(),
+        "another `latchkey up` uses {name}. Stop it, or pass another --data-dir"
+    );
+
     Ok((folder.canonicalize()?, lock))
 }
 
@@ -95,6 +101,7 @@ fn token_command(gateway: &Gateway, is_registered: bool) -> String {
     if is_registered && is_alone {
         return format!("export LATCHKEY_ADMIN_TOKEN=\"$({create})\"");
     }
+
     let folder = gateway.folder.display().to_string().replace('\'', r"'\''");
     format!(
         "export LATCHKEY_SERVER=http://{} LATCHKEY_ADMIN_TOKEN=\"$(cd '{folder}' && set -a && \
@@ -111,6 +118,7 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token
     };
     let hint = hint(arguments, gateway, dashboard);
     let folder = gateway.folder.display();
+
     let has_sessions = gateway.example.session.is_some();
     let task = if has_sessions {
         "Send this twice. If the requests overlap, only one runs, and both get its response."
@@ -125,6 +133,7 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token
     } else {
         "Latchkey asks your service. The key's page shows the answers"
     };
+
     // Keys are kept, so each start needs its own.
     let key = format!("payment-{}", getrandom::u32().unwrap_or_default());
     let curl = gateway.example.curl(&address.to_string(), &key, gateway.api_key.as_deref());
@@ -159,10 +168,12 @@ fn hint(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> String {
             arguments.path.join(" and ")
         ));
     }
+
     let example = &gateway.example;
     if example.session.is_some() {
         lines.push(
-            "A request that comes later, and after any cooldown, runs again. Your service must refuse that itself."
+            "A request that comes later, and after any cooldown, runs again. Your service must \
+             refuse that itself."
                 .to_owned(),
         );
     }
@@ -178,9 +189,10 @@ fn hint(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> String {
             );
         }
     }
+
     // The sample's page sends its order only in this field.
     let page_has_order =
-        example.order.iter().all(|part| part.path().is_some_and(|it| it == ["reference"]));
+        example.order.iter().all(|part| part.path().is_some_and(|path| path == ["reference"]));
     if arguments.upstream.is_some() {
         lines.push(
             "Use a path and a body that your service knows, and that a rule matches.".to_owned(),

@@ -15,6 +15,7 @@ pub(super) fn check(deciding: &[String], trials: &[String], config: &Config) -> 
             if asked.add(value, false).is_err() {
                 continue;
             }
+
             let name = value.split('=').next().unwrap_or_default();
             let is_named = |rule: &str| asked.decides(&config.namespace, rule);
             let Some(rule) = config.rules.iter().find(|rule| is_named(&rule.name)) else {
@@ -24,10 +25,12 @@ pub(super) fn check(deciding: &[String], trials: &[String], config: &Config) -> 
                     names.join(", ")
                 );
             };
+
             if flag == "--ask" && rule.terms.on_ambiguous != OnAmbiguous::Ask {
                 bail!(
-                    "--ask names `{name}`, but that rule does not ask. Set `\"on_ambiguous\": \"ask\"` in \
-                     the rule and pass it with --config, or use --ask-trial"
+                    "--ask names `{name}`, but that rule does not ask. Set \
+                     `\"on_ambiguous\": \"ask\"` in the rule and pass it with --config, or use \
+                     --ask-trial"
                 );
             }
         }

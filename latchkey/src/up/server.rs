@@ -35,20 +35,25 @@ pub(super) async fn start(arguments: &UpArguments, gateway: &Gateway) -> Result<
         &gateway.dashboard.to_string(),
     ]);
     pass_webhook_settings(&mut command, arguments, gateway);
+
+    // The last variable is the filter's token.
     let mut secrets: Vec<_> = gateway.variables.iter().map(|(_, value)| value.as_str()).collect();
     command.envs(secrets.pop().map(|token| ("LATCHKEY_TOKEN", token)));
     command.env("LATCHKEY_SECRET", secrets.join(" ")).stdout(Stdio::piped());
+
     let mut server = Child::start("server", &mut command, shorten)?;
     // It prints all its addresses at once.
     let mut printed = Vec::with_capacity(4096);
     if server.stdout().context("no output")?.read_buf(&mut printed).await? == 0 {
         return Err(server.ended().await);
     }
+
     let printed = String::from_utf8_lossy(&printed);
     let sign_in_link = printed.split_whitespace().last().unwrap_or_default();
-    let hint = match sign_in_link.contains("/login") {
-        true => "The link signs in one browser, within 10 minutes. Each start prints a new one.",
-        false => "Sign in with your token.",
+    let hint = if sign_in_link.contains("/login") {
+        "The link signs in one browser, within 10 minutes. Each start prints a new one."
+    } else {
+        "Sign in with your token."
     };
     Ok((server, format!("{sign_in_link}\n           {hint}")))
 }
@@ -74,6 +79,10 @@ fn shorten(line: &str) -> &str {
     if line.contains(crate::store::NEW_STORE_WARNING) {
         return "";
     }
-    let parts = line.split_once(' ').filter(|(time, _)| humantime::parse_rfc3339(time).is_ok());
-    parts.map_or(line, |(_, rest)| rest.trim_start())
+
+    // `up` prints a time of its own.
+    match line.split_once(' ') {
+        Some((time, rest)) if humantime::parse_rfc3339(time).is_ok() => rest.trim_start(),
+        Some(_) | None => line,
+    }
 }
