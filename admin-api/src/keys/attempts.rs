@@ -14,7 +14,8 @@ pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
         let entry = |what, detail: &str| {
             happening(StoreTime(past.fence.0), what, past.execution, past.fence, detail)
         };
-        let sentence = record.attempts.get(past.fence).map(|attempt| told(record, attempt, now));
+        let sentence =
+            record.attempts.get(past.fence).map(|attempt| describe_attempt(record, attempt, now));
         all.push(Happening { sentence, ..entry(What::Claimed, "An earlier attempt.") });
         if past.suspected {
             all.push(entry(
@@ -23,16 +24,20 @@ pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
             ));
         }
     }
+
     all.extend(of_latest_attempt(record, now));
+
     for attempt in record.attempts.iter().filter(|attempt| attempt.contradicts_result) {
         let detail = format!(
-            "{} That contradicts what was the key's result, so its client may have heard the wrong one.",
-            told(record, attempt, now)
+            "{} That contradicts what was the key's result, so its client may have heard the wrong \
+             one.",
+            describe_attempt(record, attempt, now)
         );
         let entry =
             happening(attempt.at, What::Contradicted, record.execution, attempt.fence, &detail);
         all.push(Happening { execution: None, ..entry });
     }
+
     all
 }
 
@@ -40,6 +45,7 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
     let entry =
         |at, what, detail: &str| happening(at, what, record.execution, record.fence, detail);
     let attempt = format!("Attempt {}.", record.attempt);
+
     let (what, detail) = match &record.state {
         State::InProgress { claimed_at, lease_until } => {
             let mut all = vec![entry(
@@ -84,15 +90,20 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
             (What::Held, format!("{} {why}", status_text(*last_status)))
         }
     };
-    let sentence = record.attempts.get(record.fence).map(|attempt| told(record, attempt, now));
+
+    let sentence =
+        record.attempts.get(record.fence).map(|attempt| describe_attempt(record, attempt, now));
     let claimed =
         Happening { sentence, ..entry(StoreTime(record.fence.0), What::Claimed, &attempt) };
+
     let is_unsure = !record.unresolved() && Standing::of(record) == Standing::Unknown;
-    let sentence =
-        is_unsure.then(|| format!("{detail} An attempt may have succeeded all the same."));
-    let sentence = sentence.or_else(|| {
-        record.is_pending().then(|| format!("{detail} It is pending, and may still fail."))
-    });
+    let sentence = if is_unsure {
+        Some(format!("{detail} An attempt may have succeeded all the same."))
+    } else if record.is_pending() {
+        Some(format!("{detail} It is pending, and may still fail."))
+    } else {
+        None
+    };
     vec![claimed, Happening { sentence, ..entry(record.changed_at, what, &detail) }]
 }
 
@@ -115,7 +126,7 @@ fn happening(
 }
 
 /// For example `Attempt 2. Status 503. The service has closed it without an effect.`
-fn told(record: &Record, attempt: &Attempt, now: StoreTime) -> String {
+fn describe_attempt(record: &Record, attempt: &Attempt, now: StoreTime) -> String {
     let name = match attempt.number {
         0 => "An earlier attempt.".to_owned(),
         number => format!("Attempt {number}."),

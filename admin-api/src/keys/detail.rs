@@ -23,7 +23,7 @@ use crate::questions::history;
 use crate::{Actor, Admin, audit};
 
 /// How many entries of the audit log are read at once for a key's timeline.
-const ACTS_CHUNK: usize = 2_000;
+const ENTRIES_PER_READ: usize = 2_000;
 
 /// The longest delay between an event and its entry, in µs.
 const WRITTEN_LATE_US: u64 = MINUTE_US;
@@ -49,18 +49,23 @@ pub(super) async fn detail(
 ) -> ApiResult<KeyDetail> {
     let record = visible_record(admin, actor, identity).await?;
     let first_used_at = tries::first_used_at(&record);
-    let acts = acts(admin, &identity, first_used_at.0).await?;
+    let operator_actions = operator_actions(admin, &identity, first_used_at.0).await?;
+
     let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
     // A deleted key may have had this identity.
-    let blocked = Some(blocked).filter(|it| it.last_at_us >= first_used_at.0);
+    let blocked = if blocked.last_at_us >= first_used_at.0 { blocked } else { Default::default() };
+
     let mut proposal = proposal::read(admin, identity, &record).await?;
-    if let Some(it) = &mut proposal {
-        it.response
-            .take_if(|_| !actor.is_signed || !actor.changes().has(&record.subject.namespace));
+    let may_see_response = actor.is_signed && actor.changes().has(&record.subject.namespace);
+    if let Some(proposal) = &mut proposal
+        && !may_see_response
+    {
+        proposal.response = None;
     }
+
     let questions = history::of_key(admin, identity, &record).await?;
     let mut detail =
-        View::now(admin).detail(&identity, &record, acts, blocked.unwrap_or_default(), questions);
+        View::now(admin).detail(&identity, &record, operator_actions, blocked, questions);
     detail.summary.proposed_by = proposal.as_ref().map(|proposal| proposal.actor.clone());
     Ok(KeyDetail {
         proposal,
@@ -70,20 +75,32 @@ pub(super) async fn detail(
 }
 
 /// What operators did to a key since it was created.
-async fn acts(admin: &Admin, identity: &Identity, created_at_us: u64) -> ApiResult<Vec<Happening>> {
+async fn operator_actions(
+    admin: &Admin,
+    identity: &Identity,
+    created_at_us: u64,
+) -> ApiResult<Vec<Happening>> {
     let subject = identity.to_hex();
     let since_us = created_at_us.saturating_sub(WRITTEN_LATE_US);
-    let (mut acts, mut before) = (Vec::new(), None);
+    let mut actions = Vec::new();
+    let mut before = None;
+
     loop {
-        let entries = audit::read(admin, before, ACTS_CHUNK).await?;
-        let oldest = entries.last().filter(|it| it.at_us >= since_us);
-        before = oldest.filter(|_| entries.len() == ACTS_CHUNK).map(|it| it.number);
-        let of_key = entries
-            .into_iter()
-            .filter(|it| it.subject.as_ref() == Some(&subject) && it.phase == Phase::Outcome);
-        acts.extend(of_key.map(happening));
+        let entries = audit::read(admin, before, ENTRIES_PER_READ).await?;
+        let is_full_page = entries.len() == ENTRIES_PER_READ;
+        before = match entries.last() {
+            Some(oldest) if is_full_page && oldest.at_us >= since_us => Some(oldest.number),
+            Some(_) | None => None,
+        };
+
+        for entry in entries {
+            if entry.subject.as_ref() == Some(&subject) && entry.phase == Phase::Outcome {
+                actions.push(happening(entry));
+            }
+        }
+
         if before.is_none() {
-            return Ok(acts);
+            return Ok(actions);
         }
     }
 }

@@ -53,8 +53,8 @@ pub(crate) async fn find(
     }))
 }
 
-/// What you typed.
-struct Wanted<'a> {
+/// What an operator searches for.
+struct SearchTerms<'a> {
     query: &'a FindKeys,
     scope: Scope,
     text: &'a str,
@@ -69,53 +69,61 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
         let why = format!("text: use 1 to {TEXT_MAX} characters on one line.");
         return Err(ApiError::unprocessable(why));
     }
-    let keys = read_key(text).map(|it| it.as_str().to_owned()).into_iter().chain([text.into()]);
-    let wanted = Wanted { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
-    let mut found = search_among(admin, &wanted, WaitingKeys::Some).await?;
+
+    let keys = read_key(text).map(|key| key.as_str().to_owned()).into_iter().chain([text.into()]);
+    let terms =
+        SearchTerms { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
+
+    let mut found = search_among(admin, &terms, WaitingKeys::Some).await?;
     if found.keys.is_empty() && found.more {
-        found = search_among(admin, &wanted, WaitingKeys::All).await?;
+        found = search_among(admin, &terms, WaitingKeys::All).await?;
     }
+
     if found.keys.is_empty() {
         // This is never exact. Key B was rejected while key A held their order, and B's id must not release A.
-        let identities = reported::of_rejected_request(admin, &wanted.scope, query).await?;
-        let keys = summaries(admin, &wanted, identities).await?;
-        found.keys.extend(keys.into_iter().filter(|key| wanted.allows(key)).take(FOUND_MAX));
+        let identities = reported::of_rejected_request(admin, &terms.scope, query).await?;
+        let keys = summaries(admin, &terms, identities).await?;
+        found.keys.extend(keys.into_iter().filter(|key| terms.allows(key)).take(FOUND_MAX));
     }
     Ok(found)
 }
 
 async fn search_among(
     admin: &Admin,
-    wanted: &Wanted<'_>,
+    terms: &SearchTerms<'_>,
     waiting: WaitingKeys,
 ) -> ApiResult<FoundKeys> {
-    let Wanted { query, text, .. } = *wanted;
+    let SearchTerms { query, text, .. } = *terms;
     let open = open_keys(admin, waiting).await?;
-    let within = open.with_proposed(&wanted.scope);
-    let names: Vec<_> = wanted.keys.iter().map(String::as_str).collect();
+    let within = open.with_proposed(&terms.scope);
+
+    let names: Vec<_> = terms.keys.iter().map(String::as_str).collect();
     let indexed =
         admin.driver.bookkeeping().search.find(&names, admin.driver.moment().now, READ_MAX).await?;
     let identities = indexed.identities.into_iter().chain(Identity::from_hex(text)).collect();
     let mut more = open.more || indexed.more;
-    let mut read = summaries(admin, wanted, identities).await?;
-    let is_whole = |key: &KeySummary| wanted.rank(key) == Some(Rank::Whole);
+    let mut read = summaries(admin, terms, identities).await?;
+
+    let is_whole = |key: &KeySummary| terms.rank(key) == Some(Rank::Whole);
     let mut client = None;
     if !read.iter().any(is_whole) {
         let mut identities =
-            unindexed::identities(admin, query, &wanted.scope, &wanted.keys, &within).await?;
-        if let Some(latest) = reported::of_client(admin, &wanted.scope, text).await? {
+            unindexed::identities(admin, query, &terms.scope, &terms.keys, &within).await?;
+        if let Some(latest) = reported::of_client(admin, &terms.scope, text).await? {
             identities.extend(latest);
             client = Some(text.to_owned());
         }
-        read = summaries(admin, wanted, identities).await?;
+        read = summaries(admin, terms, identities).await?;
     }
+
     let known: BTreeSet<_> = read.iter().map(|key| &key.identity).collect();
     let all = within.into_iter().filter(|key| !known.contains(&key.identity)).chain(&read);
-    let mut found: Vec<_> = all.filter_map(|key| Some((wanted.rank(key)?, key))).collect();
+    let mut found: Vec<_> = all.filter_map(|key| Some((terms.rank(key)?, key))).collect();
     found.sort_by_key(|(rank, key)| (*rank, &key.key, &key.client, key.created_at_us));
     // Parts of other keys are no help if the whole name is known.
     let exact = found.first().is_some_and(|(rank, _)| *rank == Rank::Whole);
     found.retain(|(rank, _)| !exact || *rank == Rank::Whole);
+
     more |= found.len() > FOUND_MAX;
     let keys = found.into_iter().take(FOUND_MAX).map(|(_, key)| key.clone()).collect();
     Ok(FoundKeys { keys, exact, client, more, now_us: open.now_us })
@@ -130,7 +138,7 @@ enum Rank {
     Part,
 }
 
-impl Wanted<'_> {
+impl SearchTerms<'_> {
     /// The key, or the try of an order that the text names.
     ///
     /// Key A was declined, and key B is stuck. Whoever searches for A gets A's fence, so that a script cannot
@@ -143,12 +151,15 @@ impl Wanted<'_> {
             let ids = [&tried.candidate.derived_key, &tried.subject.request_id];
             ids.iter().any(|id| id.eq_ignore_ascii_case(self.text)) || clients_key(tried).is_some()
         };
+
         let named = record.tries().rfind(is_named).unwrap_or(record);
         let mut summary = View::now(admin).summary(&identity, named);
         // A completed record does not have its key any more.
         summary.key = clients_key(named).cloned().unwrap_or(summary.key);
         if !std::ptr::eq(named, record) {
-            (summary.is_earlier_try, summary.stuck, summary.asking) = (true, false, false);
+            summary.is_earlier_try = true;
+            summary.stuck = false;
+            summary.asking = false;
         }
         summary
     }
@@ -164,18 +175,21 @@ impl Wanted<'_> {
         if !self.allows(found) {
             return None;
         }
+
         let label = found.label.to_lowercase();
         let is_id =
-            [&found.upstream_key, &found.request_id].iter().any(|it| it.eq_ignore_ascii_case(text));
+            [&found.upstream_key, &found.request_id].iter().any(|id| id.eq_ignore_ascii_case(text));
         let is_identity = text.len() >= IDENTITY_DIGITS_MIN && found.identity.starts_with(lower);
         let is_named_order =
             found.observed && text.split_once(':').is_some_and(|(_, order)| order == found.label);
         if is_id || is_identity || is_named_order || label == *lower || keys.contains(&found.key) {
             return Some(Rank::Whole);
         }
+
         if found.client == *text {
             return Some(Rank::Client(Reverse(found.changed_at_us)));
         }
+
         let is_part = label.contains(lower) || found.key.to_ascii_lowercase().contains(lower);
         is_part.then_some(Rank::Part)
     }
@@ -184,14 +198,15 @@ impl Wanted<'_> {
 /// The keys with these identities that exist.
 async fn summaries(
     admin: &Admin,
-    wanted: &Wanted<'_>,
+    terms: &SearchTerms<'_>,
     identities: BTreeSet<Identity>,
 ) -> ApiResult<Vec<KeySummary>> {
     let read = identities.into_iter().map(async |identity| {
         let found = admin.driver.bookkeeping().search.record_or_order(identity).await?;
-        ApiResult::Ok(found.map(|(identity, record)| wanted.summary(admin, identity, &record)))
+        ApiResult::Ok(found.map(|(identity, record)| terms.summary(admin, identity, &record)))
     });
     let read = futures_util::stream::iter(read).buffer_unordered(READ_AT_ONCE);
+
     let mut found: Vec<_> = read.try_collect::<Vec<_>>().await?.into_iter().flatten().collect();
     // Several names can lead to one order.
     found.sort_by(|one, other| one.identity.cmp(&other.identity));

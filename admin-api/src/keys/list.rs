@@ -39,18 +39,21 @@ pub(crate) async fn list(
 ) -> ApiResult<Json<KeyPage>> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT), PAGE_MAX)?;
     let page = within("page", query.page.unwrap_or(1), PAGES_MAX)?;
+
     let open = open_keys(&admin, waiting_keys(&query)).await?;
     let all: Vec<_> = if query.needs_approval == Some(true) {
         open.with_proposed(&actor.sees())
     } else {
         open.within(&actor.sees()).collect()
     };
+
     let mut keys: Vec<_> =
         all.iter().copied().filter(|key| matches(key, &query, open.now_us)).collect();
     keys.sort_unstable_by(|a, b| {
         let order = order(a, b, query.sort).then_with(|| urgency(a).cmp(&urgency(b)));
         if query.reverse == Some(true) { order.reverse() } else { order }
     });
+
     let start = cursor::passed(&keys, &query)?.unwrap_or((page - 1) * limit);
     Ok(Json(KeyPage {
         total: keys.len(),
@@ -109,22 +112,37 @@ fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
 
 /// Each group leaves its own filter out, so that you can choose another one.
 fn groups(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> Groups {
-    let by = |others: KeyQuery, name: fn(&KeySummary) -> Option<&str>| {
-        let mut counts = HashMap::<_, usize>::new();
-        let keys = all.iter().copied().filter(|key| matches(key, &others, now_us));
-        for name in keys.filter_map(name) {
-            *counts.entry(name).or_default() += 1;
-        }
-        let mut groups: Vec<_> = counts.into_iter().collect();
-        groups.sort_by_key(|(name, keys)| (Reverse(*keys), *name));
-        let group = |(name, keys): (&str, usize)| Group { name: name.to_owned(), keys };
-        groups.into_iter().take(GROUPS_MAX).map(group).collect()
-    };
-    let query = || query.clone();
+    let without_cause = KeyQuery { cause: None, ..query.clone() };
+    let without_rule = KeyQuery { rule: None, ..query.clone() };
+    let without_client = KeyQuery { client: None, ..query.clone() };
+    let without_gateway = KeyQuery { gateway: None, ..query.clone() };
+
     Groups {
-        causes: by(KeyQuery { cause: None, ..query() }, |key| key.cause.map(|cause| cause.name())),
-        rules: by(KeyQuery { rule: None, ..query() }, |key| Some(&key.rule)),
-        clients: by(KeyQuery { client: None, ..query() }, |key| Some(&key.client)),
-        gateways: by(KeyQuery { gateway: None, ..query() }, |key| Some(&key.gateway)),
+        causes: group_by(all, &without_cause, now_us, |key| key.cause.map(|cause| cause.name())),
+        rules: group_by(all, &without_rule, now_us, |key| Some(&key.rule)),
+        clients: group_by(all, &without_client, now_us, |key| Some(&key.client)),
+        gateways: group_by(all, &without_gateway, now_us, |key| Some(&key.gateway)),
     }
+}
+
+/// Counts the keys that match `query` by their name, and returns the largest groups first.
+fn group_by(
+    all: &[&KeySummary],
+    query: &KeyQuery,
+    now_us: u64,
+    name_of: fn(&KeySummary) -> Option<&str>,
+) -> Vec<Group> {
+    let mut counts = HashMap::<_, usize>::new();
+    let keys = all.iter().copied().filter(|key| matches(key, query, now_us));
+    for name in keys.filter_map(name_of) {
+        *counts.entry(name).or_default() += 1;
+    }
+
+    let mut groups: Vec<_> = counts.into_iter().collect();
+    groups.sort_by_key(|(name, keys)| (Reverse(*keys), *name));
+    groups
+        .into_iter()
+        .take(GROUPS_MAX)
+        .map(|(name, keys)| Group { name: name.to_owned(), keys })
+        .collect()
 }

@@ -21,9 +21,10 @@ use crate::http::problem::ApiResult;
 /// How old the keys may be that are counted. Reading them takes at most a tenth of the time.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// How old they may be if reading takes longer than [`PATIENCE`], because very many keys are open.
+/// How old they may be if reading takes longer than [`WAIT_FOR_FRESH`], because very many keys are
+/// open.
 const STALE: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_millis(10);
+const WAIT_FOR_FRESH: Duration = Duration::from_millis(10);
 
 /// The most keys that lists and searches look at: about 40 MB.
 const KEYS_MAX: usize = 50_000;
@@ -60,7 +61,8 @@ pub(crate) struct OpenKeys {
     counted: BTreeMap<String, Open>,
     /// Whether the store has keys that were not even counted.
     has_unread_keys: bool,
-    /// When reading began, and how long it took.
+    /// When reading began, and how long it took. Unlike the store's clock, this one never jumps back,
+    /// so a read that began after a request has seen all changes before that request.
     began: Instant,
     took: Duration,
 }
@@ -97,18 +99,20 @@ impl OpenKeys {
 
     fn counted(&self, scope: &Scope) -> Open {
         let counted = self.counted.iter().filter(|(namespace, _)| scope.has(namespace));
-        counted.fold(Open { more: self.has_unread_keys, ..Open::default() }, |all, (_, it)| Open {
-            in_progress: all.in_progress + it.in_progress,
-            lost: all.lost + it.lost,
-            retryable: all.retryable + it.retryable,
-            exhausted: all.exhausted + it.exhausted,
-            held: all.held + it.held,
-            asking: all.asking + it.asking,
-            stuck: all.stuck + it.stuck,
-            needs_person: all.needs_person + it.needs_person,
-            needs_approval: all.needs_approval + it.needs_approval,
-            oldest_in_progress_s: all.oldest_in_progress_s.max(it.oldest_in_progress_s),
-            more: all.more,
+        counted.fold(Open { more: self.has_unread_keys, ..Open::default() }, |total, (_, open)| {
+            Open {
+                in_progress: total.in_progress + open.in_progress,
+                lost: total.lost + open.lost,
+                retryable: total.retryable + open.retryable,
+                exhausted: total.exhausted + open.exhausted,
+                held: total.held + open.held,
+                asking: total.asking + open.asking,
+                stuck: total.stuck + open.stuck,
+                needs_person: total.needs_person + open.needs_person,
+                needs_approval: total.needs_approval + open.needs_approval,
+                oldest_in_progress_s: total.oldest_in_progress_s.max(open.oldest_in_progress_s),
+                more: total.more,
+            }
         })
     }
 }
@@ -124,16 +128,16 @@ impl LastOpen {
 }
 
 impl LastRead {
-    fn get(&self, is_fit: impl Fn(&OpenKeys) -> bool) -> Option<Arc<OpenKeys>> {
+    fn get(&self, is_usable: impl Fn(&OpenKeys) -> bool) -> Option<Arc<OpenKeys>> {
         let last = self.last.lock().clone();
-        last.filter(|last| is_fit(last))
+        last.filter(|last| is_usable(last))
     }
 }
 
 /// The keys without a final result, as they are now.
 pub(crate) async fn open_keys(admin: &Admin, waiting: WaitingKeys) -> ApiResult<Arc<OpenKeys>> {
     let now = Instant::now();
-    open_unless(admin, waiting, |last| last.began >= now).await
+    cached_or_read(admin, waiting, |last| last.began >= now).await
 }
 
 /// The same as they were a moment ago.
@@ -141,8 +145,9 @@ pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> 
     let reader = Arc::clone(admin);
     let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
     let mut reading =
-        tokio::spawn(async move { open_unless(&reader, WaitingKeys::All, is_fresh).await });
-    let read = timeout(PATIENCE, &mut reading).await;
+        tokio::spawn(async move { cached_or_read(&reader, WaitingKeys::All, is_fresh).await });
+
+    let read = timeout(WAIT_FOR_FRESH, &mut reading).await;
     let read = match (read, admin.open_keys.all.get(|last| last.began.elapsed() < STALE)) {
         (Ok(read), _) => read,
         (Err(_), Some(open)) => return Ok(open),
@@ -156,17 +161,18 @@ pub(crate) async fn count_open_keys(admin: &Arc<Admin>, scope: &Scope) -> ApiRes
     Ok(recent_keys(admin).await?.counted(scope))
 }
 
-/// Reads the keys, unless the last ones are fit.
-async fn open_unless(
+/// Reads the keys, unless the last read is still usable.
+async fn cached_or_read(
     admin: &Admin,
     waiting: WaitingKeys,
-    is_fit: impl Fn(&OpenKeys) -> bool,
+    is_usable: impl Fn(&OpenKeys) -> bool,
 ) -> ApiResult<Arc<OpenKeys>> {
     let reads = admin.open_keys.with(waiting);
     let _turn = reads.turn.lock().await;
-    if let Some(open) = reads.get(is_fit) {
+    if let Some(open) = reads.get(is_usable) {
         return Ok(open);
     }
+
     let open = Arc::new(read_open(admin, waiting).await?);
     let mut last = reads.last.lock();
     *last = Some(Arc::clone(&open));
@@ -174,7 +180,8 @@ async fn open_unless(
 }
 
 async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
-    let (began, mut keys) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut keys = Vec::new();
     let mut counted = BTreeMap::<String, Open>::new();
     let mut records = admin.driver.open_records(match waiting {
         WaitingKeys::Skipped => ReadLimits::STUCK,
@@ -183,6 +190,7 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
     });
     let mut has_dropped_keys = false;
     let mut proposed = proposed_keys::read(admin).await?;
+
     while let Some(page) = records.next().await? {
         let view = View::now(admin);
         let without_pointer: Vec<_> = page
@@ -190,6 +198,7 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
             .filter(|(_, record)| !proposal_pointers::needs_pointer(view, record))
             .collect();
         let mut authors = proposal::authors(admin, &without_pointer).await?;
+
         for (identity, record) in &page {
             let mut key = view.summary(identity, record);
             let by_pointer = proposed.keys.remove(identity).map(|proposed| proposed.author);
@@ -199,11 +208,13 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
             count(open, &key, view.moment.now.0);
             keys.push(key);
         }
+
         if keys.len() > KEYS_MAX + SURPLUS {
             has_dropped_keys |= keep_most_urgent(&mut keys);
         }
     }
     has_dropped_keys |= keep_most_urgent(&mut keys);
+
     let mut other_proposed = Vec::new();
     for (identity, proposed) in proposed.keys {
         let mut key = View::now(admin).summary(&identity, &proposed.record);
@@ -211,6 +222,7 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
         counted.entry(key.namespace.clone()).or_default().needs_approval += 1;
         other_proposed.push(key);
     }
+
     let has_unread_keys = records.lacks_stuck_keys()
         || proposed.is_cut
         || (waiting != WaitingKeys::Skipped && records.lacks_waiting_keys());
@@ -244,19 +256,20 @@ fn keep_most_urgent(keys: &mut Vec<KeySummary>) -> bool {
 fn count(open: &mut Open, key: &KeySummary, now_us: u64) {
     open.stuck += u64::from(key.stuck);
     open.needs_approval += u64::from(key.proposed_by.is_some());
+
     let Some(state) = key.state.known() else { return };
-    *match state {
+    match state {
         KeyState::InProgress => {
             let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
             open.oldest_in_progress_s = open.oldest_in_progress_s.max(Some(age_s));
-            &mut open.in_progress
+            open.in_progress += 1;
         }
-        KeyState::Lost | KeyState::Held if key.asking => &mut open.asking,
-        KeyState::Lost => &mut open.lost,
-        KeyState::Retryable => &mut open.retryable,
-        KeyState::Exhausted => &mut open.exhausted,
-        KeyState::Held => &mut open.held,
+        KeyState::Lost | KeyState::Held if key.asking => open.asking += 1,
+        KeyState::Lost => open.lost += 1,
+        KeyState::Retryable => open.retryable += 1,
+        KeyState::Exhausted => open.exhausted += 1,
+        KeyState::Held => open.held += 1,
         // Completed between listing and reading: it is not open.
-        KeyState::Completed => return,
-    } += 1;
+        KeyState::Completed => {}
+    }
 }

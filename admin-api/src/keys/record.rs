@@ -14,6 +14,6 @@ pub(super) async fn visible_record(
 ) -> ApiResult<Record> {
     let record = admin.driver.get(identity).await?;
     record
-        .filter(|it| actor.sees().has(&it.subject.namespace))
+        .filter(|record| actor.sees().has(&record.subject.namespace))
         .ok_or_else(|| ApiError::not_found("key"))
 }

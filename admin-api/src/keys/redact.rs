@@ -16,11 +16,12 @@ pub(super) const HIDDEN: &str = "(redacted)";
 /// is shown.
 pub(super) fn redacted(text: &str, content_type: &str, names: &[String]) -> String {
     // A card number alone is JSON, too.
-    let json = start_of(text, VALUES_MAX).filter(|it| it.is_object() || it.is_array());
+    let json = start_of(text, VALUES_MAX).filter(|json| json.is_object() || json.is_array());
     if let Some(mut json) = json {
         hide(&mut json, names);
         return serde_json::to_string_pretty(&json).unwrap_or_default();
     }
+
     if names.is_empty() || text.is_empty() {
         return text.to_owned();
     }
@@ -54,23 +55,25 @@ fn hide(json: &mut Value, names: &[String]) {
 
 /// Names can have parts, as in `card[number]`.
 fn form(text: &str, names: &[String]) -> String {
-    let pair = |pair: &str| {
-        let (name, _) = form_urlencoded::parse(pair.as_bytes()).next().unwrap_or_default();
-        let mut parts = name.split(['[', ']', '.']);
-        if parts.any(|part| is_hidden(part, names)) {
-            format!("{name}={HIDDEN}")
-        } else {
-            pair.to_owned()
-        }
-    };
-    text.split('&').map(pair).collect::<Vec<_>>().join("&")
+    text.split('&').map(|pair| form_pair(pair, names)).collect::<Vec<_>>().join("&")
+}
+
+fn form_pair(pair: &str, names: &[String]) -> String {
+    let (name, _) = form_urlencoded::parse(pair.as_bytes()).next().unwrap_or_default();
+    let mut parts = name.split(['[', ']', '.']);
+    if parts.any(|part| is_hidden(part, names)) {
+        format!("{name}={HIDDEN}")
+    } else {
+        pair.to_owned()
+    }
 }
 
 /// Names count without their prefix. `None` if the text is not well-formed.
 fn xml(text: &str, names: &[String]) -> Option<String> {
     let mut reader = Reader::from_str(text);
     let mut writer = Writer::new(Vec::new());
-    let (mut depth, mut has_root) = (0_usize, false);
+    let mut depth = 0_usize;
+    let mut has_root = false;
     loop {
         let event = match reader.read_event().ok()? {
             Event::Start(start) => {
@@ -105,6 +108,7 @@ fn xml(text: &str, names: &[String]) -> Option<String> {
         };
         writer.write_event(event).ok()?;
     }
+
     let shown = String::from_utf8(writer.into_inner()).ok()?;
     (has_root && depth == 0).then_some(shown)
 }

@@ -50,6 +50,7 @@ pub(super) async fn of_rejected_request(
             clients.extend(wholes.into_iter().take(room).map(|whole| whole.client));
         }
     }
+
     let clients: Vec<_> = clients.iter().map(String::as_bytes).collect();
     let mut identities = BTreeSet::new();
     for history in histories(admin, scope, &clients).await? {

@@ -51,10 +51,11 @@ pub(crate) async fn open_response(
         );
         return Err(ApiError::new(Code::Forbidden, why));
     }
+
     let Some((outcome, _)) = tries::stored_result(&record) else {
         return Err(ApiError::new(Code::NotFound, "The key has no stored response."));
     };
-    let key = read_key(&key).filter(|_| !record.is_order());
+    let key = if record.is_order() { None } else { read_key(&key) };
     let key = key.as_ref().map_or("", |key| key.as_str());
     let cipher = response_cipher(&admin, &actor, identity, &record).await?;
     let opened = if record.is_order() && outcome.text.is_empty() {
@@ -63,31 +64,27 @@ pub(crate) async fn open_response(
     } else {
         cipher.open(outcome, key)
     };
-    // The right key gets this too, or guessing would go on.
+
+    // The right key is rejected too, or an attacker could go on guessing.
     if !admin.rates.wrong_keys.allow(&actor.name, opened.is_none()) {
         return Err(ApiError::new(
             Code::TooManyRequests,
             "You have tried too many wrong keys. Wait a minute.",
         ));
     }
-    let entry = audit::entry(&admin.driver, &actor, Action::SeeBody);
-    let (subject, label) = (Some(identity.to_hex()), Some(record.subject.label));
-    let label = label.filter(|it| !it.is_empty());
-    let reason = if opened.is_none() { "wrong key" } else { "" }.to_owned();
-    let outcome = opened.is_none().then_some(OperationOutcome::Refused);
-    let (phase, namespaces) = (Phase::Outcome, vec![record.subject.namespace]);
-    admin
-        .log
-        .append(&[AuditEntry {
-            phase,
-            subject,
-            label,
-            reason,
-            outcome: outcome.map(Into::into),
-            namespaces,
-            ..entry
-        }])
-        .await?;
+
+    let is_wrong_key = opened.is_none();
+    let entry = AuditEntry {
+        phase: Phase::Outcome,
+        subject: Some(identity.to_hex()),
+        label: Some(record.subject.label).filter(|label| !label.is_empty()),
+        reason: if is_wrong_key { "wrong key" } else { "" }.to_owned(),
+        outcome: is_wrong_key.then(|| OperationOutcome::Refused.into()),
+        namespaces: vec![record.subject.namespace],
+        ..audit::entry(&admin.driver, &actor, Action::SeeBody)
+    };
+    admin.log.append(&[entry]).await?;
+
     let Some(outcome) = opened else {
         let why = "key: this is not the client's key, or the response was changed.";
         return Err(ApiError::unprocessable(why));
@@ -127,8 +124,8 @@ fn shown(response: &Response, redact: &[String]) -> StoredBody {
         found.map(|(_, value)| String::from_utf8_lossy(value).into_owned())
     };
     let content_type = header("content-type");
-    let coded = header("content-encoding").is_some_and(|coding| coding != "identity");
-    let text = (!coded).then(|| std::str::from_utf8(&response.body).ok()).flatten();
+    let is_encoded = header("content-encoding").is_some_and(|coding| coding != "identity");
+    let text = if is_encoded { None } else { std::str::from_utf8(&response.body).ok() };
     let kind = content_type.as_deref().unwrap_or_default();
     let text = text.map(|text| redacted(text, kind, redact));
     let truncated = text.as_ref().is_some_and(|text| text.len() > SHOWN_BYTES_MAX);

@@ -7,8 +7,10 @@ use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_api::keys::{Happening, What};
 
 pub(super) fn happening(entry: AuditEntry) -> Happening {
-    let despite: String = entry.despite.iter().map(|it| format!(" Despite: {}", it.fact)).collect();
-    let (detail, sentence) = (codes(&entry) + &despite, sentence(&entry) + &despite);
+    let despite: String =
+        entry.despite.iter().map(|doubt| format!(" Despite: {}", doubt.fact)).collect();
+    let detail = codes(&entry) + &despite;
+    let sentence = sentence(&entry) + &despite;
     Happening {
         at_us: entry.at_us,
         what: What::Operator.into(),
@@ -42,14 +44,14 @@ fn sentence(entry: &AuditEntry) -> String {
     };
     let reason =
         if entry.reason.is_empty() { String::new() } else { format!(" Reason: {}", entry.reason) };
-    let deed = match entry.action {
-        Open::Known(action) => deed(action, entry.outcome.map(Open::or_unknown)),
+    let action = match entry.action {
+        Open::Known(action) => describe_action(action, entry.outcome.map(Open::or_unknown)),
         Open::Unknown(text) => text.into(),
     };
-    format!("{deed}{author}.{reason}")
+    format!("{action}{author}.{reason}")
 }
 
-fn deed(action: Action, outcome: Option<OperationOutcome>) -> String {
+fn describe_action(action: Action, outcome: Option<OperationOutcome>) -> String {
     let wanted = match (action, outcome) {
         (Action::Release, Some(OperationOutcome::Released)) => {
             return "Released the key".to_owned();
@@ -73,6 +75,7 @@ fn deed(action: Action, outcome: Option<OperationOutcome>) -> String {
         (Action::Reopen, _) => "reopen the order".to_owned(),
         (other, _) => other.name().replace('_', " "),
     };
+
     match outcome {
         Some(OperationOutcome::NeedsApproval) => format!("Proposed to {wanted}"),
         Some(outcome) => format!("Asked to {wanted}. {}", outcome.label()),
@@ -88,7 +91,7 @@ mod tests {
     fn no_action_or_outcome_is_told_by_its_code() {
         for action in Action::all() {
             for outcome in OperationOutcome::all().map(Some).chain([None]) {
-                let text = deed(action, outcome);
+                let text = describe_action(action, outcome);
                 assert!(!text.contains('_') && !text.contains("forg"), "{text}");
             }
         }
@@ -96,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_change_that_was_not_made_does_not_read_as_made() {
-        let release = |outcome| deed(Action::Release, Some(outcome));
+        let release = |outcome| describe_action(Action::Release, Some(outcome));
         assert_eq!(release(OperationOutcome::NeedsApproval), "Proposed to release the key");
         assert_eq!(
             release(OperationOutcome::Live),

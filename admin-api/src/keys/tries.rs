@@ -14,9 +14,11 @@ pub(super) fn shown(record: &Record, moment: Moment) -> Vec<OrderTry> {
     if !record.is_order() {
         return Vec::new();
     }
+
     // An old try becomes the current one again if its key runs again.
     let mut tries: Vec<_> = record.tries().collect();
     tries.sort_by_key(|tried| tried.created_at);
+
     let mut shown = Vec::with_capacity(tries.len());
     for (tried, number) in tries.into_iter().zip(1..) {
         shown.push(OrderTry {

@@ -89,36 +89,41 @@ impl<'a> View<'a> {
         {
             return None;
         }
+
         let rule = &record.subject.rule;
         let address = self.asked.find(&record.subject.namespace, rule);
         let stopped_because = questions.and_then(|questions| questions.stopped_because.clone());
         match (record.terms.on_ambiguous, address) {
             (OnAmbiguous::Ask, None) => Some(format!(
-                "The rule says `on_ambiguous: ask`, but this server has no address for it, so the rule \
-                 behaves as `hold`. Start every server with `--ask {rule}=URL`."
+                "The rule says `on_ambiguous: ask`, but this server has no address for it, so the \
+                 rule behaves as `hold`. Start every server with `--ask {rule}=URL`."
             )),
             (_, Some(address)) if address.is_trial => Some(
-                "This server asks in trial mode: it shows the service's answers, and does not follow them."
+                "This server asks in trial mode: it shows the service's answers, and does not \
+                 follow them."
                     .to_owned(),
             ),
             _ if stopped_because.is_some() => stopped_because,
             (OnAmbiguous::Ask, Some(_)) => Some(format!(
-                "No answer has decided the key within {} minutes. Latchkey goes on asking once a minute.",
+                "No answer has decided the key within {} minutes. Latchkey goes on asking once a \
+                 minute.",
                 PATIENCE_US / 60_000_000
             )),
             _ if questions.is_some_and(|questions| questions.next_at_us.is_some()) => Some(
-                "An operator has asked again, and Latchkey waits for the service's answer.".to_owned(),
+                "An operator has asked again, and Latchkey waits for the service's answer."
+                    .to_owned(),
             ),
             // Only the order's other keys hold a key again whose attempts have had no effect.
             (_, Some(_)) if !record.may_have_acted() => Some(
-                "No attempt has had an effect, but the key did not run again, because its order has another key."
+                "No attempt has had an effect, but the key did not run again, because its order \
+                 has another key."
                     .to_owned(),
             ),
             // An older server stores `ask` as `hold`, and leaves no trace of that.
             (OnAmbiguous::Hold | OnAmbiguous::Reexecute, Some(_)) => Some(
                 "This server has an address for the rule, but the key is not stored with \
-                 `on_ambiguous: ask`. Either the rule did not say `ask` when the request ran, or an older \
-                 server has changed the key. Check the rule, and upgrade all servers."
+                 `on_ambiguous: ask`. Either the rule did not say `ask` when the request ran, or \
+                 an older server has changed the key. Check the rule, and upgrade all servers."
                     .to_owned(),
             ),
             (OnAmbiguous::Hold | OnAmbiguous::Reexecute, None) => None,
@@ -159,8 +164,10 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn summary(&self, identity: &Identity, record: &Record) -> KeySummary {
-        let (subject, now) = (&record.subject, self.moment.now);
+        let subject = &record.subject;
+        let now = self.moment.now;
         let may_run_until = record.may_run_until(now).filter(|until| *until > now);
+
         KeySummary {
             identity: identity.to_hex(),
             namespace: subject.namespace.clone(),
@@ -209,18 +216,19 @@ impl<'a> View<'a> {
         }
     }
 
-    /// All of it, with what operators did (`acts`).
+    /// Everything about the key, with what operators did to it.
     pub(crate) fn detail(
         &self,
         identity: &Identity,
         record: &Record,
-        acts: Vec<Happening>,
+        operator_actions: Vec<Happening>,
         blocked: Blocked,
         questions: Option<KeyQuestions>,
     ) -> KeyDetail {
         let mut timeline = happenings(record, self.moment.now);
-        timeline.extend(acts);
-        timeline.sort_by_key(|it| it.at_us);
+        timeline.extend(operator_actions);
+        timeline.sort_by_key(|happening| happening.at_us);
+
         let fingerprint = hex::encode(&record.candidate.fingerprint.digest);
         let summary = self.summary(identity, record);
         KeyDetail {

@@ -23,13 +23,13 @@ pub(crate) fn passed(keys: &[&KeySummary], query: &KeyQuery) -> ApiResult<Option
         let why = "This cursor is invalid, or from another version. Start again at the first page.";
         return Err(ApiError::new(Code::BadCursor, why));
     }
-    Ok(Some(keys.partition_point(|key| place(key) <= *cursor)))
+    Ok(Some(keys.partition_point(|key| cursor_of(key) <= *cursor)))
 }
 
 /// The cursor of the page that starts at `end`.
 pub(crate) fn next(keys: &[&KeySummary], end: usize, query: &KeyQuery) -> Option<String> {
     let last = keys.get(..end)?.last()?;
-    (end < keys.len() && has_default_order(query)).then(|| place(last))
+    (end < keys.len() && has_default_order(query)).then(|| cursor_of(last))
 }
 
 fn has_default_order(query: &KeyQuery) -> bool {
@@ -37,6 +37,6 @@ fn has_default_order(query: &KeyQuery) -> bool {
 }
 
 /// These texts sort like `open::urgency`.
-fn place(key: &KeySummary) -> String {
+fn cursor_of(key: &KeySummary) -> String {
     format!("{START}{}{:016x}{:.39}", u8::from(!key.stuck), key.created_at_us, key.identity)
 }

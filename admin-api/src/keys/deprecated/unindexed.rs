@@ -28,6 +28,7 @@ pub(crate) async fn identities(
 ) -> ApiResult<BTreeSet<Identity>> {
     let mut namespaces = namespaces(admin, query, open).await?;
     namespaces.retain(|namespace| scope.has(namespace));
+
     let active = admin.statistics.wholes(&Scope::ALL, By::Client, 24 * 60).await?;
     // All anonymous clients are one.
     let all_clients = || active.iter().map(|whole| whole.client.as_str()).chain([""]).collect();
@@ -43,7 +44,9 @@ pub(crate) async fn identities(
             ..Subject::default()
         })
     };
-    let (mut subjects, mut identities) = (Vec::new(), BTreeSet::new());
+
+    let mut subjects = Vec::new();
+    let mut identities = BTreeSet::new();
     for key in keys {
         subjects
             .extend(owners().take(TRIED_MAX).map(|owner| Subject { key: key.clone(), ..owner }));
@@ -51,6 +54,7 @@ pub(crate) async fn identities(
             identities.extend(admin.driver.bookkeeping().search.aliased(namespace, key).await?);
         }
     }
+
     let orders =
         orders_named(query.text.trim(), active.iter().map(|whole| whole.rule.as_str()).collect());
     let of_owners = |(label, order): (String, _)| {

@@ -10,9 +10,9 @@ use latchkey_core::time::StoreTime;
 
 use crate::time_text;
 
-/// The only doubt that a second try can end.
-pub(crate) const OTHER_KEYS_UNREADABLE: &str = "Latchkey cannot check whether another key has paid this \
-    order, because the store did not return the other keys. Try again.";
+/// The only doubt that may go away when you try again.
+pub(crate) const OTHER_KEYS_UNREADABLE: &str = "Latchkey cannot check whether another key has paid \
+    this order, because the store did not return the other keys. Try again.";
 
 /// `doubt` about the key with this `record`, in sentences.
 pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
@@ -21,13 +21,15 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         doubt::Doubt::StillWorking { until } => {
             let cause = why_it_may_run(record, *until);
             let fact = format!(
-                "{cause}. The service may still be working on it until {}, even if its records show nothing yet.",
+                "{cause}. The service may still be working on it until {}, even if its records \
+                 show nothing yet.",
                 time(*until)
             );
             (DoubtKind::StillWorking, fact, None)
         }
         doubt::Doubt::ServiceSaidDone => {
-            let fact = "The service has answered that this request is done, so it may have paid. Its answer is in the key's history.";
+            let fact = "The service has answered that this request is done, so it may have paid. \
+                        Its answer is in the key's history.";
             (DoubtKind::ServiceSaidDone, fact.to_owned(), None)
         }
         doubt::Doubt::OrderPaid => {
@@ -70,8 +72,8 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         }
         doubt::Doubt::EvidenceTooOld { evidence_at, needed_at } => {
             let fact = format!(
-                "The line or its file is from {}, so it may be about an earlier attempt. This request \
-                 needs one from {} or later.",
+                "The line or its file is from {}, so it may be about an earlier attempt. This \
+                 request needs one from {} or later.",
                 time(*evidence_at),
                 next_second(*needed_at)
             );
@@ -81,12 +83,13 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             let about_now = if doubt::accepts_export_from_now(record) {
                 ""
             } else {
-                " The key has run again, perhaps after a release by this file, so `now` does not count."
+                " The key has run again, perhaps after a release by this file, so `now` does not \
+                 count."
             };
             let fact = format!(
-                "The line may be about an earlier attempt. If the file has every payment since before \
-                 this request, state when it was exported (--exported-at). That must be {} or \
-                 later.{about_now}",
+                "The line may be about an earlier attempt. If the file has every payment since \
+                 before this request, state when it was exported (--exported-at). That must be {} \
+                 or later.{about_now}",
                 next_second(*needed_at)
             );
             (DoubtKind::OldEvidence, fact, None)
@@ -96,9 +99,9 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         }
         doubt::Doubt::CannotCheck(Gap::OtherClients) => {
             let fact = format!(
-                "Latchkey cannot check whether the line is about another client's order, because more than \
-                 {KEYS_MAX} keys have its label. Match by the upstream key, or name the column with the client: \
-                 --client '{{column}}'."
+                "Latchkey cannot check whether the line is about another client's order, because \
+                 more than {KEYS_MAX} keys have its label. Match by the upstream key, or name the \
+                 column with the client: --client '{{column}}'."
             );
             (DoubtKind::CannotCheck, fact, None)
         }
@@ -109,11 +112,13 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             };
             let fact = format!(
                 "Latchkey cannot check whether another key has paid this order, because more than \
-                 {KEYS_MAX} keys have its name.{successes} If labels repeat on purpose, set `label_repeats` in the rule."
+                 {KEYS_MAX} keys have its name.{successes} If labels repeat on purpose, set \
+                 `label_repeats` in the rule."
             );
             (DoubtKind::CannotCheck, fact, None)
         }
     };
+
     let other_key = other.and_then(|other| other.identity).map(|identity| identity.to_hex());
     Doubt { kind: kind.into(), fact, other_key }
 }

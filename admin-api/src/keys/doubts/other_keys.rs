@@ -69,9 +69,11 @@ pub(crate) async fn other_keys(
         (!record.may_have_stored_receipt() || search == Search::BeforeRerun) && has_name
     };
     let wanted: Vec<_> = keys.iter().copied().filter(|(_, record)| needs_search(record)).collect();
+
     let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);
     let found = timeout(limit, find(admin, scope, &wanted, search, limit / 2)).await;
     let mut found = found.unwrap_or_default().into_iter();
+
     let unreadable = OtherKeys { keys: Vec::new(), gap: Some(Gap::Unreadable) };
     let mut all = Vec::with_capacity(keys.len());
     for (_, record) in keys {
@@ -94,6 +96,7 @@ async fn find(
     if keys.is_empty() {
         return Vec::new();
     }
+
     let subjects: Vec<_> = keys.iter().map(|(_, record)| &record.subject).collect();
     let histories = admin.driver.bookkeeping().labels.histories(&subjects).await;
     let from_index = match search {
@@ -122,7 +125,7 @@ async fn find(
     let records = read_records(admin, identities, search).await;
 
     let mut all = Vec::with_capacity(keys.len());
-    for (at, ((identity, record), history)) in keys.iter().zip(&histories).enumerate() {
+    for (index, ((identity, record), history)) in keys.iter().zip(&histories).enumerate() {
         let mut gatherer = Gatherer {
             identity: *identity,
             record,
@@ -134,10 +137,10 @@ async fn find(
         if let Search::Whole(by) = search {
             // The index is the only source for keys of older servers, and for names other than labels.
             let needs_index = !is_in_history || by == NamedBy::Key;
-            gatherer.add_index(from_index.get(at), needs_index);
+            gatherer.add_index(from_index.get(index), needs_index);
         }
         if search == Search::BeforeRerun {
-            gatherer.add_earlier_successes(past_successes.get(at).map(Vec::as_slice));
+            gatherer.add_earlier_successes(past_successes.get(index).map(Vec::as_slice));
         }
         all.push(gatherer.others);
     }
@@ -208,6 +211,7 @@ impl Gatherer<'_> {
             self.others.gap = Some(Gap::Unreadable);
             return false;
         };
+
         if history.successes_left_out > 0 {
             let named = history.keys.iter().filter(|key| {
                 key.standing == Standing::Succeeded && key.client == self.record.subject.client
@@ -219,6 +223,7 @@ impl Gatherer<'_> {
         } else if history.lacks_other_clients {
             self.others.gap = Some(Gap::OtherClients);
         }
+
         let mut is_in_history = false;
         for key in &history.keys {
             let Some(identity) = identity_of(key) else { continue };
@@ -226,7 +231,8 @@ impl Gatherer<'_> {
                 is_in_history = true;
                 continue;
             }
-            // The record is more recent than the note, unless the key has since been used with another label.
+            // The record is more recent than the history's entry, unless the key has since been used with
+            // another label.
             match self.records.get(&identity) {
                 Some(Some(other)) if self.has_same_label(other) => {
                     self.add_record(NamedBy::Label, identity, other);
@@ -258,6 +264,7 @@ impl Gatherer<'_> {
                 found.successes.iter().for_each(|success| self.add_success(success));
             }
         }
+
         if is_needed && matches!(self.others.gap, None | Some(Gap::OtherClients)) {
             self.others.gap = gap.or(self.others.gap);
         }
@@ -273,6 +280,7 @@ impl Gatherer<'_> {
             let name = Identity::of_key(&Subject { key, ..other.subject.clone() });
             name.is_some_and(|name| name == identity || other.try_keys.contains(&name))
         };
+
         let is_known = |key: &OtherKey| key.identity == Some(identity) && key.shares == shares;
         let is_new = identity != self.identity && !self.others.keys.iter().any(is_known);
         if has_the_name && is_new && self.scope.has(&other.subject.namespace) {
@@ -338,6 +346,7 @@ impl Gatherer<'_> {
             at: success.at,
             identity: None,
         };
+
         let is_known = |key: &OtherKey| {
             let has_identity = key.identity.is_some_and(|identity| success.has_identity(&identity));
             *key == other || (has_identity && key.standing == Standing::Succeeded)

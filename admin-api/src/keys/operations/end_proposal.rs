@@ -64,12 +64,14 @@ async fn end(
 ) -> ApiResult<Proposal> {
     let identity = identity(key)?;
     let reason = audit::reason(&request.reason)?;
+
     let record = visible_record(admin, actor, identity).await?;
     let namespace = &record.subject.namespace;
     if !actor.changes().has(namespace) {
         let why = format!("You can read the namespace {namespace:?}, but not end its proposals.");
         return Err(ApiError::new(Code::Forbidden, why));
     }
+
     let waiting = proposal::read(admin, identity, &record).await?;
     let waiting = waiting.filter(|waiting| waiting.id == request.proposal).ok_or_else(gone)?;
 
@@ -110,6 +112,7 @@ async fn end(
 }
 
 fn gone() -> ApiError {
-    let why = "This proposal no longer waits: it was approved, has ended, or was replaced. Check the key.";
+    let why = "This proposal no longer waits: it was approved, has ended, or was replaced. Check \
+               the key.";
     ApiError::new(Code::NotFound, why)
 }

@@ -60,7 +60,8 @@ fn command(reason: String, days: u32) -> ApiResult<Command> {
 pub(crate) fn check_days(days: u32) -> ApiResult<()> {
     if !(1..=KEEP_DAYS_MAX).contains(&days) {
         let why = format!(
-            "days: {days} is out of range. Use 1 to {KEEP_DAYS_MAX}. You can keep the key again later."
+            "days: {days} is out of range. Use 1 to {KEEP_DAYS_MAX}. You can keep the key again \
+             later."
         );
         return Err(ApiError::unprocessable(why));
     }

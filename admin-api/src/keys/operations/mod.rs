@@ -169,8 +169,12 @@ async fn several(
         let why = format!("keys: {} is out of range. Select 1 to {BULK_MAX} keys.", keys.len());
         return Err(ApiError::unprocessable(why));
     }
-    let select = |it: Selected| Ok(Target { identity: identity(&it.identity)?, seen: it.seen });
-    let selected = keys.into_iter().map(select).collect::<ApiResult<_>>()?;
+
+    let mut selected = Vec::with_capacity(keys.len());
+    for key in keys {
+        selected.push(Target { identity: identity(&key.identity)?, seen: key.seen });
+    }
+
     // A separate task continues if the operator closes the tab after confirming.
     let actor = actor.clone();
     let running = async move { run(admin, &actor, selected, command).await };

@@ -13,12 +13,12 @@ pub(super) const NOT_FOUND_YET: &str = detail(OperationOutcome::NotFoundYet, fal
 pub(super) const REPEATED: &str =
     "You cannot approve your own proposal. It still waits for another operator.";
 
-pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal waited for this key, and \
-    yours has replaced it. Another operator must approve yours.";
+pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal waited for this \
+    key, and yours has replaced it. Another operator must approve yours.";
 
-pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the service, which may still \
-    be working on the earlier request. If its late answer comes before that retry, the answer is kept. \
-    Otherwise the operation may run twice.";
+pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the service, which \
+    may still be working on the earlier request. If its late answer comes before that retry, the \
+    answer is kept. Otherwise the operation may run twice.";
 
 /// Why a change has no reply.
 #[derive(Debug, thiserror::Error)]
@@ -123,15 +123,17 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
         }
         OperationOutcome::Kept => "The key is kept longer. It still needs a decision.",
         OperationOutcome::Reopened => {
-            "This try now counts as declined. The order can be paid again, unless another try has paid it."
+            "This try now counts as declined. The order can be paid again, unless another try has \
+             paid it."
         }
         OperationOutcome::AlreadyReopened => {
             "This payment already counts as failed. Nothing was changed."
         }
         OperationOutcome::NotFoundYet => {
-            "No order with this upstream key was found, but a new try can be missing for a few seconds. Nothing \
-             was changed. Repeat the call. If that does not help within minutes, check that this is the derived key, and the token's \
-             namespaces, or add the order's `identity`."
+            "No order with this upstream key was found, but a new try can be missing for a few \
+             seconds. Nothing was changed. Repeat the call. If that does not help within minutes, \
+             check that this is the derived key, and the token's namespaces, or add the order's \
+             `identity`."
         }
         OperationOutcome::Live => {
             "A request is still running. Nothing was changed. Wait until it ends, or use force: \
@@ -149,8 +151,9 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
         }
         OperationOutcome::NotFound => "Key not found. It never existed, expired or was deleted.",
         OperationOutcome::NeedsApproval => {
-            "The rule asks for a second person. Nothing was changed yet. Within three days, another \
-             operator can approve it on the key's page, with `latchkey keys approve`, or by making the same change."
+            "The rule asks for a second person. Nothing was changed yet. Within three days, \
+             another operator can approve it on the key's page, with `latchkey keys approve`, or \
+             by making the same change."
         }
         OperationOutcome::Unknown => {
             "We don't know whether the key was changed. Reload it before you try again."

@@ -26,7 +26,7 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::cipher::Cipher;
 
 /// How long a proposal waits: over a weekend.
-const WAITS_US: u64 = 3 * DAY_US;
+const LIFETIME_US: u64 = 3 * DAY_US;
 
 /// How long an approval can take from reading the proposal to changing the key, with a wide margin.
 const APPROVAL_US: u64 = MINUTE_US;
@@ -114,7 +114,7 @@ pub fn id(proposal: &Proposal) -> String {
 
 /// What the store has for a key.
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct Lookup {
     /// The id of the stored proposal, also if it has ended.
     pub(super) stored_id: Option<String>,
     /// The proposal for this version of the key, while its author can still change the key.
@@ -124,7 +124,7 @@ pub(super) struct Found {
 /// A proposal that is not stored yet.
 pub(super) struct Draft {
     pub(super) proposal: Proposal,
-    /// [`Found::stored_id`] when its author decided.
+    /// [`Lookup::stored_id`] when its author decided.
     pub(super) replaces: Option<String>,
     /// The sentence for its author.
     pub(super) detail: &'static str,
@@ -139,10 +139,11 @@ pub(crate) async fn read(
     Ok(find(admin, identity, record).await?.waiting)
 }
 
-pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> ApiResult<Found> {
+pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> ApiResult<Lookup> {
     if !record.terms.second_person {
-        return Ok(Found::default());
+        return Ok(Lookup::default());
     }
+
     let name = Name(identity.0);
     let cipher = match Cipher::new(&admin.settings.secrets, name).await {
         Ok(cipher) => cipher,
@@ -153,13 +154,14 @@ pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> 
             return if texts.get(name).await?.is_some() {
                 Err(error)
             } else {
-                Ok(Found::default())
+                Ok(Lookup::default())
             };
         }
     };
-    let Some(stored) = table(admin, cipher).get(name).await? else { return Ok(Found::default()) };
+
+    let Some(stored) = table(admin, cipher).get(name).await? else { return Ok(Lookup::default()) };
     let stored_id = Some(id(&stored.details.proposal));
-    Ok(Found { stored_id, waiting: waiting(admin, stored, record).await? })
+    Ok(Lookup { stored_id, waiting: waiting(admin, stored, record).await? })
 }
 
 /// Who has proposed a change, for those of `keys` whose proposal waits. The store gets one call.
@@ -172,10 +174,12 @@ pub(crate) async fn authors(
     keys.retain(|(_, record)| record.terms.second_person);
     let names: Vec<Name> = keys.iter().map(|(identity, _)| Name(identity.0)).collect();
     let Some(first_name) = names.first() else { return Ok(authors) };
+
     // Lists must work while the secret's file is missing. Nobody can approve during that time.
     let Ok(cipher) = Cipher::new(&admin.settings.secrets, *first_name).await else {
         return Ok(authors);
     };
+
     let rows = table(admin, cipher).get_all(&names).await;
     for ((identity, record), row) in keys.into_iter().zip(rows) {
         // One unreadable proposal must not hide all stuck keys. Its key's page shows the error.
@@ -199,11 +203,13 @@ async fn waiting(
     if !is_current {
         return Ok(None);
     }
+
     // A service has no token that could end. People sign in, so their proposals have a proof.
     if proof.is_none() && token_ids.is_empty() && names::is_service(&proposal.actor) {
         return Ok(Some(Proposal { id: id(&proposal), ..proposal }));
     }
-    let since_us = until_us.saturating_sub(WAITS_US);
+
+    let since_us = until_us.saturating_sub(LIFETIME_US);
     let author = Author { name: &proposal.actor, proof: proof.as_ref(), since_us };
     let author = admin.access.author(&admin.driver, author).await?;
     let valid = admin.access.token_ids(&admin.driver, &proposal.actor).await?;
@@ -228,11 +234,13 @@ pub(super) async fn write(
     let cipher = Cipher::new(&admin.settings.secrets, name).await.map_err(unprepared)?;
     let tokens =
         admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unprepared)?;
+
     if needs_pointer {
         // The pointer is written first, and must not expire first.
-        let until = admin.driver.moment().now.plus(WAITS_US + APPROVAL_US);
+        let until = admin.driver.moment().now.plus(LIFETIME_US + APPROVAL_US);
         proposal_pointers::add(admin, identity, proposal.seen, until).await?;
     }
+
     let put = |earlier: Option<StoredProposal>, moment: Moment| {
         let mut approving_until_us = 0;
         if let Some(StoredProposal { details: earlier, .. }) = earlier {
@@ -246,9 +254,10 @@ pub(super) async fn write(
                 return (None, Err(ChangeError::OtherProposal));
             }
         }
+
         let details =
             Details { proposal: proposal.clone(), proof: proof.cloned(), approving_until_us };
-        let until_us = moment.now.plus(WAITS_US).0;
+        let until_us = moment.now.plus(LIFETIME_US).0;
         (Some(StoredProposal { until_us, token_ids: tokens.clone(), details }.put()), Ok(()))
     };
     table(admin, cipher).update(name, put).await?
@@ -298,11 +307,23 @@ pub(super) async fn remove(
 
 /// Whether both ask for the same change.
 pub(super) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
-    let (id, actor, reason) = (second.id.clone(), second.actor.clone(), second.reason.clone());
-    // A doubt that has ended needs no override, but the first operator must have seen each that remains.
+    // A doubt that has ended needs no override, but the first operator must have seen each that
+    // remains.
     let has_seen_doubts = second.despite.iter().all(|kind| first.despite.contains(kind));
-    let (despite, is_rerun) = (second.despite.clone(), second.is_rerun);
-    has_seen_doubts && Proposal { id, actor, reason, despite, is_rerun, ..first.clone() } == *second
+    if !has_seen_doubts {
+        return false;
+    }
+
+    // These fields may differ. All others must be equal.
+    let comparable = Proposal {
+        id: second.id.clone(),
+        actor: second.actor.clone(),
+        reason: second.reason.clone(),
+        despite: second.despite.clone(),
+        is_rerun: second.is_rerun,
+        ..first.clone()
+    };
+    comparable == *second
 }
 
 /// Whether both have the same author. `Anna` is no second person for `anna`.

@@ -35,6 +35,7 @@ pub(crate) struct ProposedKeys {
 pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
     let pointers = table(admin).rows(POINTERS_MAX).await?;
     let is_cut = pointers.len() == POINTERS_MAX;
+
     let mut following = Vec::new();
     for (name, pointer) in pointers {
         if let Some(identity) = Identity::from_hex(&pointer.identity) {
@@ -44,6 +45,7 @@ pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
     let found: Vec<_> =
         futures_util::stream::iter(following).buffered(READ_AT_ONCE).collect().await;
     let records: Vec<(Identity, Record)> = found.into_iter().flatten().collect();
+
     let borrowed: Vec<_> = records.iter().collect();
     let mut authors = proposal::authors(admin, &borrowed).await?;
     let mut keys = HashMap::new();
@@ -69,6 +71,7 @@ async fn follow(
     {
         return Some((identity, record));
     }
+
     if !admin.settings.read_only {
         // Older servers use one name for all versions, and may just have written a pointer to the new version.
         let delete = |pointer: Option<Pointer>, _| {

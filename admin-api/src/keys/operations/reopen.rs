@@ -34,19 +34,20 @@ use crate::{Admin, audit};
 /// How many records with one upstream key are read. Usually there is one.
 const READ_MAX: usize = 16;
 
-/// When to come again, in seconds. Servers write the search index once a second.
-const COME_AGAIN_S: u16 = 2;
+/// When to retry, in seconds. Servers write the search index once a second.
+const RETRY_AFTER_S: u16 = 2;
 
-const NO_ANSWER_YET: &str = "This try has no final answer yet. Nothing was changed. Repeat the call in a few \
-                             seconds. If the order is stuck, an operator can resolve it.";
+const NO_ANSWER_YET: &str = "This try has no final answer yet. Nothing was changed. Repeat the \
+    call in a few seconds. If the order is stuck, an operator can resolve it.";
 
-const RAN_AGAIN: &str = "This try has had a newer attempt, which may have paid. Nothing was changed. If no \
-                         attempt has paid, repeat the call with the latest attempt's `Idempotency-Fence` in \
-                         `fence`. A request in observe mode had no fence, so an operator must then run \
-                         `latchkey keys reopen`.";
+const RAN_AGAIN: &str = "This try has had a newer attempt, which may have paid. Nothing was \
+    changed. If no attempt has paid, repeat the call with the latest attempt's `Idempotency-Fence` \
+    in `fence`. A request in observe mode had no fence, so an operator must then run `latchkey \
+    keys reopen`.";
 
-const HAS_UNLISTED_PAYMENTS: &str = "Version 0.5.0 has observed several payments of this order, but has stored only \
-                                     the first. Nothing was changed. If all of them have failed, delete the order.";
+const HAS_UNLISTED_PAYMENTS: &str = "Version 0.5.0 has observed several payments of this order, \
+    but has stored only the first. Nothing was changed. If all of them have failed, delete the \
+    order.";
 
 /// A try of an order.
 struct FoundTry {
@@ -75,17 +76,19 @@ pub(crate) async fn reopen(
     let reason = audit::reason(&request.reason)?;
     let upstream_key = valid_upstream_key(&request.upstream_key)?;
     let order = request.identity.as_deref().map(identity).transpose()?;
+
     let finding = timeout(STORE_TIMEOUT, find(&admin, &actor, upstream_key, order));
     let by = Requester { actor: &actor, reason };
     let Some(FoundTry { order, upstream_key }) = finding.await.map_err(|_| late())?? else {
         note_not_found(&admin, by, upstream_key).await?;
         return Ok(response(not_found_yet()));
     };
+
     let what = What::Reopen { upstream_key, fence: request.fence };
     let change = prepare(&admin, by, order, &what, Instant::now() + STORE_TIMEOUT).await?;
     let operated = commit(admin, &actor, reason, vec![change], false).await?.pop();
     // The order may have been deleted since the search.
-    let operated = operated.filter(|it| it.outcome != OperationOutcome::NotFound);
+    let operated = operated.filter(|operated| operated.outcome != OperationOutcome::NotFound);
     Ok(response(operated.unwrap_or_else(not_found_yet)))
 }
 
@@ -109,12 +112,15 @@ async fn find(
     if let Some(order) = order {
         return find_among(admin, actor, upstream_key, BTreeSet::from([order])).await;
     }
-    let (search, now) = (&admin.driver.bookkeeping().search, admin.driver.moment().now);
+
+    let search = &admin.driver.bookkeeping().search;
+    let now = admin.driver.moment().now;
     let indexed = search.find(&[upstream_key], now, READ_MAX).await?;
     let found = find_among(admin, actor, upstream_key, indexed.identities.into_iter().collect());
     if let Some(found) = found.await? {
         return Ok(Some(found));
     }
+
     // The index lacks a try that is running or stuck.
     let open = open_keys(admin, WaitingKeys::Skipped).await?;
     let identities = open
@@ -138,23 +144,21 @@ async fn find_among(
             continue;
         }
         let Some(named) = tries::record_of_try(&record, upstream_key) else { continue };
-        if named.is_observed()
-            && named.try_key().is_none()
-            && observations::deprecated::payments(
-                &admin.driver,
-                &record.subject.namespace,
-                identity,
-            )
-            .await?
-                > 1
-        {
-            return Err(ApiError::unprocessable(HAS_UNLISTED_PAYMENTS));
+
+        if named.is_observed() && named.try_key().is_none() {
+            let namespace = &record.subject.namespace;
+            let payments =
+                observations::deprecated::payments(&admin.driver, namespace, identity).await?;
+            if payments > 1 {
+                return Err(ApiError::unprocessable(HAS_UNLISTED_PAYMENTS));
+            }
         }
+
         let seen = SeenKey { fence: record.fence.0, revision: record.revision };
         let upstream_key = named.upstream_key().to_owned();
         if found.replace(FoundTry { order: Target { identity, seen }, upstream_key }).is_some() {
-            let why = "Several orders have a try with this upstream key. Nothing was changed. Add the \
-                       `identity` of one order.";
+            let why = "Several orders have a try with this upstream key. Nothing was changed. Add \
+                       the `identity` of one order.";
             return Err(ApiError::unprocessable(why));
         }
     }
@@ -163,23 +167,21 @@ async fn find_among(
 
 /// If the service gives up, only these entries show that a payment has failed.
 async fn note_not_found(admin: &Admin, by: Requester<'_>, upstream_key: &str) -> ApiResult<()> {
-    let (client, rule, upstream_key) = (String::new(), String::new(), upstream_key.to_owned());
+    let key = AuditedKey {
+        client: String::new(),
+        rule: String::new(),
+        upstream_key: upstream_key.to_owned(),
+    };
     let entry = AuditEntry {
         reason: by.reason.to_owned(),
-        key: Some(AuditedKey { client, rule, upstream_key }),
+        key: Some(key),
         ..audit::entry(&admin.driver, by.actor, Action::Reopen)
     };
     let intent = admin.log.append(std::slice::from_ref(&entry)).await?.pop();
-    let outcome = Some(OperationOutcome::NotFoundYet);
-    admin
-        .log
-        .append(&[AuditEntry {
-            phase: Phase::Outcome,
-            intent,
-            outcome: outcome.map(Into::into),
-            ..entry
-        }])
-        .await?;
+
+    let outcome = Some(OperationOutcome::NotFoundYet.into());
+    let outcome_entry = AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry };
+    admin.log.append(&[outcome_entry]).await?;
     Ok(())
 }
 
@@ -201,16 +203,18 @@ fn response(mut operated: Operated) -> Response {
     } else if operated.outcome == OperationOutcome::Changed {
         RAN_AGAIN.clone_into(&mut operated.detail);
     }
+
     let status = StatusCode::from_u16(operated.outcome.or_unknown().status())
         .unwrap_or(StatusCode::CONFLICT);
     let needs_person = matches!(
         operated.outcome.or_unknown(),
         OperationOutcome::NeedsApproval | OperationOutcome::Changed
     );
-    let must_come_again = !status.is_success() && !needs_person;
+    let should_retry = !status.is_success() && !needs_person;
+
     let mut response = (status, Json(operated)).into_response();
-    if must_come_again {
-        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(COME_AGAIN_S));
+    if should_retry {
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(RETRY_AFTER_S));
     }
     response
 }

@@ -13,8 +13,9 @@ use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_core::doubt::{NamedBy, OtherKeys};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::operation::{Event, Operation};
+use latchkey_core::operation::{Event, Operation, Reply};
 use latchkey_core::record::Record;
+use latchkey_state::StoreError;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
@@ -50,13 +51,16 @@ pub(super) async fn run(
         Some(_) => search_others(&admin, actor, &keys).await,
         None => HashMap::new(),
     };
-    let (is_bulk, deadline) = (keys.len() > 1, Instant::now() + STORE_TIMEOUT);
+
+    let is_bulk = keys.len() > 1;
+    let deadline = Instant::now() + STORE_TIMEOUT;
     let preparing = keys.into_iter().map(|key| {
         let others = others.remove(&key.identity);
         prepare_with(&admin, Requester { actor, reason }, key, &command.what, others, deadline)
     });
     let changes =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).try_collect().await?;
+
     commit(admin, actor, reason, changes, is_bulk).await
 }
 
@@ -74,6 +78,7 @@ pub(crate) async fn search_others(
     let identities: Vec<_> = keys.iter().map(|key| key.identity).collect();
     let reading = futures_util::stream::iter(identities).map(read).buffer_unordered(READ_AT_ONCE);
     let records: Vec<_> = reading.take_until(tokio::time::sleep(READ_TIMEOUT)).collect().await;
+
     let keys: Vec<_> =
         records.iter().flatten().map(|(identity, record)| (*identity, record)).collect();
     let others = other_keys(admin, &actor.sees(), &keys, Search::Whole(NamedBy::Label)).await;
@@ -88,7 +93,34 @@ pub(crate) async fn commit(
     changes: Vec<Change>,
     bulk: bool,
 ) -> ApiResult<Vec<Operated>> {
-    let entry = |change: &Change| AuditEntry {
+    let entries: Vec<_> =
+        changes.iter().map(|change| intent_entry(&admin, actor, reason, change, bulk)).collect();
+    let numbers =
+        timeout(STORE_TIMEOUT, admin.log.append(&entries)).await.map_err(|_| late())??;
+
+    let mut intents = Vec::with_capacity(changes.len());
+    let mut unknown = Vec::with_capacity(changes.len());
+    for ((change, number), entry) in changes.into_iter().zip(numbers).zip(entries) {
+        unknown.push(operated(&change, outcome::of(None, false)));
+        intents.push(Intent { change, number, entry });
+    }
+
+    // A separate task continues if the client hangs up, so the audit log gets every outcome.
+    let changing = tokio::spawn(carry_out(admin, intents).in_current_span());
+    Ok(changing.await.unwrap_or_else(|error| {
+        error!(%error, "a change has failed");
+        unknown
+    }))
+}
+
+fn intent_entry(
+    admin: &Admin,
+    actor: &Actor,
+    reason: &str,
+    change: &Change,
+    bulk: bool,
+) -> AuditEntry {
+    AuditEntry {
         subject: Some(change.identity.to_hex()),
         label: change.label.clone(),
         key: change.key.clone(),
@@ -101,33 +133,71 @@ pub(crate) async fn commit(
         keep_days: change.keep_days,
         bulk,
         proposed_by: change.proposed_by.clone(),
-        namespaces: change.namespace.clone().map_or_else(|| actor.sees().list(), |it| vec![it]),
+        namespaces: change
+            .namespace
+            .clone()
+            .map_or_else(|| actor.sees().list(), |namespace| vec![namespace]),
         ..audit::entry(&admin.driver, actor, change.action)
-    };
-    let entries: Vec<_> = changes.iter().map(entry).collect();
-    let numbers = timeout(STORE_TIMEOUT, admin.log.append(&entries)).await.map_err(|_| late())?;
-    let intents = changes.into_iter().zip(numbers?).zip(entries);
-    let intents: Vec<_> =
-        intents.map(|((change, number), entry)| Intent { change, number, entry }).collect();
-    let unknown: Vec<_> =
-        intents.iter().map(|it| operated(&it.change, outcome::of(None, false))).collect();
-    // A separate task continues if the client hangs up, so the audit log gets every outcome.
-    let changing = tokio::spawn(change(admin, intents).in_current_span());
-    Ok(changing.await.unwrap_or_else(|error| {
-        error!(%error, "a change has failed");
-        unknown
-    }))
+    }
 }
 
-async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
-    let (mut operations, mut proposing) = (Vec::new(), Vec::new());
-    for Intent { change: Change { identity, step, proof, needs_pointer, .. }, .. } in &intents {
+/// Sends the changes to the store, and writes their outcomes to the audit log.
+async fn carry_out(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
+    let mut results = send_to_store(&admin, &intents).await;
+
+    let mut entries = Vec::with_capacity(intents.len());
+    let mut done = Vec::with_capacity(intents.len());
+    for Intent { change, number, entry } in intents {
+        let operated = results.next_outcome(&change, number);
+        entries.push(AuditEntry {
+            phase: Phase::Outcome,
+            intent: Some(number),
+            outcome: Some(operated.outcome),
+            at_us: results.at_us.unwrap_or(entry.at_us),
+            ..entry
+        });
+
+        let visible_key = change.namespace.is_some().then_some(change.identity);
+        done.push((visible_key, operated));
+    }
+
+    let writing = timeout(READ_TIMEOUT, admin.log.append(&entries));
+    let deadline = Instant::now() + READ_TIMEOUT;
+    let reading = done.into_iter().map(async |(visible_key, operated)| match visible_key {
+        Some(identity) => with_current_key(&admin, identity, operated, deadline).await,
+        None => operated,
+    });
+    let reading = futures_util::stream::iter(reading).buffered(READ_AT_ONCE);
+    let (written, operated) = tokio::join!(writing, reading.collect::<Vec<_>>());
+
+    if !matches!(written, Ok(Ok(_))) {
+        for entry in &entries {
+            let outcome = entry.outcome.map(|outcome| outcome.name());
+            error!(intent = entry.intent, outcome, "an outcome may be missing in the audit log");
+        }
+    }
+    operated
+}
+
+/// What the store has returned, in the order of the intents. Results that it did not return in
+/// time are missing at the end.
+struct StoreResults {
+    /// The store's time of the applied changes.
+    at_us: Option<u64>,
+    applied: std::vec::IntoIter<Result<Reply, StoreError>>,
+    proposed: std::vec::IntoIter<Result<(), ChangeError>>,
+}
+
+async fn send_to_store(admin: &Admin, intents: &[Intent]) -> StoreResults {
+    let mut operations = Vec::new();
+    let mut proposing = Vec::new();
+    for Intent { change: Change { identity, step, proof, needs_pointer, .. }, .. } in intents {
         match step {
             Step::Apply(event) => {
                 operations.push(Operation { identity: *identity, event: Event::clone(event) })
             }
             Step::Propose(draft) => proposing.push(proposal::write(
-                &admin,
+                admin,
                 *identity,
                 draft,
                 proof.as_ref(),
@@ -136,10 +206,12 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             Step::Doubted { .. } | Step::Skip(_) => {}
         }
     }
+
     let proposing = futures_util::stream::iter(proposing).buffered(READ_AT_ONCE);
     let proposing = proposing.take_until(tokio::time::sleep(STORE_TIMEOUT)).collect::<Vec<_>>();
     let (applied, proposed) =
         tokio::join!(timeout(STORE_TIMEOUT, admin.driver.apply(operations)), proposing);
+
     let (at_us, results) = match applied {
         Ok(Ok(applied)) => (Some(applied.now.0), applied.results),
         Ok(Err(error)) => {
@@ -151,69 +223,64 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             (None, Vec::new())
         }
     };
-    let (mut results, mut proposed) = (results.into_iter(), proposed.into_iter());
-    let mut entries = Vec::with_capacity(intents.len());
-    let mut done = Vec::with_capacity(intents.len());
-    for Intent { change, number, entry } in intents {
+    StoreResults { at_us, applied: results.into_iter(), proposed: proposed.into_iter() }
+}
+
+impl StoreResults {
+    /// Takes the result of `change`, whose intent has this `number`. Call it for each intent in
+    /// turn.
+    fn next_outcome(&mut self, change: &Change, number: u64) -> Operated {
         let result = match &change.step {
-            Step::Apply(_) => results.next().map(|result| result.map_err(ChangeError::Store)),
+            Step::Apply(_) => self.applied.next().map(|result| result.map_err(ChangeError::Store)),
             Step::Doubted { .. } => None,
             Step::Skip(result) => Some(result.clone().map_err(ChangeError::Store)),
-            Step::Propose(_) => {
-                proposed.next().unwrap_or_else(|| Err(late().into())).err().map(Err)
-            }
+            Step::Propose(draft) => match self.proposed.next() {
+                Some(Ok(())) => {
+                    return operated(change, (OperationOutcome::NeedsApproval, draft.detail));
+                }
+                Some(Err(error)) => Some(Err(error)),
+                None => Some(Err(late().into())),
+            },
         };
         if let Some(Err(error)) = &result {
             warn!(intent = number, %error, "a change of a key has failed");
         }
-        let operated = match (&change.step, result) {
-            (Step::Propose(draft), None) => {
-                operated(&change, (OperationOutcome::NeedsApproval, draft.detail))
-            }
-            (Step::Doubted { doubts, detail }, _) => Operated {
-                doubts: doubts.clone(),
-                ..operated(&change, (OperationOutcome::Refused, detail))
-            },
-            (_, result) => operated(&change, outcome::of(result.as_ref(), change.force)),
-        };
-        let (phase, intent, outcome) = (Phase::Outcome, Some(number), Some(operated.outcome));
-        let at_us = at_us.unwrap_or(entry.at_us);
-        entries.push(AuditEntry { phase, intent, outcome, at_us, ..entry });
-        done.push((change.namespace.map(|_| change.identity), operated));
-    }
-    let writing = timeout(READ_TIMEOUT, admin.log.append(&entries));
-    let deadline = Instant::now() + READ_TIMEOUT;
-    let reading = done.into_iter().map(async |(identity, operated)| {
-        let Some(identity) = identity else { return operated };
-        let key = timeout_at(deadline, summary(&admin, identity)).await;
-        let mut operated = Operated { key: key.ok().and_then(Result::ok).flatten(), ..operated };
-        let is_listening =
-            operated.key.as_ref().is_some_and(|key| key.listening_until_us.is_some());
-        if is_listening && operated.outcome == OperationOutcome::Released {
-            outcome::RELEASED_WHILE_LISTENING.clone_into(&mut operated.detail);
+
+        if let Step::Doubted { doubts, detail } = &change.step {
+            let refused = operated(change, (OperationOutcome::Refused, detail));
+            return Operated { doubts: doubts.clone(), ..refused };
         }
-        outcome::name_the_expiry(&mut operated);
-        operated
-    });
-    let reading = futures_util::stream::iter(reading).buffered(READ_AT_ONCE);
-    let (written, operated) = tokio::join!(writing, reading.collect::<Vec<_>>());
-    if !matches!(written, Ok(Ok(_))) {
-        for entry in &entries {
-            let outcome = entry.outcome.map(|outcome| outcome.name());
-            error!(intent = entry.intent, outcome, "an outcome may be missing in the audit log");
-        }
+        operated(change, outcome::of(result.as_ref(), change.force))
     }
+}
+
+/// Adds the key as it is after the change, if it can be read before the `deadline`.
+async fn with_current_key(
+    admin: &Admin,
+    identity: Identity,
+    mut operated: Operated,
+    deadline: Instant,
+) -> Operated {
+    operated.key = match timeout_at(deadline, summary(admin, identity)).await {
+        Ok(Ok(key)) => key,
+        Ok(Err(_)) | Err(_) => None,
+    };
+
+    let is_listening = operated.key.as_ref().is_some_and(|key| key.listening_until_us.is_some());
+    if is_listening && operated.outcome == OperationOutcome::Released {
+        outcome::RELEASED_WHILE_LISTENING.clone_into(&mut operated.detail);
+    }
+    outcome::name_the_expiry(&mut operated);
     operated
 }
 
 fn operated(change: &Change, (outcome, detail): (OperationOutcome, &str)) -> Operated {
-    let (identity, name) = (change.identity.to_hex(), change.name.clone());
     let is_release =
         matches!(outcome, OperationOutcome::Released | OperationOutcome::NeedsApproval);
-    let note = change.note.filter(|_| is_release).map(str::to_owned);
+    let note = if is_release { change.note.map(str::to_owned) } else { None };
     Operated {
-        identity,
-        name,
+        identity: change.identity.to_hex(),
+        name: change.name.clone(),
         outcome: outcome.into(),
         detail: detail.to_owned(),
         key: None,

@@ -48,9 +48,11 @@ pub(crate) async fn ask_again(
             "identities: name 1 to {ASK_AGAIN_MAX} keys."
         )));
     }
+
     let mut keys = identities.iter().map(|text| identity(text)).collect::<ApiResult<Vec<_>>>()?;
     keys.sort_unstable();
     keys.dedup();
+
     let mut result = AskedKeys::default();
     for chunk in keys.chunks(KEYS_AT_ONCE) {
         let obstacles = join_all(chunk.iter().map(|key| make_due(&admin, &actor, *key))).await;
@@ -73,17 +75,19 @@ async fn make_due(
     identity: Identity,
 ) -> Result<Option<&'static str>, StoreError> {
     let record = admin.driver.get(identity).await?;
-    let Some(record) = record.filter(|it| actor.sees().has(&it.subject.namespace)) else {
+    let Some(record) = record.filter(|record| actor.sees().has(&record.subject.namespace)) else {
         return Ok(Some("The key was not found."));
     };
     if !actor.changes().has(&record.subject.namespace) {
         return Ok(Some("You can read the key's namespace, but not change its keys."));
     }
+
     let never_asked = "The rule did not say `on_ambiguous: ask` when the request ran.";
     if let Some(key) = AskedKey::of(admin, identity, &record) {
         let asked = history::ask_again(admin, key.attempt).await?;
         return Ok((asked == AskedAgain::NeverAsked).then_some(never_asked));
     }
+
     let Moment { now, resumed_at, .. } = admin.driver.moment();
     let address =
         admin.settings.webhooks.asked.find(&record.subject.namespace, &record.subject.rule);

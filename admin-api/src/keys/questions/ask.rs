@@ -33,13 +33,16 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
 
     let id = format!("msg_{}", random_hex::<16>());
     let body = question::body(&record, &key.attempt.unknown, admin.driver.moment().now);
-    let (reply, _place) = match admin.webhooks.post(key.url, &id, body).await {
+    let (reply, _permit) = match admin.webhooks.post(key.url, &id, body).await {
         Ok(response) => ServiceReply::read(response, &record).await,
         Err(error) => {
             (ServiceReply::none(&format!("There is no response to read: {error}.")), None)
         }
     };
-    let (answer, now, is_trial) = (reply.answer(), admin.driver.moment().now, key.attempt.is_trial);
+
+    let answer = reply.answer();
+    let now = admin.driver.moment().now;
+    let is_trial = key.attempt.is_trial;
     admin.question_counts.add(&record.subject.rule, answer);
     admin.addresses.note(key.url, (answer == Answer::NoAnswer).then_some(&reply.detail), now);
     let mut entry = AnsweredQuestion {
@@ -67,6 +70,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
             stopped_because = Some(why);
         }
     }
+
     // The reason comes first, so that no key is left to a person without one.
     begun.end(admin, &entry, stopped_because.as_deref()).await?;
     if stopped_because.is_some() && !is_trial {

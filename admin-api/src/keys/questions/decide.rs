@@ -56,6 +56,7 @@ pub(super) async fn done(
     if key.attempt.is_trial || !kind.may_be_receipt() {
         return resolve(admin, key, question_id, result).await;
     }
+
     let status = result.as_ref().map_or(200, |result| result.status);
     match success::note(admin, &key.attempt, status, kind).await {
         Ok(None) => resolve(admin, key, question_id, result).await,
@@ -81,18 +82,20 @@ async fn resolve(
         }
         Err(why) => {
             return Next::LeaveToPerson(format!(
-                "The request is done, so do not release the key. Resolve it, because the service's response \
-                 cannot be stored: {}",
+                "The request is done, so do not release the key. Resolve it, because the service's \
+                 response cannot be stored: {}",
                 printable(&why)
             ));
         }
     };
+
     if !outcome.kind().may_be_receipt() && key.attempt.record.terms.allows_forged_events() {
         // The service may have refused a forgery, whose result must not keep the real event out.
-        let why = "The service has refused this event, which anyone could have forged. Release the key, so \
-                   that the real event can run.";
+        let why = "The service has refused this event, which anyone could have forged. Release the \
+                   key, so that the real event can run.";
         return Next::LeaveToPerson(why.to_owned());
     }
+
     let what = What::Resolve { outcome, force: false, grounds: Grounds::Answer };
     follow(admin, key, question_id, &what).await
 }
@@ -158,9 +161,11 @@ async fn change_key(
     let Some(record) = current_record(admin, key).await? else {
         return Ok(Next::Nothing(too_late(admin, key, what).await?.to_owned()));
     };
+
     let actor = actor(key, question_id);
     let answer = if is_done { "done" } else { "not done" };
     let reason = format!("The service has answered \"{answer}\" for attempt {}.", record.attempt);
+
     let target =
         Target { identity, seen: SeenKey { fence: record.fence.0, revision: record.revision } };
     let requester = Requester { actor: &actor, reason: &reason };
@@ -177,43 +182,48 @@ async fn too_late(
 ) -> Result<&'static str, StoreError> {
     let identity = key.attempt.identity;
     let is_paid_by_service = what.outcome().is_some_and(|outcome| outcome.kind().may_be_receipt());
-    let paid_by_person = admin.driver.get(identity).await?.filter(|record| {
-        record.fence == key.attempt.record.fence && Standing::of(record) == Standing::Succeeded
-    });
-    if let Some(record) = paid_by_person.filter(|_| !is_paid_by_service) {
-        let finding = Finding {
-            cause: Cause::Contradiction,
-            fence: record.fence,
-            at: admin.driver.moment().now,
-        };
-        admin
-            .driver
-            .bookkeeping()
-            .duplicates
-            .note(vec![Duplicate::new(identity, &record, finding)])
-            .await;
-        return Ok(
-            "This answer contradicts the key's result. Retries hear of a success that may not have happened.",
-        );
+    let Some(record) = admin.driver.get(identity).await? else { return Ok(CHANGED) };
+    let is_recorded_as_paid =
+        record.fence == key.attempt.record.fence && Standing::of(&record) == Standing::Succeeded;
+    if !is_recorded_as_paid || is_paid_by_service {
+        return Ok(CHANGED);
     }
-    Ok(CHANGED)
+
+    let finding =
+        Finding { cause: Cause::Contradiction, fence: record.fence, at: admin.driver.moment().now };
+    let duplicate = Duplicate::new(identity, &record, finding);
+    admin.driver.bookkeeping().duplicates.note(vec![duplicate]).await;
+    Ok("This answer contradicts the key's result. Retries hear of a success that may not have \
+         happened.")
 }
 
 fn next_after(operated: &Operated) -> Next {
     match operated.outcome.or_unknown() {
         OperationOutcome::Resolved => Next::Nothing("The key is resolved.".to_owned()),
-        OperationOutcome::Released => Next::Nothing("The attempt is closed without an effect.".to_owned()),
+        OperationOutcome::Released => {
+            Next::Nothing("The attempt is closed without an effect.".to_owned())
+        }
         OperationOutcome::NeedsApproval => Next::LeaveToPerson(
-            "The rule asks for a second person, so the answer is a proposal. One operator can approve it.".to_owned(),
+            "The rule asks for a second person, so the answer is a proposal. One operator can \
+             approve it."
+                .to_owned(),
         ),
         OperationOutcome::Refused if !operated.doubts.is_empty() => {
-            let facts: Vec<&str> = operated.doubts.iter().map(|doubt| doubt.fact.as_str()).collect();
+            let facts: Vec<&str> =
+                operated.doubts.iter().map(|doubt| doubt.fact.as_str()).collect();
             if facts == [OTHER_KEYS_UNREADABLE] {
-                return Next::AskAgain("The store did not return the order's other keys.".to_owned());
+                return Next::AskAgain(
+                    "The store did not return the order's other keys.".to_owned(),
+                );
             }
-            Next::LeaveToPerson(format!("A doubt speaks against the answer. {}", printable(&facts.join(" "))))
+            Next::LeaveToPerson(format!(
+                "A doubt speaks against the answer. {}",
+                printable(&facts.join(" "))
+            ))
         }
-        OperationOutcome::Unknown => Next::AskAgain("The store did not confirm the change.".to_owned()),
+        OperationOutcome::Unknown => {
+            Next::AskAgain("The store did not confirm the change.".to_owned())
+        }
         OperationOutcome::Refused
         | OperationOutcome::AlreadyReleased
         | OperationOutcome::AlreadyCompleted
@@ -225,9 +235,9 @@ fn next_after(operated: &Operated) -> Next {
         | OperationOutcome::Live
         | OperationOutcome::TooSoon
         | OperationOutcome::Changed
-        | OperationOutcome::NotFound => {
-            Next::AskAgain("The key has changed meanwhile, so the answer has changed nothing.".to_owned())
-        }
+        | OperationOutcome::NotFound => Next::AskAgain(
+            "The key has changed meanwhile, so the answer has changed nothing.".to_owned(),
+        ),
     }
 }
 
@@ -252,6 +262,7 @@ fn outcome(
             "response.body_base64: is not text, so a second person cannot approve it.".to_owned()
         );
     }
+
     let checked = supplied::outcome(status, Some(content.as_supplied()));
     let mut outcome = checked.map_err(|error| error.detail)?;
     if let Outcome::Response(response) = &mut outcome {

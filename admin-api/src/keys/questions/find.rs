@@ -25,8 +25,10 @@ impl<'a> AskedKey<'a> {
         if record.is_observed() {
             return None;
         }
+
         let Moment { now, resumed_at, .. } = admin.driver.moment();
-        let unknown = record.unknown_outcome(now, resumed_at).filter(|it| it.may_ask(now))?;
+        let unknown =
+            record.unknown_outcome(now, resumed_at).filter(|unknown| unknown.may_ask(now))?;
         let attempt = AskedAttempt { identity, record, is_trial: rule.is_trial, unknown };
         Some(Self { attempt, url: &rule.url })
     }
@@ -46,6 +48,7 @@ pub(super) async fn due_keys(
         if keys.is_empty() {
             continue;
         }
+
         let names: Vec<Name> = keys.iter().map(|key| Name(key.attempt.identity.0)).collect();
         let rows = history::table(admin).get_all(&names).await;
         let now = admin.driver.moment().now;

@@ -83,6 +83,7 @@ impl Queue {
     pub(super) fn start(&mut self, now: StoreTime) -> Option<Identity> {
         // The distance counts in both directions, because the store's clock can jump back.
         self.ended.retain(|at| at.0.abs_diff(now.0) < SECOND_US);
+
         let is_failing = self.failures_in_a_row >= FAILURES_MAX;
         let (rate, running_max) = if is_failing {
             (self.rate.min(PROBES_MAX), PROBES_MAX)
@@ -92,14 +93,15 @@ impl Queue {
         if self.running + self.ended.len() >= rate || self.running >= running_max {
             return None;
         }
+
         // The service may fail only for some keys. So a probe takes the key with the fewest questions, and
         // a new key does not wait behind a thousand that always fail.
-        let place = if is_failing {
+        let index = if is_failing {
             self.waiting.iter().enumerate().min_by_key(|(_, key)| key.due.count)?.0
         } else {
             0
         };
-        let key = self.waiting.remove(place)?;
+        let key = self.waiting.remove(index)?;
         self.running += 1;
         Some(key.identity)
     }

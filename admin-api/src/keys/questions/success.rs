@@ -15,8 +15,8 @@ use crate::auth::scope::Scope;
 use crate::keys::doubts::{Search, other_keys};
 use crate::questions::history::AskedAttempt;
 
-const DECIDED_OTHERWISE: &str = "The request may have run twice, because the key was released, deleted or \
-    resolved as failed before this answer came.";
+const DECIDED_OTHERWISE: &str = "The request may have run twice, because the key was released, \
+    deleted or resolved as failed before this answer came.";
 
 const PAID_TWICE: &str =
     "The order may have been paid twice, because another key has paid it too, or is running.";
@@ -31,6 +31,7 @@ pub(super) async fn note(
     if apply(admin, attempt, status, kind, false).await? {
         return Ok(Some(DECIDED_OTHERWISE));
     }
+
     // Two keys with one label can get their answers at once. Each writes before it looks, so one sees the other.
     let keys = [(attempt.identity, attempt.record)];
     let others = other_keys(admin, &Scope::ALL, &keys, Search::LabelHistories).await;
@@ -57,6 +58,7 @@ async fn apply(
     let operation =
         Operation { identity: attempt.identity, event: Event::Operator { seen, event } };
     let mut applied = admin.driver.apply(vec![operation]).await?;
+
     for result in applied.results {
         let reply = result?;
         if let Some(finding) =
@@ -71,6 +73,7 @@ async fn apply(
             admin.driver.bookkeeping().duplicates.note(vec![duplicate]).await;
         }
     }
+
     admin.endpoint.note_incidents(applied.now, &applied.incidents);
     Ok(applied.incidents.iter().any(|incident| incident.kind == IncidentKind::SuspectedDuplicate))
 }

@@ -13,7 +13,7 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::doubts::against_rerun;
 use crate::keys::operations::change::Step;
 use crate::keys::operations::grounds::Grounds;
-use crate::keys::operations::proposal::{Draft, Found};
+use crate::keys::operations::proposal::{Draft, Lookup};
 use crate::keys::operations::{outcome, proposal, proposal_pointers, supplied};
 use crate::keys::view::View;
 
@@ -21,7 +21,7 @@ impl PendingDecision<'_> {
     /// `unchanged` is the reply if the decision would change nothing.
     pub(super) async fn propose_or_approve(&mut self, unchanged: Option<Reply>) -> ApiResult<Step> {
         let identity = self.change.identity;
-        let Found { stored_id, waiting } =
+        let Lookup { stored_id, waiting } =
             proposal::find(self.admin, identity, self.record).await?;
 
         // A service neither approves nor replaces what a person has proposed.

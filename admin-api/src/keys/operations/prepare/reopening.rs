@@ -10,7 +10,7 @@ use crate::Admin;
 use crate::http::problem::ApiResult;
 use crate::keys::operations::change::{Change, Step, audited_key};
 use crate::keys::operations::command::Requester;
-use crate::keys::operations::proposal::{Draft, Found};
+use crate::keys::operations::proposal::{Draft, Lookup};
 use crate::keys::operations::{outcome, proposal, proposal_pointers};
 use crate::keys::view::View;
 
@@ -51,7 +51,7 @@ pub(super) async fn prepare_reopening(
         is_rerun: false,
         upstream_key: Some(upstream_key.to_owned()),
     };
-    let Found { stored_id, waiting } = proposal::find(admin, change.identity, record).await?;
+    let Lookup { stored_id, waiting } = proposal::find(admin, change.identity, record).await?;
     change.needs_pointer = proposal_pointers::needs_pointer(View::now(admin), record);
 
     let (proposal, detail) = match waiting {

@@ -72,6 +72,7 @@ async fn delete_chunk(
             RerunVerdict::Skipped(reason) => skipped.push(reason),
         }
     }
+
     let namespaces: Vec<_> = keys.iter().map(|key| key.namespace.clone()).collect();
     let outcomes = delete_keys(admin, by, keys).await?;
 
@@ -88,10 +89,13 @@ async fn delete_chunk(
             skipped.push(SkipReason::Changed);
         }
     }
+
     for reason in skipped {
         count_skipped(&mut result.skipped, reason);
     }
-    let (now, selection) = (admin.driver.moment().now, &criteria.selection);
+
+    let now = admin.driver.moment().now;
+    let selection = &criteria.selection;
     let replayed_errors = admin.endpoint.replayed_errors();
     for namespace in changed_namespaces {
         replayed_errors.note_rerun(now, &namespace, &selection.rule, selection.status);
@@ -119,6 +123,7 @@ async fn delete_keys(
     if keys.is_empty() {
         return Ok(Vec::new());
     }
+
     let deadline = Instant::now() + STORE_TIMEOUT;
     let mut preparing = Vec::with_capacity(keys.len());
     for key in keys {

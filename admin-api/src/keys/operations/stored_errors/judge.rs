@@ -74,10 +74,11 @@ impl Criteria {
         identities: &[Identity],
     ) -> ApiResult<Vec<RerunVerdict>> {
         let records = read_records(admin, identities).await?;
+
         let mut verdicts = Vec::with_capacity(identities.len());
         let mut qualified = Vec::new();
-        let mut places = Vec::new();
-        for (place, (identity, record)) in identities.iter().zip(&records).enumerate() {
+        let mut indexes = Vec::new();
+        for (index, (identity, record)) in identities.iter().zip(&records).enumerate() {
             let verdict = match record {
                 Ok(Some(record)) => self.judge_record(admin, actor, *identity, record).await?,
                 Ok(None) => RerunVerdict::NotSelected,
@@ -86,14 +87,14 @@ impl Criteria {
             };
             if let (RerunVerdict::Qualifies(_), Ok(Some(record))) = (&verdict, record) {
                 qualified.push((*identity, record));
-                places.push(place);
+                indexes.push(index);
             }
             verdicts.push(verdict);
         }
 
         let others = other_keys(admin, &actor.sees(), &qualified, Search::BeforeRerun).await;
-        for ((place, (_, record)), others) in places.into_iter().zip(qualified).zip(others) {
-            verdicts[place] = match doubt::against_rerun(record, &others) {
+        for ((index, (_, record)), others) in indexes.into_iter().zip(qualified).zip(others) {
+            verdicts[index] = match doubt::against_rerun(record, &others) {
                 None => continue,
                 Some(Doubt::CannotCheck(_)) => RerunVerdict::Skipped(SkipReason::CannotCheck),
                 Some(Doubt::OtherKeyOpen(other)) if other.standing == Standing::Declined => {
@@ -120,6 +121,7 @@ impl Criteria {
         if !actor.changes().has(&subject.namespace) {
             return Ok(RerunVerdict::Skipped(SkipReason::Forbidden));
         }
+
         let mut location = None;
         if let (Some(named), State::Completed { outcome, .. }) = (&self.location, &record.state)
             && outcome.location.is_some()
@@ -130,6 +132,7 @@ impl Criteria {
         if let Some(obstacle) = stored_error::obstacle(record, location) {
             return Ok(RerunVerdict::Skipped(skip_reason(obstacle)));
         }
+
         let seen = SeenKey { fence: record.fence.0, revision: record.revision };
         Ok(RerunVerdict::Qualifies(QualifiedKey {
             target: Target { identity, seen },
@@ -145,8 +148,8 @@ fn check_status_and_location(status: u16, location: Option<&str>) -> ApiResult<(
     let is_redirect = stored_error::needs_location(status);
     let why = match location {
         _ if !stored_error::can_qualify(status) => format!(
-            "The status {status} does not show that your service did nothing. Select a 4xx that rejects \
-             a request, or a redirect. To run a single key again, delete that key."
+            "The status {status} does not show that your service did nothing. Select a 4xx that \
+             rejects a request, or a redirect. To run a single key again, delete that key."
         ),
         None if is_redirect => format!(
             "Services answer successes with {status} too. Name the exact Location of the wrong \

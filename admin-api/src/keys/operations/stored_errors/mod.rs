@@ -73,11 +73,13 @@ async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> 
     let groups = admin.endpoint.replayed_errors().read(&admin.driver).await?;
     let is_cut = groups.len() >= GROUPS_MAX;
     let since_us = admin.driver.moment().now.0.saturating_sub(RECENT_US);
+
     let mut errors = Vec::new();
     for group in groups {
         if (group.count == 0 && group.run == 0) || !scope.has(&group.namespace) {
             continue;
         }
+
         let last_at_us = group.last_at_us.max(group.run_at_us);
         let is_run_open = group.run_at_us > group.rerun_at_us.max(since_us);
         errors.push(ReplayedError {
@@ -93,6 +95,7 @@ async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> 
             needs_location: needs_location(group.status),
         });
     }
+
     errors.sort_by_key(|error| Reverse((error.run, error.replays, error.last_at_us)));
     Ok(ReplayedErrorList { errors, is_cut })
 }
@@ -129,6 +132,7 @@ pub(crate) async fn preview(
         last_read = chunk.last();
         unread = rest;
     }
+
     if indexed.more || !unread.is_empty() {
         preview.next = last_read.map(Identity::to_hex);
     }
@@ -172,6 +176,7 @@ pub(crate) async fn rerun(
         let why = format!("keys: {} is out of range. Select 1 to {RERUN_MAX} keys.", keys.len());
         return Err(ApiError::unprocessable(why));
     }
+
     let mut targets = Vec::with_capacity(keys.len());
     for key in keys {
         targets.push(Target { identity: identity(&key.identity)?, seen: key.seen });

@@ -127,6 +127,7 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
     if !is_valid(name, value.as_bytes()) {
         return Err(format!("{name} has a control character. Remove it."));
     }
+
     // Some proxies and frameworks read `_` as `-`.
     let plain_name = name.replace('_', "-");
     if plain_name == OUTCOME_HEADER {
@@ -137,15 +138,17 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
             "{name:?} must be {OUTCOME_HEADER} with `succeeded`, `pending`, `declined` or `final`."
         ));
     }
+
     if let Some(why) = why_forbidden(&plain_name) {
         return Err(format!(
-            "{name:?} cannot be supplied, because {why}. Leave it out. If the client needs its value, put that \
-             into the body."
+            "{name:?} cannot be supplied, because {why}. Leave it out. If the client needs its \
+             value, put that into the body."
         ));
     }
     if addresses(&plain_name, value).into_iter().any(may_leave_host) {
         return Err(format!(
-            "{name} could lead the client to another host. Use a path on the same host, such as /payments/17."
+            "{name} could lead the client to another host. Use a path on the same host, such as \
+             /payments/17."
         ));
     }
     if plain_name == "content-type" && !is_data(line) {
@@ -158,7 +161,9 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
 
 fn why_forbidden(name: &str) -> Option<&'static str> {
     let is_among = |patterns: &[&str]| {
-        patterns.iter().any(|it| name == *it || (it.ends_with('-') && name.starts_with(it)))
+        patterns.iter().any(|pattern| {
+            name == *pattern || (pattern.ends_with('-') && name.starts_with(pattern))
+        })
     };
     if let Some((why, _)) = FORBIDDEN.iter().find(|(_, patterns)| is_among(patterns)) {
         Some(why)
@@ -193,7 +198,7 @@ fn may_leave_host(address: &str) -> bool {
 fn is_data(line: &HeaderLine) -> bool {
     let kind = media_type(line);
     // Of several types, browsers take the last.
-    DATA_TYPES.iter().any(|it| kind.ends_with(it))
+    DATA_TYPES.iter().any(|suffix| kind.ends_with(suffix))
         && !kind.contains("html")
         && !kind.contains("svg")
         && !line.value.contains(',')

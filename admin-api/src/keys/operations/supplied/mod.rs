@@ -24,26 +24,32 @@ const POLICY: &str = "content-security-policy";
 
 /// The outcome that an operator supplies.
 pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
-    let wrong = |why: String| Err(ApiError::unprocessable(why));
+    let invalid = |why: String| Err(ApiError::unprocessable(why));
     if !(200..=599).contains(&status) {
-        return wrong(format!("status: {status} is not from 200 to 599."));
+        return invalid(format!("status: {status} is not from 200 to 599."));
     }
     let Some(SuppliedResponse { headers, body }) = response else {
         return Ok(Outcome::Tombstone { status, location: None });
     };
+
     if body.len() > RESPONSE_BYTES_MAX {
-        return wrong(format!("response.body: is longer than {RESPONSE_BYTES_MAX} bytes."));
+        return invalid(format!("response.body: is longer than {RESPONSE_BYTES_MAX} bytes."));
     }
     if headers.len() > RESPONSE_HEADERS_MAX {
-        return wrong(format!("response.headers: are more than {RESPONSE_HEADERS_MAX}."));
+        return invalid(format!("response.headers: are more than {RESPONSE_HEADERS_MAX}."));
     }
     for line in &headers {
-        check(line).or_else(|why| wrong(format!("response.headers: {why}")).map(drop))?;
+        if let Err(why) = check(line) {
+            return invalid(format!("response.headers: {why}"));
+        }
     }
+
     // Browsers run scripts in XML too, and guess the type if there is none.
-    let is_inert = |it: &HeaderLine| it.name != "content-type" || !media_type(it).ends_with("xml");
-    let is_markup = !headers.iter().all(is_inert) || body.trim_start().starts_with('<');
+    let is_xml =
+        headers.iter().any(|line| line.name == "content-type" && media_type(line).ends_with("xml"));
+    let is_markup = is_xml || body.trim_start().starts_with('<');
     let sandbox = is_markup.then(|| (POLICY.to_owned(), b"sandbox".to_vec()));
+
     let headers = headers.into_iter().map(|line| (line.name, line.value.into_bytes()));
     let headers = headers.chain(sandbox).collect();
     Ok(Outcome::Response(Response::new(status, headers, body.into_bytes())))
