@@ -63,13 +63,13 @@ impl Actor {
 
     /// The highest role in any namespace.
     pub(crate) fn role(&self) -> Role {
-        let is_operator = self.rights.iter().any(|it| it.role == Role::Operator);
+        let is_operator = self.rights.iter().any(|rights| rights.role == Role::Operator);
         if is_operator { Role::Operator } else { Role::Viewer }
     }
 
     /// Whether they may open responses in any namespace.
     pub(crate) fn may_see_bodies(&self) -> bool {
-        self.rights.iter().any(|it| it.may_see_bodies)
+        self.rights.iter().any(|rights| rights.may_see_bodies)
     }
 
     pub(crate) fn sees(&self) -> Scope {
@@ -77,11 +77,11 @@ impl Actor {
     }
 
     pub(crate) fn changes(&self) -> Scope {
-        self.scope(|it| it.role == Role::Operator)
+        self.scope(|rights| rights.role == Role::Operator)
     }
 
     pub(crate) fn opens(&self) -> Scope {
-        self.scope(|it| it.may_see_bodies)
+        self.scope(|rights| rights.may_see_bodies)
     }
 
     /// Rejects operators who lack a namespace. Tokens, sessions and the store belong to all.
@@ -99,20 +99,21 @@ impl Actor {
         if self.is_signed {
             return Ok(());
         }
+
         let name = &self.name;
         let why = match self.token_signature {
             Some(Signature::Missing) => format!(
-                "The token {name:?} was created without the gateways' secret. Set LATCHKEY_SECRET or \
-                 secret_file, and create a new one with `latchkey token create`."
+                "The token {name:?} was created without the gateways' secret. Set LATCHKEY_SECRET \
+                 or secret_file, and create a new one with `latchkey token create`."
             ),
             Some(Signature::UnknownSecret) => format!(
-                "The token {name:?} is signed with a secret that this server does not have. After a \
-                 rotation, give the server the old secret after the new one, and it signs the token \
-                 again. Or create a new one with `latchkey token create`."
+                "The token {name:?} is signed with a secret that this server does not have. After \
+                 a rotation, give the server the old secret after the new one, and it signs the \
+                 token again. Or create a new one with `latchkey token create`."
             ),
             Some(Signature::FirstSecret | Signature::OlderSecret) | None => {
-                let why = "Your session or settlement is not signed with a secret that this server has. Sign \
-                 in again, or settle the file again.";
+                let why = "Your session or settlement is not signed with a secret that this server \
+                           has. Sign in again, or settle the file again.";
                 return Err(ApiError::new(Code::Forbidden, why));
             }
         };
@@ -120,7 +121,7 @@ impl Actor {
     }
 
     fn scope(&self, counts: impl Fn(&&Rights) -> bool) -> Scope {
-        Scope::of(self.rights.iter().filter(counts).map(|it| &it.namespaces))
+        Scope::of(self.rights.iter().filter(counts).map(|rights| &rights.namespaces))
     }
 }
 

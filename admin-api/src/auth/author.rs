@@ -38,13 +38,14 @@ impl Access {
         if let Some(actor) = self.cached_author(driver, author).await? {
             return Ok(Some(actor));
         }
+
         // The token may be newer than this server's copy, but only if the author's work is too. So a
         // list with a thousand links of a revoked token does not read the tokens a thousand times.
         let age_us = driver.moment().now.0.saturating_sub(author.since_us);
         if Duration::from_micros(age_us) > 2 * FRESH {
             return Ok(None);
         }
-        self.look_again(driver).await;
+        self.refresh_tokens(driver).await;
         self.cached_author(driver, author).await
     }
 
@@ -77,7 +78,8 @@ impl Access {
         driver: &Driver,
         Author { name, since_us, .. }: Author<'_>,
     ) -> ApiResult<Option<Actor>> {
-        let (mut rights, mut is_signed) = (Vec::new(), false);
+        let mut rights = Vec::new();
+        let mut is_signed = false;
         for token in self.tokens(driver).await? {
             // A new token with the same name must not revive the work of a stolen one.
             let existed = token.info.created_at_us <= since_us;
@@ -86,6 +88,7 @@ impl Access {
                 rights.push(token.rights());
             }
         }
+
         if !rights.is_empty() {
             return Ok(Some(Actor::new(name.to_owned(), rights, is_signed)));
         }

@@ -93,7 +93,7 @@ impl Access {
             sign_in_code: Mutex::new(None),
             server: random_hex::<8>(),
             secrets: settings.secrets.clone(),
-            groups: settings.sso.iter().flat_map(|it| it.groups.clone()).collect(),
+            groups: settings.sso.iter().flat_map(|sso| sso.groups.clone()).collect(),
         }
     }
 
@@ -104,26 +104,25 @@ impl Access {
         token: &[u8],
     ) -> Result<Option<Token>, ApiError> {
         let presented = hex::encode(&digest(token));
-        let find = |tokens: Vec<Token>| {
-            // Compare all pairs, so that no token takes longer than another.
-            let is_it = |it: &Token| bool::from(it.digest.as_bytes().ct_eq(presented.as_bytes()));
-            tokens.into_iter().filter(is_it).reduce(|_, last| last)
-        };
-        let mut found = find(self.all_tokens(driver).await?);
+        let mut found = find_by_digest(self.all_tokens(driver).await?, &presented);
         if found.is_none() {
-            self.look_again(driver).await;
-            found = find(self.all_tokens(driver).await?);
+            self.refresh_tokens(driver).await;
+            found = find_by_digest(self.all_tokens(driver).await?, &presented);
         }
-        if let Some(end_us) = found.as_ref().and_then(|it| it.expired_at_us(driver.moment().now)) {
+
+        if let Some(end_us) =
+            found.as_ref().and_then(|token| token.expired_at_us(driver.moment().now))
+        {
             let end = crate::time_text::rfc3339(end_us);
             let why = format!(
-                "This token expired on {end}. Create a new one on the server with `latchkey token create`."
+                "This token expired on {end}. Create a new one on the server with `latchkey token \
+                 create`."
             );
             return Err(ApiError::unusable_token(Code::Unauthenticated, why));
         }
-        if found.as_ref().is_some_and(|it| is_in_doubt(driver, it)) {
-            let why = "The store has lost data, so this token may have been revoked. On the server, check \
-                       `latchkey token list`, then run `latchkey token confirm`.";
+        if found.as_ref().is_some_and(|token| is_in_doubt(driver, token)) {
+            let why = "The store has lost data, so this token may have been revoked. On the \
+                       server, check `latchkey token list`, then run `latchkey token confirm`.";
             return Err(ApiError::unusable_token(Code::Unauthenticated, why));
         }
         Ok(found)
@@ -131,7 +130,7 @@ impl Access {
 
     /// Reads the tokens, so that a new one works at once. Anyone can cause this, so all who wait
     /// share the next read.
-    pub(super) async fn look_again(&self, driver: &Driver) {
+    pub(super) async fn refresh_tokens(&self, driver: &Driver) {
         let arrival = self.misses.fetch_add(1, Ordering::SeqCst);
         let mut covered = self.misses_covered.lock().await;
         if *covered <= arrival {
@@ -170,16 +169,19 @@ impl Access {
     ) -> Result<Option<Actor>, ApiError> {
         let actor = match &proof {
             // The link was only in this server's own output.
-            Proof::SignInLink(server) => (*server == self.server
-                && self.all_tokens(driver).await?.is_empty())
-            .then(|| Actor::without_token(author::LOCAL_USER, "")),
+            Proof::SignInLink(server) => {
+                let is_valid = *server == self.server && self.all_tokens(driver).await?.is_empty();
+                is_valid.then(|| Actor::without_token(author::LOCAL_USER, ""))
+            }
             Proof::Sso { name, groups, .. } => {
                 let rights = self.rights(groups);
                 (!rights.is_empty()).then(|| Actor::new(name.clone(), rights, true))
             }
             Proof::Token(id) => {
                 let mut tokens = self.tokens(driver).await?.into_iter();
-                tokens.find(|it| it.info.id == *id && !is_in_doubt(driver, it)).map(Actor::from)
+                tokens
+                    .find(|token| token.info.id == *id && !is_in_doubt(driver, token))
+                    .map(Actor::from)
             }
         };
         Ok(actor.map(|actor| actor.with_proof(proof)))
@@ -211,11 +213,11 @@ impl Access {
         code: &str,
     ) -> Result<bool, ApiError> {
         let code = digest_hex(code);
-        let is_it = |valid: &mut SignInCode| {
+        let is_valid = |valid: &mut SignInCode| {
             Instant::now() < valid.ends_at
                 && bool::from(valid.digest.as_bytes().ct_eq(code.as_bytes()))
         };
-        let taken = self.sign_in_code.lock().take_if(is_it).is_some();
+        let taken = self.sign_in_code.lock().take_if(is_valid).is_some();
         Ok(taken && tokens::texts(driver).await?.is_empty())
     }
 
@@ -225,8 +227,9 @@ impl Access {
         driver: &Driver,
         name: &str,
     ) -> Result<Vec<String>, ApiError> {
-        let tokens = self.tokens(driver).await?.into_iter().filter(|it| !is_in_doubt(driver, it));
-        Ok(tokens.filter(|it| it.info.name == name).map(|it| it.info.id).collect())
+        let tokens =
+            self.tokens(driver).await?.into_iter().filter(|token| !is_in_doubt(driver, token));
+        Ok(tokens.filter(|token| token.info.name == name).map(|token| token.info.id).collect())
     }
 
     /// All tokens that have not expired.
@@ -238,14 +241,17 @@ impl Access {
     }
 
     async fn all_tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
-        let kept = self.tokens.lock().clone();
-        if let Some((read_at, tokens)) = &kept
+        let cached = self.tokens.lock().clone();
+        if let Some((read_at, tokens)) = &cached
             && read_at.elapsed() < FRESH
         {
             return Ok(tokens.clone());
         }
+
         // Keep the old copy, so that operators can sign in during an outage.
-        self.read_tokens(driver).await.or_else(|error| kept.map(|(_, tokens)| tokens).ok_or(error))
+        self.read_tokens(driver)
+            .await
+            .or_else(|error| cached.map(|(_, tokens)| tokens).ok_or(error))
     }
 
     /// Replaces the copy of the tokens. A copy is as old as the start of its read, so a slow read cannot bring
@@ -253,12 +259,20 @@ impl Access {
     pub(super) async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
         let began = Instant::now();
         let tokens = tokens::all(driver, &self.secrets.signer().await).await?;
-        let mut kept = self.tokens.lock();
-        if kept.as_ref().is_none_or(|(read_at, _)| *read_at <= began) {
-            *kept = Some((began, tokens.clone()));
+        let mut cached = self.tokens.lock();
+        if cached.as_ref().is_none_or(|(read_at, _)| *read_at <= began) {
+            *cached = Some((began, tokens.clone()));
         }
         Ok(tokens)
     }
+}
+
+/// Compares all tokens, so that no token takes longer than another.
+fn find_by_digest(tokens: Vec<Token>, digest: &str) -> Option<Token> {
+    tokens
+        .into_iter()
+        .filter(|token| bool::from(token.digest.as_bytes().ct_eq(digest.as_bytes())))
+        .reduce(|_, last| last)
 }
 
 fn is_in_doubt(driver: &Driver, token: &Token) -> bool {

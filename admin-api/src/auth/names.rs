@@ -72,7 +72,8 @@ pub(super) fn is_invisible(character: char) -> bool {
 /// A text that is equal for names that look alike: the skeleton of Unicode Technical Standard 39,
 /// without spaces.
 fn shape(name: &str) -> String {
-    let visible: String = name.nfkc().filter(|it| *it != ' ' && !is_invisible(*it)).collect();
+    let visible: String =
+        name.nfkc().filter(|character| *character != ' ' && !is_invisible(*character)).collect();
     skeleton(&visible).collect()
 }
 

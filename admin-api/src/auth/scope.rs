@@ -38,7 +38,7 @@ impl Scope {
     }
 
     pub(crate) fn covers(&self, other: &Self) -> bool {
-        other.0.as_ref().map_or(self.0.is_none(), |names| names.iter().all(|it| self.has(it)))
+        other.0.as_ref().map_or(self.0.is_none(), |names| names.iter().all(|name| self.has(name)))
     }
 
     /// The namespaces, unless it has all.

@@ -12,7 +12,7 @@ use crate::http::problem::ApiResult;
 use crate::http::visitor::Visitor;
 
 /// Who sends the token or session in `headers`.
-pub(crate) async fn who(
+pub(crate) async fn authenticate(
     admin: &Admin,
     headers: &HeaderMap,
     visitor: &Visitor,
@@ -24,17 +24,19 @@ pub(crate) async fn who(
         admin.access.by_token(driver, token).await?.map(Actor::from)
     } else if let Some(session) = SESSION.read(visitor, headers) {
         // Limit the reads from the store that made-up sessions cause.
-        let (known, unknown) = (&admin.access.sessions, &admin.rates.sessions);
-        if !known.know(&session) && !unknown.allow(visitor.address) {
+        let rate_limit = &admin.rates.sessions;
+        if !admin.access.sessions.know(&session) && !rate_limit.allow(visitor.address) {
             return Ok(None);
         }
+
         let actor = admin.access.by_session(driver, &session, use_of).await?;
         if actor.is_none() {
-            unknown.count(visitor.address);
+            rate_limit.count(visitor.address);
         }
         actor
     } else {
         None
     };
+
     Ok(actor.map(|actor| actor.at(visitor)))
 }

@@ -88,6 +88,7 @@ impl Sessions {
             name: hex::encode(&name(&id).0),
             is_signed: true,
         };
+
         table(driver, signer).add(name(&id), &session, Kept::Listed).await?;
         self.remember(name(&id), Some(session));
         Ok(id)
@@ -109,16 +110,18 @@ impl Sessions {
         let name = name(id);
         let table = table(driver, signer);
         let read = table.update(name, |session, moment| {
-            let Some(session) = session.filter(|it| it.is_open(moment.now)) else {
+            let Some(session) = session.filter(|session| session.is_open(moment.now)) else {
                 return (None, None);
             };
             let is_due = moment.now >= StoreTime(session.used_at_us).plus(us(WRITE_INTERVAL));
             if use_of == Use::Check || !is_due {
                 return (None, Some(session));
             }
+
             let session = Session { used_at_us: moment.now.0, ..session };
             (Some(RowChange::Put(session.clone(), Kept::Listed)), Some(session))
         });
+
         let session = match read.await {
             Ok(session) => {
                 self.remember(name, session.clone());
@@ -129,8 +132,11 @@ impl Sessions {
                 None => return Err(error),
             },
         };
+
         let now = driver.moment().now;
-        Ok(session.filter(|it| it.is_open(now)).map(|it| (it.proof, it.is_signed)))
+        Ok(session
+            .filter(|session| session.is_open(now))
+            .map(|session| (session.proof, session.is_signed)))
     }
 
     fn remember(&self, name: Name, session: Option<Session>) {

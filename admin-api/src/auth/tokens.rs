@@ -87,12 +87,14 @@ impl Token {
 pub enum TokenError {
     /// The name is invalid.
     #[error(
-        "a token's name must have 1 to {NAME_MAX} characters, and no invisible ones, such as a tab or a zero-width space"
+        "a token's name must have 1 to {NAME_MAX} characters, and no invisible ones, such as a tab \
+         or a zero-width space"
     )]
     Name,
     /// The name could be taken for a service that has answered a question.
     #[error(
-        "a token's name must not contain \"(asked by Latchkey)\", which marks services in the audit log; choose another name"
+        "a token's name must not contain \"(asked by Latchkey)\", which marks services in the \
+         audit log; choose another name"
     )]
     NameOfService,
     /// The limit of tokens is reached.
@@ -116,6 +118,7 @@ pub async fn create(
 ) -> Result<(TokenInfo, String), TokenError> {
     check_name(name)?;
     make_room(driver).await?;
+
     let secret = format!("{PREFIX}{}", random_hex::<32>());
     let now = driver.moment().now;
     let info = TokenInfo {
@@ -130,6 +133,7 @@ pub async fn create(
     };
     let digest = hex::encode(&digest(secret.as_bytes()));
     let token = Token { info, digest, signature: Signature::Missing };
+
     let start = if token.info.namespaces.is_empty() { "" } else { LIMITED };
     // Texts and numbers always serialise.
     let text = signer.sign(start.to_owned() + &serde_json::to_string(&token).unwrap_or_default());
@@ -149,6 +153,7 @@ async fn make_room(driver: &Driver) -> Result<(), TokenError> {
             expired.push((end_us, id));
         }
     }
+
     if stored.len() - expired.len() >= TOKENS_MAX {
         return Err(TokenError::TooMany);
     }
@@ -189,8 +194,10 @@ pub fn parse(id: &str, text: &str, signer: &Signer) -> serde_json::Result<Token>
 
 /// All tokens by their ids, as they are stored. A revoked one stays out, also if a backup has put it back.
 pub async fn texts(driver: &Driver) -> Result<Vec<(String, String)>, StoreError> {
-    let (table, revoked) = (table(driver), RevokedTokens::new(driver.side_data()));
+    let table = table(driver);
+    let revoked = RevokedTokens::new(driver.side_data());
     let (listed, revoked_ids) = tokio::try_join!(table.list(2 * TOKENS_MAX), revoked.ids())?;
+
     let mut texts = Vec::new();
     for ListedRow { name, row } in listed {
         let id = hex::encode(&name.0[..ID_BYTES]);

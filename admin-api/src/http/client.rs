@@ -59,6 +59,7 @@ pub(crate) async fn builder(authorities: &PrivateAuthorities) -> Result<ClientBu
         .map_err(|error| error.to_string())?
         .with_root_certificates(roots)
         .with_no_client_auth();
+
     Ok(Client::builder()
         .tls_backend_preconfigured(tls)
         .redirect(redirect::Policy::none())
@@ -92,11 +93,13 @@ struct SharedLookups(Mutex<HashMap<String, WeakShared<Lookup>>>);
 impl Resolve for SharedLookups {
     fn resolve(&self, name: Name) -> Resolving {
         let mut running = self.0.lock();
-        running.retain(|_, lookup| lookup.upgrade().is_some_and(|it| it.peek().is_none()));
+        running.retain(|_, lookup| lookup.upgrade().is_some_and(|lookup| lookup.peek().is_none()));
+
         let host = name.as_str();
         let lookup = running.get(host).and_then(WeakShared::upgrade).unwrap_or_else(|| {
             let found = tokio::net::lookup_host((host.to_owned(), 0));
-            let found = found.map(|found| found.map(Vec::from_iter).map_err(|it| it.to_string()));
+            let found =
+                found.map(|found| found.map(Vec::from_iter).map_err(|error| error.to_string()));
             let lookup = found.boxed().shared();
             running.extend(lookup.downgrade().map(|weak| (host.to_owned(), weak)));
             lookup

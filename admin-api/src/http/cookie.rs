@@ -26,13 +26,14 @@ impl Cookie {
         let wanted = self.full_name(visitor);
         let lines = headers.get_all(COOKIE).into_iter().filter_map(|line| line.to_str().ok());
         let mut pairs =
-            lines.flat_map(|line| line.split(';')).filter_map(|it| it.trim().split_once('='));
+            lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
         pairs.find(|(name, _)| *name == wanted).map(|(_, value)| value.to_owned())
     }
 
     /// The value of `Set-Cookie`.
     pub(crate) fn set(&self, visitor: &Visitor, value: &str, life: Duration) -> String {
-        let (name, same_site) = (self.full_name(visitor), self.same_site);
+        let name = self.full_name(visitor);
+        let same_site = self.same_site;
         let base = &visitor.base_path;
         let path = if base.is_empty() { "/" } else { base };
         let secure = if visitor.is_secure { "; Secure" } else { "" };

@@ -46,10 +46,12 @@ where
         let whole = Request::from_parts(parts.clone(), body);
         let read = S::as_ref(state).read(whole, BYTES_MAX).await;
         let (bytes, room) = read.map_err(|error| not_read(error, BYTES_MAX))?;
+
         if count_values(&bytes) > VALUES_MAX {
             let why = format!("The limit for a request is {VALUES_MAX} JSON values.");
             return Err(ApiError::new(Code::TooLarge, why));
         }
+
         let mut again = Request::from_parts(parts, bytes.into());
         DefaultBodyLimit::disable().apply(&mut again);
         let body = Json::from_request(again, state).await;

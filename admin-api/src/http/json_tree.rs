@@ -9,7 +9,9 @@ use serde_json::{Map, Value};
 
 /// At least as many as `json` has values. It needs no memory, and does not check that `json` is valid.
 pub(crate) fn count_values(json: &[u8]) -> usize {
-    let (mut values, mut is_in_text, mut is_escaped) = (1, false, false);
+    let mut values = 1;
+    let mut is_in_text = false;
+    let mut is_escaped = false;
     for byte in json {
         match byte {
             _ if is_escaped => is_escaped = false,
@@ -24,7 +26,8 @@ pub(crate) fn count_values(json: &[u8]) -> usize {
 
 /// The tree of the first `values_max` values of `json`. `None` if `json` is invalid.
 pub(crate) fn start_of(json: &str, values_max: usize) -> Option<Value> {
-    let (mut reader, mut values_left) = (serde_json::Deserializer::from_str(json), values_max);
+    let mut reader = serde_json::Deserializer::from_str(json);
+    let mut values_left = values_max;
     let tree = Tree { values_left: &mut values_left }.deserialize(&mut reader).ok()?;
     reader.end().ok().map(|()| tree)
 }

@@ -104,7 +104,8 @@ impl From<StoreError> for ApiError {
             | StoreError::Unfit(why) => Self::new(
                 Code::StoreUnavailable,
                 format!(
-                    "The store is unavailable: {why}. Nothing was changed. Try again when it is back."
+                    "The store is unavailable: {why}. Nothing was changed. Try again when it is \
+                     back."
                 ),
             ),
             StoreError::Unreadable(why) => Self::new(

@@ -81,9 +81,10 @@ impl Rates {
 }
 
 impl ByUser {
-    /// Whether one more is within the limit. It only uses up a place if it `counts`.
+    /// Whether one more is within the limit. It is counted only if `counts` is true.
     pub(crate) fn allow(&self, user: &str, counts: bool) -> bool {
-        let (mut all, now) = (self.by_name.lock(), Instant::now());
+        let mut all = self.by_name.lock();
+        let now = Instant::now();
         all.retain(|_, busy| *busy > Some(now));
         let busy = all.entry(user.to_owned()).or_default();
         let mut uncounted = *busy;

@@ -22,10 +22,12 @@ impl Slots {
     pub(crate) fn take(&self, actor: &str, most: usize) -> Option<Slot> {
         let mut counts = self.0.lock();
         let count = counts.entry(actor.to_owned()).or_default();
-        (*count < most).then(|| {
-            *count += 1;
-            Slot { counts: Arc::clone(&self.0), actor: actor.to_owned() }
-        })
+        if *count >= most {
+            return None;
+        }
+
+        *count += 1;
+        Some(Slot { counts: Arc::clone(&self.0), actor: actor.to_owned() })
     }
 }
 

@@ -46,7 +46,8 @@ impl Visitor {
         site: &Site<'_>,
         request: &str,
     ) -> Self {
-        let text = |name| headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default();
+        let text =
+            |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let trusted = site.trusted_proxies;
         let has_proxy = peer.is_some_and(|peer| is_trusted(trusted, peer.to_canonical()));
         Self {
@@ -54,7 +55,7 @@ impl Visitor {
             request: request.to_owned(),
             host: text(HOST.as_str()).to_owned(),
             base_path: site.base_path.to_owned(),
-            is_secure: site.is_secure || has_proxy && text("x-forwarded-proto") == "https",
+            is_secure: site.is_secure || (has_proxy && text("x-forwarded-proto") == "https"),
         }
     }
 
@@ -85,7 +86,7 @@ fn is_trusted(trusted: &[IpNet], address: IpAddr) -> bool {
 /// Some proxies add the port.
 fn address(text: &str) -> Option<IpAddr> {
     let text = text.trim();
-    let address = text.parse().or_else(|_| text.parse::<SocketAddr>().map(|it| it.ip()));
+    let address = text.parse().or_else(|_| text.parse::<SocketAddr>().map(|socket| socket.ip()));
     address.ok().map(|address| address.to_canonical())
 }
 

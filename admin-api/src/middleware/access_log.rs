@@ -42,7 +42,8 @@ impl AccessLog {
     ) {
         let lines = if actor.is_some() { &self.users } else { &self.anonymous };
         if lines.may_write() {
-            let (address, actor) = (visitor.address(), actor.unwrap_or_default());
+            let address = visitor.address();
+            let actor = actor.unwrap_or_default();
             warn!(address, actor, code = code.name(), detail, "{what}");
         }
     }

@@ -34,11 +34,14 @@ pub(super) async fn translate_for_old_command_lines(request: Request, next: Next
     let is_old = agent.is_some_and(|agent| OLD_AGENTS.iter().any(|old| agent.starts_with(old)));
     // Only operators can make the server parse a response.
     let is_signed_in = request.extensions().get::<Actor>().is_some();
+
     let response = next.run(request).await;
-    let is_json = response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json");
+    let is_json =
+        response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/json");
     if !(is_old && is_signed_in && is_json) {
         return response;
     }
+
     let (mut head, body) = response.into_parts();
     // Handlers build JSON in memory. Downloads that stream have other content types.
     let Ok(mut bytes) = to_bytes(body, usize::MAX).await else {
@@ -59,10 +62,12 @@ fn translate(json: &mut Value) -> bool {
     for item in json.as_array_mut().into_iter().flatten() {
         is_changed |= translate(item);
     }
+
     let Some(members) = json.as_object_mut() else { return is_changed };
     for value in members.values_mut() {
         is_changed |= translate(value);
     }
+
     for (member, newer, older) in NEWER_VALUES {
         if members.get(member).is_some_and(|value| value == newer) {
             members.insert(member.to_owned(), older.into());
@@ -70,10 +75,12 @@ fn translate(json: &mut Value) -> bool {
             is_changed = true;
         }
     }
+
     // A proposal lists the kinds of the doubts that its author has overridden.
     for kind in members.get_mut("despite").and_then(Value::as_array_mut).into_iter().flatten() {
         if let Some((_, _, older)) = NEWER_VALUES.iter().find(|(_, newer, _)| kind == newer) {
-            (*kind, is_changed) = ((*older).into(), true);
+            *kind = (*older).into();
+            is_changed = true;
         }
     }
     is_changed

@@ -22,7 +22,7 @@ use tracing::{Instrument as _, debug, info_span};
 use super::deprecated::translate_for_old_command_lines;
 use crate::Admin;
 use crate::auth::Actor;
-use crate::auth::sender::who;
+use crate::auth::sender::authenticate;
 use crate::auth::sessions::Use;
 use crate::http::cookie::SESSION;
 use crate::http::problem::{ApiError, ApiResult};
@@ -68,52 +68,55 @@ pub(crate) fn around(routes: Router, admin: Arc<Admin>) -> Router {
         .layer(from_fn_with_state(admin, guard))
 }
 
-async fn guard(State(admin): State<Arc<Admin>>, mut request: Request, next: Next) -> Response {
+async fn guard(State(admin): State<Arc<Admin>>, request: Request, next: Next) -> Response {
     let id = random_hex::<8>();
     // Only the path: a query may contain a sign-in code.
     let path: String = request.uri().path().chars().take(PATH_LOGGED_MAX).collect();
     let span = info_span!("admin", request = id, method = %request.method(), path);
-    async move {
-        let peer = request.extensions().get::<Peer>().and_then(|peer| peer.0);
-        let site = Site {
-            base_path: &admin.settings.base_path,
-            trusted_proxies: &admin.settings.trusted_proxies,
-            is_secure: admin.settings.secure,
+    handle(&admin, request, next, &id).instrument(span).await
+}
+
+async fn handle(admin: &Admin, mut request: Request, next: Next, id: &str) -> Response {
+    let peer = request.extensions().get::<Peer>().and_then(|peer| peer.0);
+    let site = Site {
+        base_path: &admin.settings.base_path,
+        trusted_proxies: &admin.settings.trusted_proxies,
+        is_secure: admin.settings.secure,
+    };
+    let visitor = Visitor::new(peer, request.headers(), &site, id);
+    request.extensions_mut().insert(visitor.clone());
+
+    let has_credentials = request.headers().contains_key(AUTHORIZATION)
+        || SESSION.read(&visitor, request.headers()).is_some();
+    let checked = check(admin, &mut request, &visitor).await;
+    let actor = request.extensions().get::<Actor>().map(|actor| actor.name.clone());
+    let is_checked = checked.is_ok();
+    let mut response = match checked {
+        Ok(()) => next.run(request).await,
+        Err(error) => error.into_response(),
+    };
+
+    if let Some(error) = response.extensions_mut().remove::<ApiError>() {
+        let what = match error.code.status() {
+            // The guard lets you sign in without credentials.
+            401 if is_checked => Some("sign-in failed"),
+            401 if has_credentials => Some("invalid token or session"),
+            403 | 429 => Some("request rejected"),
+            _ => None,
         };
-        let visitor = Visitor::new(peer, request.headers(), &site, &id);
-        request.extensions_mut().insert(visitor.clone());
-        let has_credentials = request.headers().contains_key(AUTHORIZATION)
-            || SESSION.read(&visitor, request.headers()).is_some();
-        let checked = check(&admin, &mut request, &visitor).await;
-        let actor = request.extensions().get::<Actor>().map(|actor| actor.name.clone());
-        let is_checked = checked.is_ok();
-        let mut response = match checked {
-            Ok(()) => next.run(request).await,
-            Err(error) => error.into_response(),
-        };
-        if let Some(error) = response.extensions_mut().remove::<ApiError>() {
-            let what = match error.code.status() {
-                // The guard lets you sign in without credentials.
-                401 if is_checked => Some("sign-in failed"),
-                401 if has_credentials => Some("invalid token or session"),
-                403 | 429 => Some("request rejected"),
-                _ => None,
-            };
-            if let Some(what) = what {
-                admin.access_log.rejected(what, &error, &visitor, actor.as_deref());
-            }
-            response = error.problem(&id);
+        if let Some(what) = what {
+            admin.access_log.rejected(what, &error, &visitor, actor.as_deref());
         }
-        // It holds for all ports, and other programs on loopback need plain HTTP (RFC 6797, 8.3).
-        if visitor.is_secure && !LOOPBACK.contains(&without_port(&visitor.host)) {
-            let year = HeaderValue::from_static("max-age=31536000");
-            response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, year);
-        }
-        debug!(status = response.status().as_u16(), "answered");
-        finish(response, &id)
+        response = error.problem(id);
     }
-    .instrument(span)
-    .await
+
+    // It holds for all ports, and other programs on loopback need plain HTTP (RFC 6797, 8.3).
+    if visitor.is_secure && !LOOPBACK.contains(&without_port(&visitor.host)) {
+        let year = HeaderValue::from_static("max-age=31536000");
+        response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, year);
+    }
+    debug!(status = response.status().as_u16(), "answered");
+    finish(response, id)
 }
 
 async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiResult<()> {
@@ -122,19 +125,23 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         check_origin(headers)?;
     }
+
     let path = request.uri().path().strip_prefix(&admin.settings.base_path).unwrap_or_default();
     let Some(path) = path.strip_prefix(PREFIX).map(str::to_owned) else { return Ok(()) };
     // Browsers open event streams again on their own.
     let is_idle = headers.contains_key(IDLE_HEADER) || path == "/events";
     let is_public = PUBLIC.contains(&path.as_str());
-    let actor =
-        match who(admin, headers, visitor, if is_idle { Use::Check } else { Use::Request }).await {
-            // An expired token is no worse than none.
-            Err(error) if is_public && error.code == Code::Unauthenticated => None,
-            actor => actor?,
-        };
+    let session_use = if is_idle { Use::Check } else { Use::Request };
+    let actor = match authenticate(admin, headers, visitor, session_use).await {
+        // An expired token is no worse than none.
+        Err(error) if is_public && error.code == Code::Unauthenticated => None,
+        actor => actor?,
+    };
+
     if let Some(actor) = actor {
-        request.extensions().get::<Arc<Caller>>().inspect(|it| it.accept());
+        if let Some(caller) = request.extensions().get::<Arc<Caller>>() {
+            caller.accept();
+        }
         request.extensions_mut().insert(actor);
     } else if !is_public {
         return Err(ApiError::no_credentials());
@@ -144,7 +151,8 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
 
 fn check_host(admin: &Admin, headers: &HeaderMap, uri: &Uri) -> ApiResult<()> {
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
-    let host = host.or_else(|| uri.authority().map(|it| it.as_str())).unwrap_or_default();
+    let host =
+        host.or_else(|| uri.authority().map(|authority| authority.as_str())).unwrap_or_default();
     let name = without_port(host).to_ascii_lowercase();
     if LOOPBACK.contains(&name.as_str()) || admin.settings.hosts.contains(&name) {
         return Ok(());
@@ -156,19 +164,21 @@ fn check_host(admin: &Admin, headers: &HeaderMap, uri: &Uri) -> ApiResult<()> {
 }
 
 fn check_origin(headers: &HeaderMap) -> ApiResult<()> {
-    let text = |name: HeaderName| headers.get(name).and_then(|it| it.to_str().ok());
+    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     let cross_origin = || {
         let why = "Only this server's own pages and programs can make changes.";
         Err(ApiError::new(Code::CrossOrigin, why))
     };
+
     match text(HeaderName::from_static("sec-fetch-site")) {
         Some("same-origin" | "none") => return Ok(()),
         Some(_) => return cross_origin(),
         None => {}
     }
+
     // Browsers without `Sec-Fetch-Site` send `Origin`.
     let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };
-    let origin = origin.to_str().ok().and_then(|it| it.split_once("://"));
+    let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
     if origin.is_some_and(|(_, authority)| Some(authority) == text(HOST)) {
         Ok(())
     } else {

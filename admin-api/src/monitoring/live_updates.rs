@@ -12,7 +12,7 @@ use axum::extract::{Extension, State};
 use axum::http::HeaderMap;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::IntoResponse;
-use axum::response::sse::{Event as Sent, KeepAlive, Sse};
+use axum::response::sse::{Event as SseEvent, KeepAlive, Sse};
 use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
 use latchkey_api::live_updates::Event;
@@ -20,19 +20,19 @@ use latchkey_api::problem::Code;
 use latchkey_state::endpoint::GATEWAY_LIVE;
 use tokio::sync::watch::Sender;
 
+use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
-use crate::auth::sender::who;
+use crate::auth::sender::authenticate;
 use crate::auth::sessions::Use;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::rate::{Limit, Limited};
 use crate::http::slots::Slots;
 use crate::http::visitor::Visitor;
 use crate::keys::open::count_open_keys;
-use crate::{Actor, Admin};
 
 /// How often the task checks for changes.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Under steady traffic, the numbers of running keys change all the time, and each event makes pages load.
 const BUSY: Limit = Limit { every: Duration::from_secs(60), at_once: 20 };
@@ -47,13 +47,13 @@ const LISTENERS_MAX: usize = 256;
 const LISTENERS_OF_ACTOR_MAX: usize = 32;
 
 /// How often a stream checks that its token or session is still valid.
-const CHECK: Duration = Duration::from_secs(2);
+const AUTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The last event with its id, and its listeners.
 #[derive(Default)]
 pub(crate) struct Events {
     last: Sender<Option<(u64, Event)>>,
-    looking: OnceLock<()>,
+    poller: OnceLock<()>,
     slots: Slots,
     busy: Limited,
 }
@@ -78,24 +78,31 @@ pub(crate) async fn listen(
 ) -> ApiResult<impl IntoResponse> {
     let events = &admin.live_updates;
     let is_full = events.last.receiver_count() >= LISTENERS_MAX;
-    let slot = events.slots.take(&actor.name, LISTENERS_OF_ACTOR_MAX).filter(|_| !is_full);
+    let slot = if is_full { None } else { events.slots.take(&actor.name, LISTENERS_OF_ACTOR_MAX) };
     let Some(slot) = slot else {
         let why = "Too many event streams are open. Poll every few seconds instead.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     };
-    let had = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse::<u64>().ok());
+
+    let last_sent_id =
+        headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse::<u64>().ok());
     let receiver = events.last.subscribe();
-    look(&admin, true).await;
-    events.looking.get_or_init(|| {
-        tokio::spawn(look_on(Arc::clone(&admin)));
+    publish_changes(&admin, true).await;
+    events.poller.get_or_init(|| {
+        tokio::spawn(poll_for_changes(Arc::clone(&admin)));
     });
-    let stream = unfold((receiver, had, slot), |(mut receiver, had, slot)| async move {
-        let is_new =
-            |last: &Option<(u64, Event)>| last.as_ref().is_some_and(|it| Some(it.0) != had);
-        let (id, event) = receiver.wait_for(is_new).await.ok()?.clone()?;
-        Some(((id, event), (receiver, Some(id), slot)))
-    });
-    let (plane, scope) = (Arc::clone(&admin), actor.sees());
+
+    let stream =
+        unfold((receiver, last_sent_id, slot), |(mut receiver, last_sent_id, slot)| async move {
+            let is_new = |last: &Option<(u64, Event)>| {
+                last.as_ref().is_some_and(|(id, _)| Some(*id) != last_sent_id)
+            };
+            let (id, event) = receiver.wait_for(is_new).await.ok()?.clone()?;
+            Some(((id, event), (receiver, Some(id), slot)))
+        });
+
+    let plane = Arc::clone(&admin);
+    let scope = actor.sees();
     let stream =
         stream.then(move |(id, event)| within(Arc::clone(&plane), scope.clone(), id, event));
     let stream = stream.take_until(signed_out(Arc::clone(&admin), headers, visitor));
@@ -109,53 +116,61 @@ async fn within(
     scope: Scope,
     id: u64,
     mut event: Event,
-) -> Result<Sent, Infallible> {
+) -> Result<SseEvent, Infallible> {
     if scope != Scope::ALL {
         event.open = count_open_keys(&admin, &scope).await.unwrap_or_default();
         let gateways = admin.endpoint.gateways().list().into_iter();
-        let own = gateways.filter(|it| scope.has(&it.namespace) && it.silence() <= GATEWAY_LIVE);
+        let own = gateways
+            .filter(|worker| scope.has(&worker.namespace) && worker.silence() <= GATEWAY_LIVE);
         event.workers = own.count() as u64;
     }
     // Numbers and booleans always serialise.
     let data = serde_json::to_string(&event).unwrap_or_default();
-    Ok(Sent::default().event("state").id(id.to_string()).data(data))
+    Ok(SseEvent::default().event("state").id(id.to_string()).data(data))
 }
 
 /// Returns when the token or session in `headers` is not valid any more.
 async fn signed_out(admin: Arc<Admin>, headers: HeaderMap, visitor: Visitor) {
-    let is_valid = |it: ApiResult<Option<Actor>>| {
-        it.map_or_else(|it| it.code != Code::Unauthenticated, |it| it.is_some())
-    };
-    while is_valid(who(&admin, &headers, &visitor, Use::Check).await) {
-        tokio::time::sleep(CHECK).await;
+    loop {
+        let is_valid = match authenticate(&admin, &headers, &visitor, Use::Check).await {
+            Ok(actor) => actor.is_some(),
+            Err(error) => error.code != Code::Unauthenticated,
+        };
+        if !is_valid {
+            return;
+        }
+        tokio::time::sleep(AUTH_CHECK_INTERVAL).await;
     }
 }
 
 /// Checks for changes while there are listeners.
-async fn look_on(admin: Arc<Admin>) {
+async fn poll_for_changes(admin: Arc<Admin>) {
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         if admin.live_updates.last.receiver_count() > 0 {
-            look(&admin, false).await;
+            publish_changes(&admin, false).await;
         }
     }
 }
 
 /// Sends the current state, if it has changed.
-async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
+async fn publish_changes(admin: &Arc<Admin>, has_new_listener: bool) {
     let last = admin.live_updates.last.borrow().clone().map(|(_, event)| event);
-    let event = present(admin, last.as_ref()).await;
+    let event = current_state(admin, last.as_ref()).await;
     let is_only_busy = last.is_some_and(|last| {
-        let (open, now_us) = (last.open.clone(), last.now_us);
+        let open = last.open.clone();
+        let now_us = last.now_us;
         open != event.open
             && open.stuck == event.open.stuck
             && open.asking == event.open.asking
             && open.needs_approval == event.open.needs_approval
             && Event { open, now_us, ..event.clone() } == last
     });
+
     if is_only_busy && !has_new_listener && !admin.live_updates.busy.count(&BUSY) {
         return;
     }
+
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
     admin.live_updates.last.send_if_modified(|last| {
@@ -170,23 +185,15 @@ async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
     });
 }
 
-async fn present(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
+async fn current_state(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let workers = admin.endpoint.gateways().live(Instant::now()).workers;
     let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
+
     let seen = async {
-        let audit = admin
-            .driver
-            .side_data()
-            .audit_entries()
-            .latest(None, 1)
-            .await?
-            .first()
-            .map_or(0, |(number, _)| *number);
-        ApiResult::Ok((
-            count_open_keys(admin, &Scope::ALL).await?,
-            audit,
-            admin.driver.moment().now.0,
-        ))
+        let latest = admin.driver.side_data().audit_entries().latest(None, 1).await?;
+        let audit = latest.first().map_or(0, |(number, _)| *number);
+        let open = count_open_keys(admin, &Scope::ALL).await?;
+        ApiResult::Ok((open, audit, admin.driver.moment().now.0))
     };
     match seen.await {
         Ok((open, audit, now_us)) => {
@@ -194,7 +201,7 @@ async fn present(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
         }
         Err(_) => {
             let (open, audit, now_us) =
-                last.map(|it| (it.open.clone(), it.audit, it.now_us)).unwrap_or_default();
+                last.map(|last| (last.open.clone(), last.audit, last.now_us)).unwrap_or_default();
             Event { open, audit, workers, store: false, loss_until_us, now_us }
         }
     }

@@ -54,12 +54,13 @@ pub(crate) async fn revoke_token(
     Body(EndAccess { reason }, _room): Body<EndAccess>,
 ) -> ApiResult<Json<TokenInfo>> {
     actor.check_everywhere()?;
-    let token = tokens::infos(&admin.driver).await?.into_iter().find(|it| it.id == id);
+    let token = tokens::infos(&admin.driver).await?.into_iter().find(|token| token.id == id);
     let token = token.ok_or_else(|| ApiError::not_found("token"))?;
+
     let about =
         About { action: Action::RevokeToken, subject: id.clone(), label: token.name.clone() };
     audited(&admin, &actor, &reason, about, tokens::remove(&admin.driver, &id)).await?;
-    admin.access.look_again(&admin.driver).await;
+    admin.access.refresh_tokens(&admin.driver).await;
     Ok(Json(token))
 }
 
@@ -75,8 +76,9 @@ pub(crate) async fn list_sessions(
     OperatorRole(actor): OperatorRole,
 ) -> ApiResult<Json<SessionList>> {
     actor.check_everywhere()?;
-    let mut sessions: Vec<_> = sessions(&admin).await?.into_iter().map(|(_, it)| it).collect();
-    sessions.sort_by_key(|it| Reverse(it.used_at_us));
+    let mut sessions: Vec<_> =
+        sessions(&admin).await?.into_iter().map(|(_, session)| session).collect();
+    sessions.sort_by_key(|session| Reverse(session.used_at_us));
     Ok(Json(SessionList { sessions }))
 }
 
@@ -94,7 +96,7 @@ pub(crate) async fn end_session(
     Body(EndAccess { reason }, _room): Body<EndAccess>,
 ) -> ApiResult<Json<SessionInfo>> {
     actor.check_everywhere()?;
-    let session = sessions(&admin).await?.into_iter().find(|(_, it)| it.id == id);
+    let session = sessions(&admin).await?.into_iter().find(|(_, session)| session.id == id);
     let (name, session) = session.ok_or_else(|| ApiError::not_found("session"))?;
     let about = About { action: Action::EndSession, subject: id, label: session.actor.clone() };
     audited(&admin, &actor, &reason, about, admin.access.sessions.delete(&admin.driver, name))
@@ -105,11 +107,16 @@ pub(crate) async fn end_session(
 /// Those that still have rights.
 async fn sessions(Admin { access, driver, .. }: &Admin) -> ApiResult<Vec<(Name, SessionInfo)>> {
     let mut sessions = Vec::new();
-    for it in access.sessions.list(driver).await? {
-        let Some(actor) = access.by_proof(driver, it.proof).await? else { continue };
-        let (id, role) = (hex::encode(&it.name.0[..ID_BYTES]), actor.role());
-        let (actor, address, used_at_us) = (actor.name, it.address, it.used_at_us);
-        sessions.push((it.name, SessionInfo { id, actor, role, address, used_at_us }));
+    for session in access.sessions.list(driver).await? {
+        let Some(actor) = access.by_proof(driver, session.proof).await? else { continue };
+        let info = SessionInfo {
+            id: hex::encode(&session.name.0[..ID_BYTES]),
+            role: actor.role(),
+            actor: actor.name,
+            address: session.address,
+            used_at_us: session.used_at_us,
+        };
+        sessions.push((session.name, info));
     }
     Ok(sessions)
 }

@@ -38,9 +38,11 @@ pub(crate) async fn begin(
     how: &str,
 ) -> ApiResult<String> {
     if !admin.rates.sign_ins_of_user.allow(&actor.name, true) {
-        let why = "You have signed in too often. Wait a minute. Scripts can send the token with each request.";
+        let why = "You have signed in too often. Wait a minute. Scripts can send the token with \
+                   each request.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     }
+
     log(admin, actor, Action::SignIn, how).await?;
     let signer = admin.settings.secrets.signer().await;
     let session =
@@ -79,6 +81,7 @@ pub(crate) async fn sign_in(
         let why = "Invalid or revoked token. Create one with `latchkey token create`.";
         return Err(ApiError::new(Code::Unauthenticated, why));
     };
+
     let proof = Proof::Token(token.info.id.clone());
     let actor = Actor::from(token).at(&visitor);
     let cookie = begin(&admin, &visitor, &actor, proof, LIFE, "with a token").await?;
@@ -97,7 +100,9 @@ pub(crate) async fn sign_out(
     actor: Option<Extension<Actor>>,
     headers: HeaderMap,
 ) -> ApiResult<Response> {
-    if let Some((session, Extension(actor))) = SESSION.read(&visitor, &headers).zip(actor) {
+    if let Some(session) = SESSION.read(&visitor, &headers)
+        && let Some(Extension(actor)) = actor
+    {
         admin.access.sessions.end(&admin.driver, &session).await?;
         log(&admin, &actor, Action::SignOut, "").await?;
         info!(address = actor.address, actor = actor.name, "signed out");
@@ -122,12 +127,14 @@ pub(crate) async fn login(
     if headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
         return Err(ApiError::new(Code::CrossOrigin, "Paste the link into the address bar."));
     }
+
     let base = &admin.settings.base_path;
     if !admin.access.take_sign_in_code(&admin.driver, &once).await? {
         admin.rates.sign_ins.count(visitor.address);
         // The page says why, unless you are signed in already.
         return Ok(redirect(&format!("{base}/?link=used"), []));
     }
+
     let actor = Actor::without_token(LOCAL_USER, "").at(&visitor);
     let proof = admin.access.sign_in_link_proof();
     let cookie = begin(&admin, &visitor, &actor, proof, LIFE, "with the one-time link").await?;

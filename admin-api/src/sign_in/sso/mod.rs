@@ -89,6 +89,7 @@ pub(crate) async fn start(
         Ok(started) => started,
         Err(why) => return Ok(failed(&admin, &visitor, &ApiError::new(Code::Internal, why))),
     };
+
     let page = if is_page(&page) { page } else { "/".to_owned() };
     // Texts serialise.
     let sign_in = serde_json::to_vec(&SignIn { started, page }).unwrap_or_default();
@@ -145,15 +146,18 @@ async fn sign_in(
     let unauthenticated = |why: String| ApiError::new(Code::Unauthenticated, why);
     let begun = SSO.read(visitor, headers).and_then(|text| hex::decode(&text));
     let begun = begun.and_then(|text| serde_json::from_slice::<SignIn>(&text).ok());
-    let Some(SignIn { started, page }) = begun.filter(|it| it.started.state == returned.state)
+    let Some(SignIn { started, page }) =
+        begun.filter(|begun| begun.started.state == returned.state)
     else {
         let why = "The sign-in began in another browser, or more than 10 minutes ago.";
         return Err(unauthenticated(why.to_owned()));
     };
+
     let Some(code) = returned.code else {
         let error: String = returned.error.unwrap_or_default().chars().take(100).collect();
         return Err(unauthenticated(format!("The provider returned the error {error}.")));
     };
+
     let user = provider.finish(callback(admin, visitor), started, code).await;
     let User { id, name, mut groups, life } = user.map_err(unauthenticated)?;
     let rights = admin.access.rights(&groups);
@@ -161,13 +165,15 @@ async fn sign_in(
         let why = format!("{name} is in no group of admin_oidc_groups.");
         return Err(ApiError::new(Code::Forbidden, why));
     }
+
     let name = crate::auth::names::of_sso_user(&name, &id);
     let actor = Actor::new(name.clone(), rights.clone(), true).at(visitor);
     // A user can be in hundreds of other groups.
     groups.retain(|group| !admin.access.rights(std::slice::from_ref(group)).is_empty());
-    let is_everywhere = rights.iter().all(|it| it.namespaces.is_empty());
+    let is_everywhere = rights.iter().all(|rights| rights.namespaces.is_empty());
     let rights = is_everywhere.then(|| Rights::everywhere(actor.role(), actor.may_see_bodies()));
     let proof = Proof::Sso { name, rights, groups };
+
     let how = "with SSO";
     let session_cookie = begin(admin, visitor, &actor, proof, life.min(LIFE), how).await?;
     Ok(SignedIn { page, session_cookie })

@@ -160,6 +160,7 @@ impl Provider {
         let http = self.http().await?;
         let response = request.request_async(&|request| send(http.clone(), request)).await;
         let response = response.map_err(|error| chain(&error))?;
+
         let token = response.id_token().ok_or("the provider returned no ID token")?;
         let claims = token.claims(&client.id_token_verifier(), &started.nonce);
         let claims = claims.map_err(|error| chain(&error))?;
@@ -191,8 +192,8 @@ impl Provider {
         // Read for each sign-in, since administrators replace it.
         let secret = std::fs::read_to_string(client_secret_file)
             .map_err(|error| format!("cannot read admin_oidc_client_secret_file: {error}"))?;
-        let (id, secret) =
-            (ClientId::new(client_id.clone()), ClientSecret::new(secret.trim().to_owned()));
+        let id = ClientId::new(client_id.clone());
+        let secret = ClientSecret::new(secret.trim().to_owned());
         let callback = RedirectUrl::new(callback).map_err(|error| error.to_string())?;
         let client = Client::from_provider_metadata(metadata.clone(), id, Some(secret));
         Ok(client.set_redirect_uri(callback))
@@ -206,7 +207,9 @@ impl Provider {
         {
             return metadata.clone();
         }
-        let (http, issuer) = (self.http().await?, self.settings.issuer.clone());
+
+        let http = self.http().await?;
+        let issuer = self.settings.issuer.clone();
         let send = |request| send(http.clone(), request);
         let read = CoreProviderMetadata::discover_async(issuer, &send).await;
         let metadata = read.map(Arc::new).map_err(|error| chain(&error));
@@ -217,10 +220,10 @@ impl Provider {
 
 fn user(claims: &IdTokenClaims<Groups, CoreGenderClaim>) -> User {
     let id = claims.subject().as_str();
-    let email = claims.email().filter(|_| claims.email_verified() != Some(false));
+    let email = if claims.email_verified() == Some(false) { None } else { claims.email() };
     let name = email.map(|email| email.as_str());
     let name = name.or(claims.preferred_username().map(|name| name.as_str())).unwrap_or(id);
-    let plain = |text: &str| text.chars().filter(|it| !it.is_control()).take(NAME_MAX).collect();
+    let plain = |text: &str| text.chars().filter(|c| !c.is_control()).take(NAME_MAX).collect();
     User {
         id: plain(id),
         name: plain(name),
@@ -242,6 +245,7 @@ async fn send(http: reqwest::Client, request: HttpRequest) -> io::Result<HttpRes
         }
         body.extend_from_slice(&chunk);
     }
+
     if values_with_tokens(&body) > VALUES_MAX {
         let why = format!("the response has more than {VALUES_MAX} JSON values");
         return Err(io::Error::other(why));
@@ -255,7 +259,8 @@ fn values_with_tokens(body: &[u8]) -> usize {
     struct Tokens {
         id_token: String,
     }
-    let token = serde_json::from_slice(body).map(|it: Tokens| it.id_token).unwrap_or_default();
+    let token =
+        serde_json::from_slice(body).map(|tokens: Tokens| tokens.id_token).unwrap_or_default();
     let parts = token.split('.').filter_map(|part| BASE64URL_NOPAD.decode(part.as_bytes()).ok());
     count_values(body) + parts.map(|part| count_values(&part)).sum::<usize>()
 }
