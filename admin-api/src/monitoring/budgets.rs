@@ -54,24 +54,28 @@ pub(super) async fn read(
 ) -> ApiResult<(BudgetList, Vec<String>)> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT_MAX), LIMIT_MAX)?;
     let page = within("page", query.page.unwrap_or(1), KNOWN_MAX)?;
+
     let budgets = admin.endpoint.budgets();
     let (rejected, known, raises) =
         tokio::try_join!(rejections(admin), budgets.known(), budgets.raises())?;
-    let shed = |id: &AccountId| {
+    let rejected_by = |id: &AccountId| {
         rejected
             .get(&(id.namespace.clone(), id.rule.clone(), id.client.clone()))
             .copied()
             .unwrap_or(0)
     };
+
     let mut known: Vec<_> = known.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
     known.sort_by_cached_key(|(id, _)| {
-        let urgency = query.limit.map(|_| Reverse(shed(id)));
+        let urgency = query.limit.map(|_| Reverse(rejected_by(id)));
         (urgency, id.client.is_some(), id.rule.clone(), id.client.clone())
     });
-    let rejecting = known.iter().filter(|(id, _)| shed(id) > 0);
+
+    let rejecting = known.iter().filter(|(id, _)| rejected_by(id) > 0);
     let rejecting_rules: Vec<_> = rejecting.map(|(id, _)| id.rule.clone()).collect();
     let total = known.len();
     let known: Vec<_> = known.into_iter().skip((page - 1) * limit).take(limit).collect();
+
     let ids: Vec<_> = known.iter().map(|(id, _)| id.clone()).collect();
     let accounts = budgets.accounts().read(&ids).await?;
     let now = admin.driver.moment().now;
@@ -80,7 +84,7 @@ pub(super) async fn read(
         // A retry stays in the window for longer than the first attempts, or the raise, that allowed it.
         let quota = raises.applied(&id, limits, now).quota(first_executions).max(spent);
         BudgetView {
-            shed_in_a_minute: shed(&id),
+            shed_in_a_minute: rejected_by(&id),
             raise: raises.of(&id, now).map(shown),
             namespace: id.namespace,
             rule: id.rule,
@@ -143,8 +147,10 @@ pub(crate) async fn raise(
     if !(1..=MINUTES_MAX).contains(&(minutes as usize)) {
         return invalid(format!("minutes: {minutes} is out of range. Use 1 to {MINUTES_MAX}."));
     }
+
     let budgets = admin.endpoint.budgets();
-    let (known, scope) = (budgets.known().await?.into_keys(), actor.changes());
+    let known = budgets.known().await?.into_keys();
+    let scope = actor.changes();
     let own = known.filter(|id| id.rule == rule && scope.has(&id.namespace));
     let namespaces: BTreeSet<_> = own.map(|id| id.namespace).collect();
     if namespaces.is_empty() {
@@ -152,10 +158,13 @@ pub(crate) async fn raise(
             "rule: no budget of this rule was used in the last day. Check its name in the list.";
         return invalid(why.to_owned());
     }
+
     let until_us = admin.driver.moment().now.0 + u64::from(minutes) * 60_000_000;
-    let (raise, what) =
-        (Raise { per_s, until_us }, format!("{rule}: +{per_s}/s for {minutes} min"));
-    let raising = try_join_all(namespaces.iter().map(|it| budgets.raise(it, &rule, raise)));
+    let raise = Raise { per_s, until_us };
+    let what = format!("{rule}: +{per_s}/s for {minutes} min");
+    let raising =
+        try_join_all(namespaces.iter().map(|namespace| budgets.raise(namespace, &rule, raise)));
+
     let about = About { action: Action::RaiseBudget, subject: rule.clone(), label: what };
     audited(&admin, &actor, &reason, about, raising).await?;
     Ok(Json(shown(raise)))

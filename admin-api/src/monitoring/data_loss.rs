@@ -59,16 +59,12 @@ pub async fn acknowledge(
         ..audit::entry(driver, actor, Action::AcknowledgeLoss)
     };
     let intent = log.append(&[entry()]).await?.pop();
+
     driver.change_stamps(|stamp, _| stamp.acknowledge(until_us)).await?;
     let status = status(driver).await?;
-    let outcome = status.loss.is_some().then_some(OperationOutcome::Changed);
-    log.append(&[AuditEntry {
-        phase: Phase::Outcome,
-        intent,
-        outcome: outcome.map(Into::into),
-        ..entry()
-    }])
-    .await?;
+
+    let outcome = status.loss.is_some().then(|| OperationOutcome::Changed.into());
+    log.append(&[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry() }]).await?;
     Ok(status)
 }
 

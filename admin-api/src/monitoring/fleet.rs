@@ -69,10 +69,12 @@ pub(super) async fn read(
     if row.is_none() && !admin.serves_gateways {
         return Ok(None);
     }
+
     let now = tokio::time::Instant::now().into_std();
     let now_s = admin.driver.moment().now.0 / SECOND_US;
     let instant =
         |at_s| now.checked_sub(Duration::from_secs(now_s.saturating_sub(at_s))).unwrap_or(now);
+
     let groups = merged(row.unwrap_or_default(), &admin.endpoint.gateways().list(), now_s);
     let mut seen = Vec::new();
     for group in groups.into_iter().filter(|group| scope.has(&group.namespace)) {
@@ -102,10 +104,12 @@ fn merged(mut groups: Vec<Group>, own: &[GatewaySeen], now_s: u64) -> Vec<Group>
     for seen in own {
         add(&mut groups, seen, now_s);
     }
+
     groups.sort_by_cached_key(|group| {
         Reverse(group.workers.values().map(|worker| worker.last_s).max())
     });
     groups.truncate(GROUPS_MAX);
+
     let mut room = GATEWAYS_MAX;
     for group in &mut groups {
         let mut workers = Vec::from_iter(std::mem::take(&mut group.workers));
@@ -124,8 +128,8 @@ fn add(groups: &mut Vec<Group>, seen: &GatewaySeen, now_s: u64) {
             && group.configuration_hash == seen.configuration_hash
             && group.filter_version == seen.filter_version
     };
-    let place = groups.iter().position(is_own).unwrap_or(groups.len());
-    if place == groups.len() {
+    let index = groups.iter().position(is_own).unwrap_or(groups.len());
+    if index == groups.len() {
         groups.push(Group {
             namespace: seen.namespace.clone(),
             configuration_hash: seen.configuration_hash.clone(),
@@ -134,10 +138,12 @@ fn add(groups: &mut Vec<Group>, seen: &GatewaySeen, now_s: u64) {
             ..Group::default()
         });
     }
-    let group = &mut groups[place];
+
+    let group = &mut groups[index];
     if group.rules.is_none() {
         group.rules = seen.rules.as_deref().cloned();
     }
+
     let worker = Worker {
         node: seen.node.clone(),
         first_s: now_s.saturating_sub(seen.age().as_secs()),

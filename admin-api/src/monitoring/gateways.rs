@@ -41,7 +41,11 @@ pub(super) fn is_live(worker: &GatewaySeen) -> bool {
 
 pub(super) fn describe(seen: Vec<GatewaySeen>) -> GatewayList {
     let rules = rules(&seen);
-    let worker = |seen: GatewaySeen| GatewayWorker {
+    GatewayList { workers: seen.into_iter().map(describe_worker).collect(), rules }
+}
+
+fn describe_worker(seen: GatewaySeen) -> GatewayWorker {
+    GatewayWorker {
         live: is_live(&seen),
         silent_s: seen.silence().as_secs(),
         node: seen.node,
@@ -49,8 +53,7 @@ pub(super) fn describe(seen: Vec<GatewaySeen>) -> GatewayList {
         filter_version: seen.filter_version,
         configuration_hash: seen.configuration_hash,
         executions_in_flight: seen.executions_in_flight,
-    };
-    GatewayList { workers: seen.into_iter().map(worker).collect(), rules }
+    }
 }
 
 fn rules(seen: &[GatewaySeen]) -> Vec<GatewayRule> {
@@ -77,10 +80,9 @@ pub(super) fn is_rollout_stuck(seen: &[GatewaySeen]) -> bool {
     let old = seen.iter().filter(|worker| {
         is_live(worker) && worker.last_seen.duration_since(worker.first_seen) >= ROLLOUT_MAX
     });
-    old.map(|worker| (&worker.configuration_hash, &worker.filter_version))
-        .collect::<BTreeSet<_>>()
-        .len()
-        > 1
+    let variants: BTreeSet<_> =
+        old.map(|worker| (&worker.configuration_hash, &worker.filter_version)).collect();
+    variants.len() > 1
 }
 
 /// The gateways of these `ended` workers, unless a new one has started in their place.
@@ -104,12 +106,14 @@ pub(super) fn without_successor<'a, 'b>(
                 .or_default()
                 .extend(modes.enforcing.iter().chain(&modes.observing));
         }
+
         let start_s = now_s.saturating_sub(worker.age().as_secs());
         first_starts.entry(&worker.node).or_insert(start_s);
         if is_live(worker) {
             live_starts.insert(&worker.node, start_s);
         }
     }
+
     let follows = |start_s: u64, calls: &WorkerActivity| {
         start_s >= calls.first_s && start_s + HANDOVER_S >= calls.last_request_s
     };
@@ -119,18 +123,24 @@ pub(super) fn without_successor<'a, 'b>(
             gateways.entry(node).and_modify(|all| all.join(calls)).or_insert(calls);
         }
     }
+
     // A successor that has ended too needs a successor of its own.
     first_starts.retain(|node, _| live_starts.contains_key(node) || gateways.contains_key(node));
     let mut gateways = Vec::from_iter(gateways);
     gateways.sort_by_key(|(_, calls)| Reverse(calls.last_request_s));
+
     gateways.retain(|(node, calls)| {
-        let is_related = |name: &str| {
-            rules.get(name).zip(rules.get(node)).is_none_or(|(new, old)| !new.is_disjoint(old))
+        let is_related = |name: &str| match (rules.get(name), rules.get(node)) {
+            (Some(new), Some(old)) => !new.is_disjoint(old),
+            _ => true,
         };
         let mut others = first_starts.iter().filter(|(name, _)| *name != node && is_related(name));
-        let new = others.find(|(_, start_s)| follows(**start_s, calls));
-        let successor = new.map(|(name, _)| *name);
-        successor.and_then(|name| first_starts.remove(name)).is_none()
+        let Some((&successor, _)) = others.find(|(_, start_s)| follows(**start_s, calls)) else {
+            return true;
+        };
+
+        first_starts.remove(successor);
+        false
     });
     gateways
 }

@@ -33,38 +33,49 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<ObservationList>> {
-    let (scope, observations) = (actor.sees(), admin.endpoint.observations());
+    let scope = actor.sees();
+    let observations = admin.endpoint.observations();
     let (mut listed, mut orders, mut unclear, mut day) = try_join!(
         observations.list(&admin.driver).err_into(),
         observations.orders_paid_twice(&admin.driver).err_into(),
         observations.cannot_tell(&admin.driver).err_into(),
         admin.statistics.wholes(&scope, By::Total, MINUTES_MAX),
     )?;
-    listed.retain(|it| scope.has(&it.namespace));
-    let day = day.pop().map(|it| it.sums.observed);
-    let (day, requests) = (day.unwrap_or_default(), listed.into_iter().map(request).collect());
-    let mut list = ObservationList { day, requests, ..ObservationList::default() };
-    orders.retain(|it| scope.has(&it.namespace));
-    list.orders_paid_twice = orders.into_iter().map(order).collect();
-    unclear.retain(|listed| scope.has(&listed.namespace));
-    list.cannot_tell = unclear.into_iter().map(unclear_request).collect();
-    let found = |day: &Observed| {
-        let unclear = day.cannot_tell.max(day.resent);
-        (day.orders_paid_twice, day.ran_twice() + day.would_reject() + day.blocked + unclear)
+
+    listed.retain(|request| scope.has(&request.namespace));
+    orders.retain(|order| scope.has(&order.namespace));
+    unclear.retain(|request| scope.has(&request.namespace));
+    let day = day.pop().map(|whole| whole.sums.observed).unwrap_or_default();
+    let mut list = ObservationList {
+        day,
+        requests: listed.into_iter().map(request).collect(),
+        orders_paid_twice: orders.into_iter().map(order).collect(),
+        cannot_tell: unclear.into_iter().map(unclear_request).collect(),
+        ..ObservationList::default()
     };
-    if found(&day) != (0, 0) {
+
+    if severity(&day) != (0, 0) {
         let (mut clients, hours) = try_join!(
             admin.statistics.wholes(&scope, By::Client, MINUTES_MAX),
             admin.statistics.hours(&scope, |span| span.sums.observed.ran_twice()),
         )?;
-        clients.retain(|it| found(&it.sums.observed) != (0, 0));
-        clients.sort_by_key(|it| Reverse(found(&it.sums.observed)));
-        let client =
-            |it: Whole| ObservedClient { rule: it.rule, client: it.client, day: it.sums.observed };
+        clients.retain(|whole| severity(&whole.sums.observed) != (0, 0));
+        clients.sort_by_key(|whole| Reverse(severity(&whole.sums.observed)));
+        let client = |whole: Whole| ObservedClient {
+            rule: whole.rule,
+            client: whole.client,
+            day: whole.sums.observed,
+        };
         list.clients = clients.into_iter().take(CLIENTS_MAX).map(client).collect();
         list.hours = hours;
     }
     Ok(Json(list))
+}
+
+/// What observing has found, for sorting: orders that were paid twice, and then all else.
+fn severity(day: &Observed) -> (u64, u64) {
+    let unclear = day.cannot_tell.max(day.resent);
+    (day.orders_paid_twice, day.ran_twice() + day.would_reject() + day.blocked + unclear)
 }
 
 fn order(listed: ListedOrder) -> OrderPaidTwice {

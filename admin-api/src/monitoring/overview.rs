@@ -29,13 +29,15 @@ pub(crate) async fn show(
     Viewer(actor): Viewer,
     query: QueryParams<StatisticsQuery>,
 ) -> ApiResult<Json<Overview>> {
-    let (state, viewer) = (|| admin.clone(), || Viewer(actor.clone()));
+    let state = || admin.clone();
+    let viewer = || Viewer(actor.clone());
     let longer_window = query.0.minutes.filter(|minutes| *minutes > OUTAGE_MINUTES);
     let longer_outages = async {
         let Some(minutes) = longer_window else { return Ok(None) };
         let window = QueryParams(OutageQuery { minutes: Some(minutes.min(MINUTES_MAX)) });
         outages::list(state(), viewer(), window).await.map(|outages| Some(outages.0))
     };
+
     let (Json(statistics), facts, Json(savings), longer_outages) = tokio::try_join!(
         statistics::show(state(), viewer(), query),
         Facts::read(&admin, &actor),
@@ -43,6 +45,7 @@ pub(crate) async fn show(
         longer_outages,
     )
     .map_err(|error| with_finding(&admin, error))?;
+
     let mut overview = Overview {
         status: facts.status(),
         statistics,
@@ -56,6 +59,7 @@ pub(crate) async fn show(
         savings,
         rules_without_address: facts.rules_without_address,
     };
+
     overview.observations.requests.truncate(OBSERVED_MAX);
     overview.observations.orders_paid_twice.truncate(OBSERVED_MAX);
     Ok(Json(overview))

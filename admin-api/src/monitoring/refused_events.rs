@@ -22,15 +22,12 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<RefusedEventList>> {
-    let event = |it: Refused| {
-        let Refused { id, rule, client, reason, request, request_id, deliveries, last_at_us } = it;
-        RefusedEvent { id, rule, client, reason, request, request_id, deliveries, last_at_us }
-    };
-    let events = Refusals::read(&admin.driver, actor.sees().only())
-        .await?
-        .events
-        .into_iter()
-        .map(event)
-        .collect();
+    let refusals = Refusals::read(&admin.driver, actor.sees().only()).await?;
+    let events = refusals.events.into_iter().map(event).collect();
     Ok(Json(RefusedEventList { events }))
+}
+
+fn event(refused: Refused) -> RefusedEvent {
+    let Refused { id, rule, client, reason, request, request_id, deliveries, last_at_us } = refused;
+    RefusedEvent { id, rule, client, reason, request, request_id, deliveries, last_at_us }
 }

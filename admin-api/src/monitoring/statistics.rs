@@ -39,38 +39,41 @@ pub(crate) async fn show(
     QueryParams(query): QueryParams<StatisticsQuery>,
 ) -> ApiResult<Json<Statistics>> {
     let StatisticsQuery { by, rule, client, spans_from_s, .. } = query;
-    let (width, range) = admin.statistics.window(within(
-        "minutes",
-        query.minutes.unwrap_or(MINUTES),
-        HISTORY_MINUTES,
-    )?);
+    let minutes = within("minutes", query.minutes.unwrap_or(MINUTES), HISTORY_MINUTES)?;
+    let (width, range) = admin.statistics.window(minutes);
+
     // Whoever has just sent a first request must not read that there were none.
     if admin.endpoint.statistics().awaits_first_flush() {
         let _flushed_later = admin.endpoint.statistics().flush(&admin.driver).await;
     }
+
     let has_spans = query.spans.unwrap_or(true);
     let by = by.unwrap_or(By::Rule);
     let question =
         Question { scope: actor.sees(), by, rule, client, width: has_spans.then_some(width) };
-    let (mut spans, mut wholes) = (Vec::new(), Wholes::default());
+
+    let mut spans = Vec::new();
+    let mut wholes = Wholes::default();
     let take = |more: &[Span]| {
         wholes.add(more);
         let is_wanted = |span: &&Span| has_spans && Some(span.start_s) >= spans_from_s;
         spans.extend(more.iter().filter(is_wanted).cloned());
         if spans.len() > SPANS_MAX {
             let why = format!(
-                "The response would have more than {SPANS_MAX} spans. Send spans=false, fewer minutes, \
-                 a rule or a client."
+                "The response would have more than {SPANS_MAX} spans. Send spans=false, fewer \
+                 minutes, a rule or a client."
             );
             return Err(ApiError::new(Code::BadRequest, why));
         }
         Ok(())
     };
+
     let ((), open, counts) = tokio::try_join!(
         admin.statistics.spans(&question, range.clone(), take),
         count_open_keys(&admin, &question.scope),
         admin.driver.counts().err_into(),
     )?;
+
     spans.iter_mut().for_each(|span: &mut Span| span.sums.replays = span.sums.true_replays());
     Ok(Json(Statistics {
         width_s: width.seconds(),
@@ -114,26 +117,20 @@ pub(crate) async fn conflicts(
     QueryParams(query): QueryParams<ConflictQuery>,
 ) -> ApiResult<Json<ConflictList>> {
     let (_, window) = admin.statistics.window(minutes(query.minutes.unwrap_or(60))?);
-    let key = |(identity, clash): (String, Clash)| {
-        let Clash { rule, client, label, conflicts, mismatches, duplicates, last_at_us, .. } =
-            clash;
-        KeyConflicts {
-            identity,
-            rule,
-            client,
-            label,
-            conflicts,
-            mismatches,
-            duplicates,
-            last_at_us,
-        }
-    };
     let mut clashes = admin.endpoint.conflicts().clashes(&admin.driver).await?;
     let is_cut = clashes.len() >= CLASHES_MAX;
     let scope = actor.sees();
-    clashes.retain(|(_, it)| scope.has(&it.namespace));
-    let keys = clashes.into_iter().map(key).filter(|it| it.last_at_us / 1_000_000 >= window.start);
+    clashes.retain(|(_, clash)| scope.has(&clash.namespace));
+    let keys = clashes
+        .into_iter()
+        .map(key_conflicts)
+        .filter(|key| key.last_at_us / 1_000_000 >= window.start);
     Ok(Json(ConflictList { keys: keys.collect(), is_cut }))
+}
+
+fn key_conflicts((identity, clash): (String, Clash)) -> KeyConflicts {
+    let Clash { rule, client, label, conflicts, mismatches, duplicates, last_at_us, .. } = clash;
+    KeyConflicts { identity, rule, client, label, conflicts, mismatches, duplicates, last_at_us }
 }
 
 /// `minutes`, if they are within the last day.

@@ -45,29 +45,29 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
         statistic: Statistic::Mismatches,
         kind: Kind::KeyReused,
         cause: "You used one key for different requests.",
-        fix: "Make a new key for each operation, such as a UUID, and store it with the order. Send the \
-              same bytes in each retry, without a new timestamp.",
+        fix: "Make a new key for each operation, such as a UUID, and store it with the order. Send \
+            the same bytes in each retry, without a new timestamp.",
     },
     Cause {
         statistic: Statistic::Conflicts,
         kind: Kind::RequestInProgress,
         cause: "You sent a request again while its first attempt was still running.",
-        fix: "Raise your timeout, and let only one worker send an order. If this error is retryable, wait for \
-              `Retry-After`, then retry with the same key.",
+        fix: "Raise your timeout, and let only one worker send an order. If this error is \
+            retryable, wait for `Retry-After`, then retry with the same key.",
     },
     Cause {
         statistic: Statistic::Held,
         kind: Kind::OutcomeUnknown,
         cause: "You retried a request whose result we do not know yet.",
-        fix: "Stop when `x-should-retry` is `false`, and ask us about the order. Keep its key, because \
-              a new key can run it twice.",
+        fix: "Stop when `x-should-retry` is `false`, and ask us about the order. Keep its key, \
+            because a new key can run it twice.",
     },
     Cause {
         statistic: Statistic::Exhausted,
         kind: Kind::AttemptsExhausted,
         cause: "You retried a request that had used all its attempts.",
-        fix: "Wait longer before each retry. Stop when `x-should-retry` is `false`, keep the key, and ask \
-              us about the order.",
+        fix: "Wait longer before each retry. Stop when `x-should-retry` is `false`, keep the key, \
+            and ask us about the order.",
     },
     Cause {
         statistic: Statistic::RetryLater,
@@ -79,13 +79,14 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
         statistic: Statistic::OverBudget,
         kind: Kind::OverBudget,
         cause: "You sent more retries than our service accepts while it fails.",
-        fix: "Wait for `Retry-After`, plus a random time that doubles with each retry. If you give up, \
-              keep the key and retry later.",
+        fix: "Wait for `Retry-After`, plus a random time that doubles with each retry. If you give \
+            up, keep the key and retry later.",
     },
     Cause {
         statistic: Statistic::OrderCompleted,
         kind: Kind::OrderCompleted,
         cause: "You sent a request for an order that another request had completed.",
-        fix: "Look up the order. If you meant another order, send its own number. A new key does not help.",
+        fix: "Look up the order. If you meant another order, send its own number. A new key does \
+            not help.",
     },
 ];

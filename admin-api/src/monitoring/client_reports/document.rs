@@ -21,7 +21,7 @@ impl Document {
     /// A paragraph that no client wrote, with code between backticks.
     pub(super) fn paragraph(&mut self, text: &str) {
         self.markdown += &format!("{text}\n\n");
-        let part = |(at, part): (usize, &str)| match at % 2 {
+        let part = |(index, part): (usize, &str)| match index % 2 {
             0 => escape(part).into_owned(),
             _ => format!("<code>{}</code>", escape(part)),
         };
@@ -38,6 +38,7 @@ impl Document {
         );
         heads.iter().for_each(|head| self.html += &format!(r#"<th scope="col">{head}</th>"#));
         self.html += "</tr></thead><tbody>";
+
         for row in rows {
             let row: Vec<_> = row.iter().map(|cell| visible(cell)).collect();
             let cells: Vec<_> = row.iter().map(|cell| plain(cell)).collect();
@@ -48,6 +49,7 @@ impl Document {
             }
             self.html += "</tr>";
         }
+
         self.markdown += "\n";
         self.html += "</tbody></table></div>";
     }

@@ -100,6 +100,7 @@ impl StoredReportLink {
         if self.expires_at_us <= admin.driver.moment().now.0 {
             return Ok(false);
         }
+
         let Some(Origin { actor, proof, created_at_us, .. }) = &self.origin else {
             return Ok(true);
         };
@@ -153,6 +154,7 @@ pub(crate) async fn share(
             return Err(ApiError::new(Code::Unprocessable, why));
         }
     }
+
     let reason = audit::reason(&reason)?.to_owned();
     let scope = choose_namespace(&admin, &actor, &client, namespace.as_deref()).await?;
     check_room(&admin, &scope).await?;
@@ -167,6 +169,7 @@ pub(crate) async fn share(
     };
     let query = ReportQuery { client, namespace: None, language };
     let link = StoredReportLink { query, scope, expires_at_us, origin: Some(origin) };
+
     let secret = random_hex::<16>();
     let table = table(&admin);
     let adding = table.add(name(&secret), &link, Kept::Listed);
@@ -189,6 +192,7 @@ async fn choose_namespace(
         }
         return Ok(Scope::one(namespace));
     }
+
     let mut candidates = namespaces_of(admin, &own, client).await?;
     let mut problem = "several namespaces have a client with this name";
     if candidates.is_empty() {
@@ -196,14 +200,15 @@ async fn choose_namespace(
         candidates.retain(|namespace| own.has(namespace));
         problem = "this client has sent no request lately, so its namespace is unknown";
     }
+
     match candidates.as_slice() {
         // No gateway has connected yet. The page shows nothing if the name turns up in two namespaces.
         [] => Ok(own),
         [namespace] => Ok(Scope::one(namespace)),
         several => {
             let why = format!(
-                "namespace: {problem}, and a link shows only one. Add `namespace`, or --namespace on the \
-                 command line, with one of: {}.",
+                "namespace: {problem}, and a link shows only one. Add `namespace`, or --namespace \
+                 on the command line, with one of: {}.",
                 several.join(", ")
             );
             Err(ApiError::new(Code::Unprocessable, why))
@@ -217,8 +222,8 @@ async fn check_room(admin: &Admin, scope: &Scope) -> ApiResult<()> {
     let in_scope = links.iter().filter(|(_, link)| link.scope == *scope).count();
     if in_scope >= NAMESPACE_LINKS_MAX || links.len() >= LINKS_MAX {
         let why = format!(
-            "Too many links: a namespace can have {NAMESPACE_LINKS_MAX}, and all together {LINKS_MAX}. \
-             Revoke some, or wait until they expire."
+            "Too many links: a namespace can have {NAMESPACE_LINKS_MAX}, and all together \
+             {LINKS_MAX}. Revoke some, or wait until they expire."
         );
         return Err(ApiError::new(Code::TooManyRequests, why));
     }
@@ -236,8 +241,11 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     OperatorRole(actor): OperatorRole,
 ) -> ApiResult<Json<ReportLinkList>> {
-    let (mut stored, own) = (all(&admin).await?, actor.changes());
-    stored.sort_by_key(|(_, link)| Reverse(link.origin.as_ref().map(|it| it.created_at_us)));
+    let mut stored = all(&admin).await?;
+    let own = actor.changes();
+    stored
+        .sort_by_key(|(_, link)| Reverse(link.origin.as_ref().map(|origin| origin.created_at_us)));
+
     let mut links = Vec::new();
     for (name, link) in stored {
         if own.covers(&link.scope) && link.works(&admin).await? {
@@ -262,14 +270,17 @@ pub(crate) async fn revoke(
     Body(EndAccess { reason }, _room): Body<EndAccess>,
 ) -> ApiResult<Json<ReportLinkInfo>> {
     let not_found = || {
-        let why = "No such link in your namespaces. It may have ended. `latchkey report-link list` shows all.";
+        let why = "No such link in your namespaces. It may have ended. `latchkey report-link list` \
+                   shows all.";
         ApiError::new(Code::NotFound, why)
     };
+
     let reason = audit::reason(&reason)?.to_owned();
     let digest = hex::decode(&id).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
     let name = Name(digest.ok_or_else(not_found)?);
     let link = table(&admin).get_even_if_expired(name).await?;
     let link = link.filter(|link| actor.changes().covers(&link.scope)).ok_or_else(not_found)?;
+
     let markers = Table::with_encoding(admin.driver.side_data(), Collection::Links, RevokedMarker);
     let revoking = markers.put(name, &RevokedMarker, Kept::Until(StoreTime(link.expires_at_us)));
     audited_as(&admin, entry(&admin, &actor, Action::RevokeReportLink, &link, reason), revoking)

@@ -61,12 +61,16 @@ pub(crate) async fn page(
         ));
     }
     admin.rates.sessions.count(visitor.address);
+
     // Mail programs add parameters of their own.
-    let secret = Query::<Secret>::try_from_uri(&address).map(|it| it.0.link).unwrap_or_default();
+    let secret = Query::<Secret>::try_from_uri(&address)
+        .map(|Query(secret)| secret.link)
+        .unwrap_or_default();
     let Some(link) = links::open(&admin, &secret).await? else {
         let text = "<p>This link has ended or is incomplete. Ask its sender for a new one.</p>";
         return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
     };
+
     let ClientReport { html, namespaces, .. } = read(&admin, &link.scope, &link.query).await?;
     // A link of 0.3.0 has all namespaces of its author, and we cannot tell which one they meant.
     if namespaces.len() > 1 {
@@ -74,6 +78,7 @@ pub(crate) async fn page(
             "<p>This link does not say which client it is for. Ask its sender for a new one.</p>";
         return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
     }
+
     let ends = date_and_time(link.expires_at_us);
     Ok((StatusCode::OK, framed(&admin, &format!("{html}<p>This link ends on {ends} UTC.</p>"))))
 }
@@ -104,7 +109,7 @@ fn framed(Admin { settings, .. }: &Admin, content: &str) -> Html<String> {
         format!(
             "{}/assets/{}",
             settings.base_path,
-            names.find(|it| it.starts_with(kind)).unwrap_or(kind)
+            names.find(|name| name.starts_with(kind)).unwrap_or(kind)
         )
     };
     Html(format!(

@@ -21,20 +21,27 @@ pub(super) fn report(
     namespaces: Vec<String>,
 ) -> ClientReport {
     let mut sums = Sums::default();
-    for (position, n) in history.days.values().flatten() {
-        Statistic::at(*position)
-            .and_then(|it| sums.get_mut(it))
-            .into_iter()
-            .for_each(|sum| *sum += n);
+    for (position, requests) in history.days.values().flatten() {
+        if let Some(statistic) = Statistic::at(*position)
+            && let Some(sum) = sums.get_mut(statistic)
+        {
+            *sum += requests;
+        }
     }
+
     let all_causes: Vec<_> = causes().collect();
     let mut causes: Vec<(&Cause, u64)> = Vec::new();
     for cause in &all_causes {
-        causes.extend(sums.get_mut(cause.statistic).filter(|n| **n > 0).map(|n| (cause, *n)));
+        if let Some(&mut requests) = sums.get_mut(cause.statistic)
+            && requests > 0
+        {
+            causes.push((cause, requests));
+        }
     }
     let rejected: u64 = causes.iter().map(|(_, requests)| requests).sum();
     let requests = sums.requests() - sums.rejected() + rejected;
     causes.sort_by_key(|(_, n)| Reverse(*n));
+
     let mut text = Document::default();
     let name = if client.is_empty() { "anonymous clients" } else { client };
     text.heading(2, &format!("Requests of {name}"));
@@ -48,19 +55,20 @@ pub(super) fn report(
         text.heading(3, "A client that does it right");
         text.code(language.name(), program(*language));
     }
-    let rejected = |&(cause, requests): &(&Cause, u64)| Rejected {
-        reason: cause.kind.slug().into(),
-        requests,
-    };
-    let (rejected, Document { markdown, html }) = (causes.iter().map(rejected).collect(), text);
+
+    let rejected = causes
+        .iter()
+        .map(|&(cause, requests)| Rejected { reason: cause.kind.slug().into(), requests })
+        .collect();
+    let Document { markdown, html } = text;
     ClientReport { requests, rejected, markdown, html, namespaces }
 }
 
 fn overall(sums: &Sums, requests: u64, rejected: u64) -> String {
     if requests == 0 {
         return format!(
-            "This client is unknown. Check its spelling and case. Clients without rejections are only kept \
-             for {IDLE_DAYS} days after their last request."
+            "This client is unknown. Check its spelling and case. Clients without rejections are \
+             only kept for {IDLE_DAYS} days after their last request."
         );
     }
     let mut text = format!(
@@ -81,17 +89,15 @@ fn overall(sums: &Sums, requests: u64, rejected: u64) -> String {
 fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Example]) {
     let name = label(cause.kind.slug());
     text.heading(3, &format!("{name}: {}", many(requests, "request")));
-    let worst = examples.iter().max_by_key(|it| it.count).filter(|it| it.count > 1).map(|it| {
-        let start = format!(" that begins with `{}`", it.key_start);
-        let start = if it.key_start.is_empty() { "" } else { &start };
-        format!(" One key{start} was rejected {} times.", count(it.count))
-    });
-    let (worst, slug) = (worst.unwrap_or_default(), cause.kind.slug());
+
+    let worst = worst_example(examples);
+    let slug = cause.kind.slug();
     text.paragraph(&format!("{}{worst} The error is `{slug}`.", cause.cause));
     text.paragraph(&format!("Fix: {}", cause.fix));
-    let row = |it: &Example| {
-        let Example { request, label, request_id, .. } = it.clone();
-        vec![date_and_time(it.last_at_us), request, label, request_id, count(it.count)]
+
+    let row = |example: &Example| {
+        let Example { request, label, request_id, .. } = example.clone();
+        vec![date_and_time(example.last_at_us), request, label, request_id, count(example.count)]
     };
     let heads = ["Last (UTC)", "Request", "Your number", "Request ID", "Rejected"];
     let rows: Vec<_> = examples.iter().map(row).collect();
@@ -100,19 +106,44 @@ fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Exampl
     }
 }
 
+/// A sentence about the key with the most rejections. Empty if no key was rejected twice.
+fn worst_example(examples: &[Example]) -> String {
+    let worst = examples.iter().max_by_key(|example| example.count);
+    let Some(worst) = worst.filter(|example| example.count > 1) else { return String::new() };
+
+    let start = if worst.key_start.is_empty() {
+        String::new()
+    } else {
+        format!(" that begins with `{}`", worst.key_start)
+    };
+    format!(" One key{start} was rejected {} times.", count(worst.count))
+}
+
 fn by_day(text: &mut Document, history: &History, causes: &[(&Cause, u64)]) {
     let heads: Vec<_> = ["Day (UTC)"]
         .into_iter()
         .chain(causes.iter().map(|(cause, _)| label(cause.kind.slug())))
         .collect();
-    let rows = history.days.iter().rev().filter_map(|(day, numbers)| {
-        let numbers = causes.iter().map(|(it, _)| numbers.get(&it.statistic.position()).copied());
-        let date = date_and_time(day.saturating_mul(DAY_US)).split(' ').next()?.to_owned();
-        let cells = [date].into_iter().chain(numbers.clone().map(|n| count(n.unwrap_or(0))));
-        numbers.flatten().next().map(|_| cells.collect())
-    });
+
+    let mut rows = Vec::new();
+    for (day, by_statistic) in history.days.iter().rev() {
+        let rejections: Vec<_> = causes
+            .iter()
+            .map(|(cause, _)| by_statistic.get(&cause.statistic.position()).copied())
+            .collect();
+        if rejections.iter().all(Option::is_none) {
+            continue;
+        }
+
+        let midnight = date_and_time(day.saturating_mul(DAY_US));
+        let date = midnight.split(' ').next().unwrap_or_default();
+        let mut row = vec![date.to_owned()];
+        row.extend(rejections.into_iter().map(|requests| count(requests.unwrap_or(0))));
+        rows.push(row);
+    }
+
     text.heading(3, "Rejected requests by day");
-    text.table("Rejected requests by day", &heads, &rows.collect::<Vec<_>>());
+    text.table("Rejected requests by day", &heads, &rows);
 }
 
 /// The programs of the manual, which tests run against a gateway.

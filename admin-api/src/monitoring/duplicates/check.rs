@@ -37,7 +37,8 @@ pub(crate) async fn check(
     let stored = duplicates.get_all(&names).await?;
 
     let mut result = CheckedDuplicates { checked: Vec::new(), checked_before: Vec::new() };
-    let (mut unchecked_names, mut intents) = (Vec::new(), Vec::new());
+    let mut unchecked_names = Vec::new();
+    let mut intents = Vec::new();
     for (name, duplicate) in names.into_iter().zip(stored) {
         let duplicate = allowed(&actor, name, duplicate)?;
         if duplicate.check.is_some() {
@@ -55,6 +56,7 @@ pub(crate) async fn check(
     let at_us = admin.driver.moment().now.0;
     let own_check = Check { actor: actor.name.clone(), at_us, note: note.to_owned() };
     let marked = duplicates.check_all(&unchecked_names, &own_check).await?;
+
     let mut outcomes = Vec::new();
     let checks = unchecked_names.into_iter().zip(marked);
     for ((name, duplicate), (entry, number)) in checks.zip(intents.into_iter().zip(numbers)) {
@@ -70,15 +72,15 @@ pub(crate) async fn check(
             }
             None => Some(OperationOutcome::NotFound),
         };
-        let (phase, intent) = (Phase::Outcome, Some(number));
         outcomes.push(AuditEntry {
-            phase,
-            intent,
+            phase: Phase::Outcome,
+            intent: Some(number),
             outcome: outcome.map(Into::into),
             at_us,
             ..entry
         });
     }
+
     if let Err(error) = admin.log.append(&outcomes).await {
         tracing::error!(%error, "an outcome may be missing in the audit log");
     }

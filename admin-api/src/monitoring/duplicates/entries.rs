@@ -46,6 +46,7 @@ impl Reader {
         for list in self.lists {
             chunk.extend(duplicates.page(*list, list.place_of(after), CHUNK).await?);
         }
+
         chunk.sort_by_key(|listed| self.lists[0].place_of(listed.name));
         chunk.truncate(CHUNK);
         chunk.retain(|listed| listed.at_us >= self.start_us);

@@ -46,9 +46,11 @@ pub(crate) async fn list(
             || ApiError::new(Code::BadRequest, "before: invalid id. Use `next` of a page.");
         reader.skip_to(name_of(id).ok_or_else(invalid)?);
     }
+
     let scope = actor.sees();
     let mut page = DuplicatePage::default();
-    let (mut scanned, mut last_name) = (0, None);
+    let mut scanned = 0;
+    let mut last_name = None;
     while let Some(chunk) = reader.next_chunk(&admin).await? {
         for listed in chunk {
             if page.entries.len() == PAGE || scanned == SCAN_MAX {
@@ -87,7 +89,9 @@ pub(crate) async fn unchecked_names(
 ) -> Result<(Vec<Name>, bool), StoreError> {
     let query = DuplicateQuery { checked: Some(false), ..DuplicateQuery::default() };
     let mut reader = Reader::new(lists, &(0..u64::MAX));
-    let (mut scanned, mut names) = (0, Vec::new());
+    let mut scanned = 0;
+    let mut names = Vec::new();
+
     while let Some(chunk) = reader.next_chunk(admin).await? {
         if scanned >= SCAN_MAX {
             return Ok((names, true));

@@ -72,10 +72,12 @@ impl Client {
         let mut rejections: Vec<_> = self.counts.keys().copied().collect();
         rejections
             .retain(|what| Setback::of(*what) == Some(Setback::Rejection) && !is_scanner(*what));
+
         let answers = self
             .of(&[Statistic::Result(RequestResult::Replayed), Statistic::Result(OrderCompleted)]);
         let abandoned =
             self.of(&[Statistic::Result(Abandoned)]).without(&answers, HANG_UPS_PER_ANSWER);
+
         let observed = self.of(&[Statistic::ObservedFailed]);
         Series::sum_of(&[self.failed_at_service(), self.of(&rejections), abandoned, observed])
     }

@@ -7,7 +7,7 @@ use latchkey_state::statistics::{OTHERS, Statistic};
 
 use super::Level;
 use super::clients::{Client, Setback};
-use super::measures::{ENOUGH, high_share, in_a_row, rise};
+use super::measures::{ENOUGH, Rise, high_share, in_a_row, rise};
 use super::series::{MINUTE_S, STEP_S, Series};
 use super::traffic::RuleTraffic;
 
@@ -40,7 +40,9 @@ impl RuleTraffic {
         // The text has all failures of known clients, but one customer's must not decide.
         let capped = by_client.iter().map(|(client, own)| own.latest(client.successes.total() + 1));
         high_share(&Series::sum_of(&Vec::from_iter(capped)), &self.successes, now_s)?;
-        Some(describe(Level::Urgent, high_share(&all, &self.successes, now_s)?, &by_client))
+
+        let since_s = high_share(&all, &self.successes, now_s)?;
+        Some(describe(Level::Urgent, since_s, &by_client))
     }
 
     fn nobody_succeeds(&self, now_s: u64) -> Option<Failing<'_>> {
@@ -55,20 +57,27 @@ impl RuleTraffic {
     }
 
     fn client_fails<'a>(&self, client: &'a Client, now_s: u64) -> Option<Failing<'a>> {
-        let last_success_s = client.successes.last().filter(|_| !client.counts.is_empty())?;
+        if client.counts.is_empty() {
+            return None;
+        }
+        let last_success_s = client.successes.last()?;
+
         let judge = |level, own: Series, measure: fn(&Series, &Series, u64) -> Option<u64>| {
             let since_s = measure(&own, &client.successes, now_s)?;
             Some(describe(level, since_s, &[(client, own)]))
         };
+
         // A rejected request leaves no key, so one customer's retries look like different payments.
         let are_different =
             client.successes.total() >= ENOUGH || client.failed_at_service().total() >= ENOUGH;
         let is_urgent = !client.is_shared && (are_different || self.successes.has_stopped(now_s));
         let level = if is_urgent { Level::Urgent } else { Level::Act };
+
         // A customer's second tabs end within a minute. If they go on, the orders' numbers are wrong.
         let repeats = client.of(&[Statistic::Result(OrderCompleted)]);
         let late = repeats.since(last_success_s + STEP_S + MINUTE_S);
         let level_of_declines = if client.is_shared { Level::Act } else { Level::Note };
+
         judge(level, client.failed(), in_a_row)
             .or_else(|| judge(level, repeats.latest(late), in_a_row))
             .or_else(|| judge(Level::Act, client.failed(), high_share))
@@ -82,19 +91,24 @@ impl RuleTraffic {
             let is_known = !client.is_shared && client.successes.total() > 0;
             if is_known && is_failure(what) { Series::default() } else { client.of(&[what]) }
         });
+
         // A client whose authentication breaks fails under no name.
         let has_lost_name = what == Statistic::Result(ClientUnknown);
         let may_be_anyone = self.has_fixed_client && what != Statistic::Result(KeyMissing);
         let is_idle = self.successes.has_stopped(now_s);
-        let look_honest = has_lost_name || may_be_anyone && is_idle && setback != Setback::Harmless;
+        let look_honest =
+            has_lost_name || (may_be_anyone && is_idle && setback != Setback::Harmless);
         let is_redirect = what == Statistic::Redirected;
         let goods =
             if is_redirect { vec![&self.sure_successes] } else { self.successes(has_lost_name) };
         let risen = rise(&all, &goods, look_honest, now_s);
-        let (level, since_s) = match setback {
-            Setback::Setup => (Level::Urgent, high_share(&all, &Series::default(), now_s)?),
-            Setback::Harmless => risen.filter(|(level, _)| *level == Level::Urgent)?,
-            Setback::Decline if !is_idle => (Level::Note, risen?.1),
+
+        let Rise { level, since_s } = match setback {
+            Setback::Setup => {
+                Rise { level: Level::Urgent, since_s: high_share(&all, &Series::default(), now_s)? }
+            }
+            Setback::Harmless => risen.filter(|rise| rise.level == Level::Urgent)?,
+            Setback::Decline if !is_idle => Rise { level: Level::Note, ..risen? },
             Setback::Decline | Setback::Rejection | Setback::Attempt => risen?,
         };
         Some(Failing { leading: what, ..describe(level, since_s, &by_client) })
@@ -120,6 +134,7 @@ fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) 
             blamed = &client.name;
         }
     }
+
     // Everyday declines and double clicks can be more frequent than the errors that a rule has counted.
     let errors: u64 =
         by_kind.iter().filter(|(what, _)| is_failure(**what)).map(|(_, count)| count).sum();

@@ -24,12 +24,17 @@ const JUDGED_BUCKETS: usize = 30;
 const REPORTED_S: u64 = STEP_S + STEP_S / 2;
 
 /// How serious a rise is, and when it began.
-type Rise = (Level, u64);
+pub(super) struct Rise {
+    pub(super) level: Level,
+    pub(super) since_s: u64,
+}
 
-/// Enough bad requests have come in a row, and still come.
+/// Since when enough bad requests have come in a row, if they still come.
 pub(super) fn in_a_row(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
-    let row = bad.latest(bad.since(good.end_before(u64::MAX)));
-    row.first_from(0).filter(|_| row.total() >= ENOUGH && row.still_comes(now_s))
+    let after_last_good_s = good.end_before(u64::MAX);
+    let streak = bad.latest(bad.since(after_last_good_s));
+    let since_s = streak.first_from(0)?;
+    (streak.total() >= ENOUGH && streak.still_comes(now_s)).then_some(since_s)
 }
 
 /// The share of bad requests has been high, and has not been calm since.
@@ -40,6 +45,7 @@ pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64>
     };
     let mut starts = bad.buckets(&ALWAYS).map(|(at_s, _)| at_s).chain([now_s + 1]);
     let since_s = starts.rfind(|at_s| is_calm(at_s.saturating_sub(1)))?;
+
     let is_high = |(at_s, _)| {
         let latest = bad.stretch(at_s + 1, ENOUGH, MINUTE_S);
         bad.sum(&(since_s..latest.end)) >= ENOUGH && share(bad, good, &latest) >= FAILING_SHARE
@@ -47,38 +53,102 @@ pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64>
     bad.buckets(&(since_s..now_s + 1)).any(is_high).then_some(since_s)
 }
 
-/// Bad requests have doubled, and still come. That is urgent if any of the `goods` fell at that time: a bot takes none
-/// away, and the end of the day adds no bad ones. The first of the `goods` are the rule's, and the others its clients'.
-/// Bad requests that `look_honest` can also replace a handful of good ones, or those of the evening before.
+/// Whether bad requests have doubled, and still come.
+///
+/// That is urgent if any of the `goods` fell at that time: a bot takes no good requests away, and
+/// the end of the day adds no bad ones. The first of the `goods` are the rule's, and the others its
+/// clients'. Bad requests that `look_honest` can also replace a handful of good ones, or those of
+/// the evening before.
 pub(super) fn rise(bad: &Series, goods: &[&Series], look_honest: bool, now_s: u64) -> Option<Rise> {
     let good = *goods.first()?;
     let share_now = share(bad, good, &bad.stretch(now_s + 1, ENOUGH, MINUTE_S));
-    let since_s = onset(bad, good, share_now / CHANGE).filter(|_| bad.still_comes(now_s))?;
-    let before = good.usual(since_s.max(good.first_from(0)? + STEP_S));
-    let judged =
-        bad.buckets(&(since_s + STEP_S..now_s.saturating_sub(REPORTED_S))).take(JUDGED_BUCKETS);
-    let after = since_s + STEP_S..judged.last()?.0 + STEP_S;
-    let bad_before = bad.rate(&(before.start..before.end.min(since_s)));
-    let is_sure = bad.is_surely_higher(&after, &before);
-    let has_doubled = bad_before == 0.0 || is_sure && bad.rate(&after) >= 2.0 * bad_before;
-    let is_over = share_now < share(bad, good, &after) / CHANGE;
-    if !has_doubled || is_over || bad.since(since_s) < ENOUGH || before.start > since_s {
+    let since_s = onset(bad, good, share_now / CHANGE)?;
+    if !bad.still_comes(now_s) {
+        return None;
+    }
+    let change = Comparison::around(since_s, bad, good, now_s)?;
+
+    let is_over = share_now < share(bad, good, &change.after) / CHANGE;
+    let has_baseline = change.before.start <= since_s;
+    let is_rise = change.has_doubled() && !is_over && bad.since(since_s) >= ENOUGH && has_baseline;
+    if !is_rise {
         // A slow drift has no rise, and ends like a night with a scanner.
         let since_s = in_a_row(bad, good, now_s)?;
-        return (look_honest && good.has_stopped(now_s)).then_some((Level::Note, since_s));
+        let is_worth_a_note = look_honest && good.has_stopped(now_s);
+        return is_worth_a_note.then_some(Rise { level: Level::Note, since_s });
     }
-    let explains = |own: &Series| {
-        let usual = own.rate(&own.usual(since_s.max(before.end)));
-        let fall = usual - own.rate(&after);
-        fall >= FALLEN_SHARE * usual && fall <= CHANGE * (bad.rate(&after) - bad_before)
-    };
-    let has_ended = |own: &Series| own.since(after.start) < ENOUGH && own.has_stopped(now_s);
-    let is_replaced = |own| was_regular(own, since_s) && has_ended(own) && explains(own);
-    let is_less = has_fallen(good, &after, FALLEN_SHARE) || look_honest && has_ended(good);
-    if is_less && explains(good) || goods.iter().copied().any(is_replaced) {
-        return Some((Level::Urgent, since_s));
+
+    let has_fewer_successes =
+        has_fallen(good, &change.after, FALLEN_SHARE) || (look_honest && change.has_ended(good));
+    let has_replaced_successes = (has_fewer_successes && change.explains_fall_of(good))
+        || goods.iter().any(|series| change.has_replaced(series));
+    if has_replaced_successes {
+        return Some(Rise { level: Level::Urgent, since_s });
     }
-    (is_sure || look_honest && was_regular(good, since_s)).then_some((Level::Note, since_s))
+
+    let is_worth_a_note = change.is_significant() || (look_honest && was_regular(good, since_s));
+    is_worth_a_note.then_some(Rise { level: Level::Note, since_s })
+}
+
+/// Compares the traffic before and after the onset of bad requests.
+struct Comparison<'a> {
+    bad: &'a Series,
+    onset_s: u64,
+    now_s: u64,
+    /// The time that shows the usual rate of good requests.
+    before: Range<u64>,
+    /// The first buckets after the onset's own, as far as all gateways have reported them.
+    after: Range<u64>,
+}
+
+impl<'a> Comparison<'a> {
+    /// `None` if there are no good requests, or no reported bucket after the onset has bad ones.
+    fn around(onset_s: u64, bad: &'a Series, good: &Series, now_s: u64) -> Option<Self> {
+        let first_good_s = good.first_from(0)?;
+        let before = good.usual(onset_s.max(first_good_s + STEP_S));
+
+        let reported = onset_s + STEP_S..now_s.saturating_sub(REPORTED_S);
+        let (last_judged_s, _) = bad.buckets(&reported).take(JUDGED_BUCKETS).last()?;
+        let after = reported.start..last_judged_s + STEP_S;
+
+        Some(Self { bad, onset_s, now_s, before, after })
+    }
+
+    fn bad_rate_before(&self) -> f64 {
+        self.bad.rate(&(self.before.start..self.before.end.min(self.onset_s)))
+    }
+
+    fn bad_rate_after(&self) -> f64 {
+        self.bad.rate(&self.after)
+    }
+
+    /// Whether bad requests have risen by more than chance.
+    fn is_significant(&self) -> bool {
+        self.bad.is_surely_higher(&self.after, &self.before)
+    }
+
+    fn has_doubled(&self) -> bool {
+        let rate_before = self.bad_rate_before();
+        rate_before == 0.0 || (self.is_significant() && self.bad_rate_after() >= 2.0 * rate_before)
+    }
+
+    /// Whether `good` requests have fallen, and by no more than the new bad ones can account for.
+    fn explains_fall_of(&self, good: &Series) -> bool {
+        let usual_rate = good.rate(&good.usual(self.onset_s.max(self.before.end)));
+        let fall = usual_rate - good.rate(&self.after);
+        let added_bad_rate = self.bad_rate_after() - self.bad_rate_before();
+        fall >= FALLEN_SHARE * usual_rate && fall <= CHANGE * added_bad_rate
+    }
+
+    /// Whether `good` requests have stopped soon after the onset.
+    fn has_ended(&self, good: &Series) -> bool {
+        good.since(self.after.start) < ENOUGH && good.has_stopped(self.now_s)
+    }
+
+    /// Whether the bad requests have taken the place of regular `good` ones.
+    fn has_replaced(&self, good: &Series) -> bool {
+        was_regular(good, self.onset_s) && self.has_ended(good) && self.explains_fall_of(good)
+    }
 }
 
 fn was_regular(good: &Series, at_s: u64) -> bool {
@@ -92,6 +162,7 @@ pub(super) fn has_fallen(good: &Series, time: &Range<u64>, share: f64) -> bool {
     let going_on = time.start..good.end_before(time.end).saturating_sub(STEP_S);
     let after = if good.sum(&going_on) >= ENOUGH { &going_on } else { time };
     let mut ends = (after.start + STEP_S..=after.end).step_by(STEP_S as usize);
+
     was_regular(good, time.start)
         && good.rate(after) <= (1.0 - share) * good.rate(&before)
         && ends.any(|end_s| good.is_surely_higher(&before, &(after.start..end_s)))

@@ -58,6 +58,7 @@ impl Evidence {
         let (_, day) = admin.statistics.window(MINUTES_MAX);
         let (_, recent) = admin.statistics.window(RECENT_MINUTES);
         let past = day.start.next_multiple_of(PERIOD_S)..recent.start - recent.start % PERIOD_S;
+
         let mut evidence = Self { now_s: admin.statistics.now_s(), ..Self::default() };
         let Self { by_time, by_rule, namespaces, .. } = &mut evidence;
         let mut latest = Namespaces::new();
@@ -67,6 +68,7 @@ impl Evidence {
             }
             Ok(())
         };
+
         let add = |entry: Entry<'_>| match entry {
             Entry::Sources(sources) => AllTraffic.add_sources(&mut latest, sources),
             Entry::Counted(counted) => {
@@ -77,6 +79,7 @@ impl Evidence {
                 }
             }
         };
+
         tokio::try_join!(
             admin.past_traffic.each(&admin.driver, &AllTraffic, past.clone(), &mut join),
             each_entry(&admin.driver, past.end..recent.end, add).err_into(),

@@ -29,11 +29,13 @@ impl Series {
         if requests == 0 {
             return;
         }
-        let place = self.place(at_s);
-        if self.0.get(place).is_none_or(|(start_s, _)| *start_s != at_s) {
-            self.0.insert(place, (at_s, self.before(place)));
+        let index = self.index_of(at_s);
+        if self.0.get(index).is_none_or(|(start_s, _)| *start_s != at_s) {
+            self.0.insert(index, (at_s, self.before(index)));
         }
-        self.0[place..].iter_mut().for_each(|(_, total)| *total += requests);
+        for (_, total) in &mut self.0[index..] {
+            *total += requests;
+        }
     }
 
     pub(super) fn join(&mut self, other: &Self) {
@@ -72,12 +74,14 @@ impl Series {
         self.0 = self.0.last().copied().into_iter().collect();
     }
 
-    fn place(&self, at_s: u64) -> usize {
+    /// The index of the first bucket that starts at `at_s` or later.
+    fn index_of(&self, at_s: u64) -> usize {
         self.0.partition_point(|(start_s, _)| *start_s < at_s)
     }
 
-    fn before(&self, place: usize) -> u64 {
-        place.checked_sub(1).map_or(0, |last| self.0[last].1)
+    /// The requests in all buckets before `index`.
+    fn before(&self, index: usize) -> u64 {
+        index.checked_sub(1).map_or(0, |last| self.0[last].1)
     }
 
     /// The start and the requests of each bucket within `time`.
@@ -85,8 +89,8 @@ impl Series {
         &self,
         time: &Range<u64>,
     ) -> impl DoubleEndedIterator<Item = (u64, u64)> + use<'_> {
-        (self.place(time.start)..self.place(time.end))
-            .map(|place| (self.0[place].0, self.0[place].1 - self.before(place)))
+        (self.index_of(time.start)..self.index_of(time.end))
+            .map(|index| (self.0[index].0, self.0[index].1 - self.before(index)))
     }
 
     pub(crate) fn sum(&self, time: &Range<u64>) -> u64 {
@@ -94,7 +98,7 @@ impl Series {
     }
 
     pub(crate) fn since(&self, from_s: u64) -> u64 {
-        self.total() - self.before(self.place(from_s))
+        self.total() - self.before(self.index_of(from_s))
     }
 
     pub(crate) fn total(&self) -> u64 {
@@ -107,7 +111,7 @@ impl Series {
     }
 
     pub(crate) fn first_from(&self, from_s: u64) -> Option<u64> {
-        self.0.get(self.place(from_s)).map(|(at_s, _)| *at_s)
+        self.0.get(self.index_of(from_s)).map(|(at_s, _)| *at_s)
     }
 
     pub(crate) fn last(&self) -> Option<u64> {

@@ -32,6 +32,7 @@ impl Evidence {
                 < self.now_s.min(calls.last_request_s + SIGNS_OF_LIFE_FOR_S)
                 && self.now_s <= calls.last_s + HOUR_S
         };
+
         let mut silent = Vec::new();
         for (namespace, traffic) in &self.namespaces {
             let ended = traffic.workers.iter().filter(|(_, calls)| has_ended(calls));
@@ -54,17 +55,22 @@ fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
         clients.entry(name).or_default().push(&client.successes);
     }
     let mut clients = clients.into_values().map(Series::sum_of);
+
     let since =
         Width::TenSeconds.start(calls.last_s) + STEP_S..Width::TenSeconds.start(now_s - STEP_S / 2);
     let all = Series::sum_of(traffic.rules.values().map(|rule| &rule.successes));
     let ends_with_gateway = |own: &Series| {
         own.since(since.start) == 0 && !own.has_stopped(since.start) && own.has_stopped(since.end)
     };
+
     // A fall must have begun at once, unlike the end of the day, and must still last.
     let usual = all.usual(since.start);
     let first = since.start..since.end.min(since.start + usual.end - usual.start);
     let rate_now = all.rate(&all.stretch(since.end, CALM_SUCCESSES, MINUTE_S));
-    has_fallen(&all, &first, FALLEN_SHARE) && rate_now < (1.0 - FALLEN_SHARE) * all.rate(&usual)
+    let has_fallen_since = has_fallen(&all, &first, FALLEN_SHARE)
+        && rate_now < (1.0 - FALLEN_SHARE) * all.rate(&usual);
+
+    has_fallen_since
         || ends_with_gateway(&all)
         || clients.any(|own| own.total() >= ENOUGH && ends_with_gateway(&own))
 }

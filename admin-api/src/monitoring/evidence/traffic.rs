@@ -64,6 +64,7 @@ impl Summary for AllTraffic {
         let traffic = all.entry(counted.namespace.to_owned()).or_default();
         let rule = traffic.rules.entry(counted.rule.to_owned()).or_default();
         let client = rule.clients.entry(counted.client.to_owned()).or_default();
+
         let mut sums = Sums::default();
         for (what, requests) in counted.numbers() {
             sums.add(what, requests);
@@ -74,12 +75,14 @@ impl Summary for AllTraffic {
                 client.counts.entry(what).or_default().add(at_s, requests);
             }
         }
+
         // A replay shows that payments work only if its client has missed the first response.
         let missed =
             [RequestResult::Abandoned, RequestResult::OutcomeUnknown].map(Statistic::Result);
         let awaits_replays = client.of(&missed).since(at_s.saturating_sub(RETRY_WITHIN_S)) > 0;
         let replayed = if awaits_replays { sums.replayed_successes } else { 0 };
         let sure = sums.succeeded + sums.pending + replayed;
+
         let unclear = sums
             .outcomes()
             .unclear
@@ -87,6 +90,7 @@ impl Summary for AllTraffic {
         let observed =
             sums.observed.requests.saturating_sub(sums.observed.failed + sums.observed.declined);
         let successes = sure + unclear.max(sums.redirected) + observed;
+
         rule.sure_successes.add(at_s, sure + sums.observed.succeeded);
         rule.successes.add(at_s, successes);
         client.successes.add(at_s, successes);
@@ -98,6 +102,7 @@ impl Summary for AllTraffic {
         for (miss, at_s, requests) in sources.misses(stored.start_s) {
             traffic.misses.entry(miss.clone()).or_default().add(at_s, requests);
         }
+
         traffic.passed_since_s.extend(sources.passed_since_s);
         for (node, workers) in sources.workers {
             for (worker, calls) in workers {
@@ -129,8 +134,10 @@ impl Summary for AllTraffic {
 impl RuleTraffic {
     /// The rule's successes, and `with_clients` those of its largest clients. One burst says nothing when it ends.
     pub(super) fn successes(&self, with_clients: bool) -> Vec<&Series> {
-        let clients = self.clients.values().take_while(|_| with_clients);
-        let mut all: Vec<_> = clients.map(|client| &client.successes).collect();
+        let mut all = Vec::new();
+        if with_clients {
+            all.extend(self.clients.values().map(|client| &client.successes));
+        }
         all.retain(|own| own.usual(u64::MAX).count() as u64 > 2 * STEP_S);
         all.sort_by_key(|own| Reverse(own.total()));
         [&self.successes].into_iter().chain(all).take(1 + DETAILED_MAX).collect()
@@ -158,6 +165,7 @@ impl Traffic {
                     (rule.has_fixed_client || name == OTHERS) && client.successes.total() > 0;
             }
         }
+
         self.passed_since_s.extend(&later.passed_since_s);
         join_all(&mut self.misses, &later.misses);
         for (worker, calls) in &later.workers {

@@ -7,7 +7,7 @@ use latchkey_core::request::misses::Reason;
 use latchkey_state::statistics::{MissKind, NO_RULE};
 
 use super::Level;
-use super::measures::{ENOUGH, rise};
+use super::measures::{ENOUGH, Rise, rise};
 use super::series::Series;
 use super::traffic::Traffic;
 
@@ -36,6 +36,7 @@ impl Traffic {
                 misses.entry((kind, request)).or_default().push(series);
             }
         }
+
         let is_all_idle = self.rules.values().all(|rule| rule.successes.has_stopped(now_s));
         let mut found = Vec::new();
         for ((kind, request), paths) in misses {
@@ -44,12 +45,13 @@ impl Traffic {
             for (rule, traffic) in self.rules.iter().filter(|(name, _)| is_near(name)) {
                 let look_honest = kind.may_pay && (kind.rule == *rule || is_all_idle);
                 let goods = traffic.successes(kind.may_pay && bad.still_comes(now_s));
-                if let Some((level, since_s)) = rise(&bad, &goods, look_honest, now_s) {
+                if let Some(Rise { level, since_s }) = rise(&bad, &goods, look_honest, now_s) {
                     let requests = bad.since(since_s);
                     found.push(Unguarded { level, rule, kind, request, since_s, requests });
                 }
             }
         }
+
         found.retain(|miss| miss.level == Level::Urgent || miss.kind.may_pay);
         found
     }

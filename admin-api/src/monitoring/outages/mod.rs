@@ -31,8 +31,9 @@ use crate::statistics::MINUTES_MAX;
 const OUTAGES_MAX: usize = 20;
 const CLIENTS_MAX: usize = 10;
 
-/// A client has given up if it has not retried for so long. That is checked for so many of its keys.
+/// A client has given up if it has not retried for this long.
 const RECENT_MINUTES: u64 = 2;
+/// How many of a client's keys are checked for retries.
 const SAMPLE: usize = 16;
 
 /// List outages
@@ -47,7 +48,8 @@ pub(crate) async fn list(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<OutageQuery>,
 ) -> ApiResult<Json<OutageList>> {
-    let (scope, minutes) = (actor.sees(), minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
+    let scope = actor.sees();
+    let minutes = minutes(query.minutes.unwrap_or(MINUTES_MAX))?;
     let evidence = Evidence::read(&admin, &scope).await?;
     Ok(Json(describe(&admin, &scope, &evidence, minutes).await?))
 }
@@ -64,33 +66,38 @@ pub(super) async fn describe(
     if outages.is_empty() {
         return Ok(OutageList::default());
     }
-    outages.sort_by_key(|it| Reverse((it.ongoing, it.to_s)));
+    outages.sort_by_key(|outage| Reverse((outage.ongoing, outage.to_s)));
+
     let (open, recent, minute) = try_join!(
         recent_keys(admin),
         admin.statistics.wholes(scope, By::Client, RECENT_MINUTES),
         admin.statistics.wholes(scope, By::Rule, 1),
     )?;
+
     let mut keys = vec![Vec::new(); outages.len()];
     for key in open.within(scope).filter(|key| has_failed(key) && !key.asking) {
         // A key belongs to the last outage that it has met.
-        if let Some(at) = outages.iter().position(|outage| has_met(key, outage)) {
-            keys[at].push(key);
+        if let Some(index) = outages.iter().position(|outage| has_met(key, outage)) {
+            keys[index].push(key);
         }
     }
-    let is_listed = |(it, keys): &(Outage, Vec<_>)| it.to_s > window.start || !keys.is_empty();
+
+    let is_listed =
+        |(outage, keys): &(Outage, Vec<_>)| outage.to_s > window.start || !keys.is_empty();
     let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
     let total = listed.len();
     let listed: Vec<_> = listed.into_iter().take(OUTAGES_MAX).collect();
+
     let waiting =
         try_join_all(listed.iter().map(|(_, keys)| clients(admin, keys, &recent))).await?;
     let mut outages = Vec::new();
     for ((mut outage, keys), clients) in listed.into_iter().zip(waiting) {
-        let now = minute.iter().find(|it| it.rule == outage.rule).map(|it| &it.sums);
-        outage.is_limited = now.is_some_and(|it| it.over_budget > 0);
+        let now = minute.iter().find(|whole| whole.rule == outage.rule).map(|whole| &whole.sums);
+        outage.is_limited = now.is_some_and(|sums| sums.over_budget > 0);
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
         outage.clients = clients;
-        outage.summary = summary::sentences(&outage, now.map_or(0, |it| it.re_executions));
+        outage.summary = summary::sentences(&outage, now.map_or(0, |sums| sums.re_executions));
         outages.push(outage);
     }
     Ok(OutageList { outages, total })
@@ -130,8 +137,8 @@ async fn waiting_client(
     recent: &[Whole],
 ) -> ApiResult<WaitingClient> {
     keys.sort_by_key(|key| Reverse(key.created_at_us));
-    let now = recent.iter().find(|it| it.rule == keys[0].rule && it.client == client);
-    let has_retries = now.is_some_and(|it| it.sums.re_executions + it.sums.refused() > 0);
+    let now = recent.iter().find(|whole| whole.rule == keys[0].rule && whole.client == client);
+    let has_retries = now.is_some_and(|whole| whole.sums.re_executions + whole.sums.refused() > 0);
     Ok(WaitingClient {
         client: client.to_owned(),
         keys: keys.len() as u64,
@@ -147,9 +154,10 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
     if keys.iter().any(|key| key.attempt > 1 && is_recent(key.changed_at_us)) {
         return Ok(true);
     }
+
     let sample = keys
         .chunks(keys.len().div_ceil(SAMPLE))
-        .filter_map(|it| Identity::from_hex(&it[0].identity));
+        .filter_map(|chunk| Identity::from_hex(&chunk[0].identity));
     let blocked =
         admin.endpoint.conflicts().of_keys(&admin.driver, &sample.collect::<Vec<_>>()).await?;
     Ok(blocked.iter().any(|blocked| is_recent(blocked.last_at_us)))

@@ -27,7 +27,8 @@ fn failures(Outage { upstream_errors, not_sent, .. }: &Outage) -> Option<String>
 }
 
 fn budgets(Outage { first_executions, re_executions, over_budget, .. }: &Outage) -> Option<String> {
-    let (ran, rejected) = (count(*re_executions), count(*over_budget));
+    let ran = count(*re_executions);
+    let rejected = count(*over_budget);
     let load = |retries: u64| (first_executions + retries) as f64 / *first_executions as f64;
     let effect = format!(
         " That kept its load at {:.1} times the new requests, instead of {:.1}.",
@@ -46,7 +47,7 @@ fn waiting(outage: &Outage, pace: u64) -> Option<String> {
     } else if outage.is_limited && pace > 0 {
         let minutes = outage.waiting.div_ceil(pace);
         format!(" At the pace that budgets allow, that takes {}.", span(minutes * 60_000_000))
-    } else if outage.clients.iter().any(|it| it.is_retrying) {
+    } else if outage.clients.iter().any(|client| client.is_retrying) {
         String::new()
     } else {
         " The clients have stopped retrying, so these requests may never be served.".to_owned()

@@ -56,7 +56,7 @@ pub(super) const OUTAGES: &str = "/outages";
 impl Facts {
     pub(crate) fn status(&self) -> Status {
         let (lost_gateways, silent_gateways) = self.silent_gateways();
-        let gateways = self.gateways().filter(|_| lost_gateways.is_none());
+        let gateways = if lost_gateways.is_some() { None } else { self.gateways() };
         let worst_first = [
             self.data_loss(),
             self.duplicates(),
@@ -73,9 +73,10 @@ impl Facts {
             self.refused_events(),
             self.missing_addresses(),
             gateways.clone().filter(|finding| !finding.remedy.is_empty()),
-            self.observed_duplicates().filter(|_| self.duplicates.count > 0),
+            if self.duplicates.count > 0 { self.observed_duplicates() } else { None },
         ];
         let mut findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
+
         let (rules, misses) = self.rules_and_misses();
         let mut notes = self.notes();
         let of_rules = [
@@ -88,10 +89,12 @@ impl Facts {
             if line.remedy.is_empty() { notes.push(line) } else { findings.push(line) }
         }
         findings.sort_by_key(|finding| !finding.is_urgent);
+
         notes.extend(self.rules_with_only_misses(&rules, &misses));
         notes.extend(
             silent_gateways.into_iter().chain(gateways.filter(|note| note.remedy.is_empty())),
         );
+
         let evidence = self.recent_payments();
         Status { must_act: !findings.is_empty(), findings, notes, evidence, rules, misses }
     }
@@ -102,8 +105,12 @@ impl Facts {
         notes.extend(self.unavailable().filter(|finding| !finding.is_urgent));
         notes.extend(self.passed_without_server());
         notes.extend(self.past_outages());
+
         // Each of these has an entry in the list of duplicates, and somebody has checked them all.
-        notes.extend(self.observed_duplicates().filter(|_| self.duplicates.count == 0));
+        if self.duplicates.count == 0 {
+            notes.extend(self.observed_duplicates());
+        }
+
         let listening = self.open.stuck.saturating_sub(self.open.needs_person);
         if listening > 0 {
             let text =
@@ -114,6 +121,7 @@ impl Facts {
             let text = "May have run twice: only the newest entries were counted".to_owned();
             notes.push(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, ""));
         }
+
         if self.unseen_sessions > 0 {
             let text = format!(
                 "Nobody saw the end of a request in {}, so it may have paid",
@@ -126,10 +134,12 @@ impl Facts {
                 format!("At least {requests} of sessions may have paid. See `latchkey duplicates`");
             notes.push(line(FindingKind::UnseenSessions, text, UNCHECKED, ""));
         }
+
         notes.extend(self.many_conflicts());
         notes.extend(self.store_risk().filter(|finding| finding.remedy.is_empty()));
         if self.workers.iter().any(|worker| is_live(worker) && !worker.reports_results) {
-            let text = "Some gateways have an older filter, so the errors that they decide alone are not counted";
+            let text = "Some gateways have an older filter, so the errors that they decide alone \
+                        are not counted";
             notes.push(line(FindingKind::Gateways, text.to_owned(), "/gateways", ""));
         }
         notes
@@ -167,22 +177,37 @@ impl Facts {
     fn store_risk(&self) -> Option<Finding> {
         let (text, remedy) = match self.store_risks.first()? {
             StoreRisk::Evicts(policy) => (
-                format!("Redis deletes keys when its memory is full, because its maxmemory-policy is {policy}"),
+                format!(
+                    "Redis deletes keys when its memory is full, because its maxmemory-policy \
+                     is {policy}"
+                ),
                 "Set that policy to noeviction. Retries of deleted keys can run again.",
             ),
             StoreRisk::HasEvicted => return None,
             StoreRisk::UnknownPolicy => (
-                "Redis may delete keys when its memory is full: Latchkey may not read its maxmemory-policy".to_owned(),
-                "Grant the user `+info`. Or check that the policy is noeviction, and add `maxmemory_policy=noeviction` to the store's URL.",
+                "Redis may delete keys when its memory is full: Latchkey may not read its \
+                 maxmemory-policy"
+                    .to_owned(),
+                "Grant the user `+info`. Or check that the policy is noeviction, and add \
+                 `maxmemory_policy=noeviction` to the store's URL.",
             ),
             StoreRisk::CannotReconnect(error) => (
                 format!("This server cannot open new connections to the store: {error}"),
-                "Check the store's password, certificate and address. Payments fail when the present connections end.",
+                "Check the store's password, certificate and address. Payments fail when the \
+                 present connections end.",
             ),
-            StoreRisk::MemoryOnly | StoreRisk::NoAppendOnlyFile => ("Redis has no append-only file, so a crash can lose keys".to_owned(), ""),
-            StoreRisk::AsynchronousStandby => ("Postgres does not wait for a standby, so a failover can lose keys".to_owned(), ""),
-            StoreRisk::NoFsync => ("Postgres has fsync off, so a crash can lose keys".to_owned(), ""),
-            StoreRisk::UnfencedMaster => ("A Redis master that is cut off from its replicas can lose keys".to_owned(), ""),
+            StoreRisk::MemoryOnly | StoreRisk::NoAppendOnlyFile => {
+                ("Redis has no append-only file, so a crash can lose keys".to_owned(), "")
+            }
+            StoreRisk::AsynchronousStandby => {
+                ("Postgres does not wait for a standby, so a failover can lose keys".to_owned(), "")
+            }
+            StoreRisk::NoFsync => {
+                ("Postgres has fsync off, so a crash can lose keys".to_owned(), "")
+            }
+            StoreRisk::UnfencedMaster => {
+                ("A Redis master that is cut off from its replicas can lose keys".to_owned(), "")
+            }
         };
         Some(line(FindingKind::StoreAtRisk, text, "/", remedy))
     }
@@ -194,8 +219,10 @@ impl Facts {
 
     /// Such a gateway cannot report the errors that its clients get.
     fn rejected_gateways(&self) -> Option<Finding> {
-        let text = "Servers keep rejecting a gateway, because its token or certificate is unknown or has expired";
-        let remedy = "Give the gateway a token that the servers have. Its log says `the server rejected the token`.";
+        let text = "Servers keep rejecting a gateway, because its token or certificate is unknown \
+                    or has expired";
+        let remedy = "Give the gateway a token that the servers have. Its log says `the server \
+                      rejected the token`.";
         self.goes_on(|sums| sums.rejected_calls)
             .then(|| urgent(line(FindingKind::Unavailable, text.to_owned(), "/gateways", remedy)))
     }
@@ -213,6 +240,7 @@ impl Facts {
                 lines.push(past_outage(outage));
             }
         }
+
         if without_line > 0 {
             let text = many(without_line as u64, "more outage");
             lines.push(line(FindingKind::Outage, text, OUTAGES, ""));
@@ -246,12 +274,14 @@ impl Facts {
             0 => String::new(),
             requests => format!(": {} rejected", many(requests, "request")),
         };
+
         if self.goes_on(|sums| sums.state_failures) {
             let text = format!("Gateways keep losing Latchkey{rejected}");
             let remedy =
                 "Check the servers, the store and the network. The gateways' logs say why.";
             return Some(urgent(line(FindingKind::Unavailable, text, "/gateways", remedy)));
         }
+
         let text = format!("Latchkey was unavailable until {}{rejected}", clock(last_s));
         Some(Finding { times_s: vec![last_s], ..line(FindingKind::Unavailable, text, OUTAGES, "") })
     }
@@ -270,7 +300,8 @@ impl Facts {
             clock(address.since_s)
         );
         let remedy = format!(
-            "{} Repair the endpoint. Latchkey goes on asking, so you need not decide its keys.{others}",
+            "{} Repair the endpoint. Latchkey goes on asking, so you need not decide its \
+             keys.{others}",
             address.failure
         );
         let finding = line(FindingKind::UnansweredQuestions, text, "/in-flight", &remedy);
@@ -292,7 +323,8 @@ impl Facts {
     fn approvals(&self) -> Option<Finding> {
         let proposals = self.open.needs_approval;
         let text = format!("{} {} approval", many(proposals, "proposal"), need(proposals));
-        let (page, remedy) = ("/in-flight?needs_approval=true", "Approve or decline each change.");
+        let page = "/in-flight?needs_approval=true";
+        let remedy = "Approve or decline each change.";
         (proposals > 0).then(|| line(FindingKind::Proposals, text, page, remedy))
     }
 
@@ -348,6 +380,7 @@ impl Facts {
             if self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule) {
                 continue;
             }
+
             let mut clients = Vec::new();
             for client in self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values()) {
                 let rejected = client
@@ -357,6 +390,7 @@ impl Facts {
                     clients.push((rejected, client));
                 }
             }
+
             let mut text = format!("A retry budget of {rule} is rejecting retries");
             let mut level = Level::Act;
             if let Some((_, client)) = clients
@@ -371,6 +405,7 @@ impl Facts {
                     level = Level::Note;
                 }
             }
+
             lines.push(of_rule(
                 rule,
                 level,
@@ -426,7 +461,7 @@ pub(super) fn of_rule(rule: &str, level: Level, finding: Finding) -> Finding {
 }
 
 fn stored_error(error: &ReplayedError) -> Finding {
-    let (status, rule) = (error.status, &error.rule);
+    let ReplayedError { status, rule, .. } = error;
     let text = if error.run > 0 {
         let requests = many(error.run, "request");
         format!("{requests} suddenly got a {status} from {rule}, and their retries get it too")
@@ -434,6 +469,7 @@ fn stored_error(error: &ReplayedError) -> Finding {
         let replays = many(error.replays, "replay");
         format!("Clients keep getting a stored {status} from {rule} ({replays})")
     };
+
     let remedy = if error.can_rerun {
         let rule = quoted(rule);
         let location = if error.needs_location { " --location URL" } else { "" };
@@ -461,8 +497,15 @@ pub(super) fn unusable_store(why: &str) -> Finding {
 }
 
 pub(super) fn line(kind: FindingKind, text: String, page: &str, remedy: &str) -> Finding {
-    let (page, remedy) = (page.to_owned(), remedy.to_owned());
-    Finding { kind, rule: String::new(), is_urgent: false, text, remedy, page, times_s: Vec::new() }
+    Finding {
+        kind,
+        rule: String::new(),
+        is_urgent: false,
+        text,
+        remedy: remedy.to_owned(),
+        page: page.to_owned(),
+        times_s: Vec::new(),
+    }
 }
 
 pub(super) fn urgent(finding: Finding) -> Finding {

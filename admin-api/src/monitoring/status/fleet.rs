@@ -15,18 +15,9 @@ impl Facts {
     pub(super) fn silent_gateways(&self) -> (Option<Finding>, Option<Finding>) {
         let all = self.evidence.silent_gateways(&self.workers).into_iter();
         let (missed, others): (Vec<_>, Vec<_>) = all.partition(|silent| silent.is_missed);
-        let describe = |all: &[Silent<'_>], consequence: &str, remedy: &str| {
-            let &Silent { gateway, since_s, .. } =
-                all.iter().max_by_key(|silent| silent.since_s)?;
-            let at = clock(since_s);
-            let mut text = format!("The gateway {gateway} has been silent since {at}{consequence}");
-            if let others @ 1.. = all.len() as u64 - 1 {
-                text += &format!(". The same holds for {}", many(others, "more gateway"));
-            }
-            Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
-        };
-        let remedy = "Its clients may be getting errors. Check that it runs, has the filter, and reaches a server. If \
-            you have removed it, this finding ends after 15 minutes.";
+        let remedy = "Its clients may be getting errors. Check that it runs, has the filter, and \
+                      reaches a server. If you have removed it, this finding ends after 15 \
+                      minutes.";
         (
             describe(&missed, ", and no other gateway has taken its requests", remedy).map(urgent),
             describe(&others, "", ""),
@@ -47,4 +38,15 @@ impl Facts {
         };
         Some(line(FindingKind::Gateways, text.to_owned(), "/gateways", remedy))
     }
+}
+
+/// Names the gateway that fell silent last, and counts the others.
+fn describe(all: &[Silent<'_>], consequence: &str, remedy: &str) -> Option<Finding> {
+    let &Silent { gateway, since_s, .. } = all.iter().max_by_key(|silent| silent.since_s)?;
+    let at = clock(since_s);
+    let mut text = format!("The gateway {gateway} has been silent since {at}{consequence}");
+    if let others @ 1.. = all.len() as u64 - 1 {
+        text += &format!(". The same holds for {}", many(others, "more gateway"));
+    }
+    Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
 }

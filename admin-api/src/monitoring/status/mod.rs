@@ -21,8 +21,8 @@ use latchkey_api::budgets::{BudgetList, BudgetQuery};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::duplicates::Unchecked;
 use latchkey_api::gateways::{Fleet, fleet};
-use latchkey_api::keys::KeyState;
 use latchkey_api::keys::stored_errors::ReplayedError;
+use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::observations::ObservationList;
 use latchkey_api::outages::OutageList;
 use latchkey_api::overview::status::{Finding, Status};
@@ -120,7 +120,8 @@ fn finding_behind(admin: &Admin, error: &ApiError) -> Option<Finding> {
 
 impl Facts {
     pub(crate) async fn read(admin: &Arc<Admin>, actor: &Actor) -> ApiResult<Self> {
-        let (state, viewer) = (|| State(Arc::clone(admin)), || Viewer(actor.clone()));
+        let state = || State(Arc::clone(admin));
+        let viewer = || Viewer(actor.clone());
         let scope = actor.sees();
         let requests = async {
             let evidence = Evidence::read(admin, &scope).await?;
@@ -128,6 +129,7 @@ impl Facts {
             Ok((evidence, outages))
         };
         let first = BudgetQuery { limit: Some(1), page: None };
+
         // All at once, because the store may be far away.
         let (
             (evidence, outages),
@@ -154,9 +156,15 @@ impl Facts {
             stored_errors::recent(admin, &scope),
             super::fleet::read(admin, &scope).err_into(),
         )?;
+
         let (budgets, rejecting_rules) = budgets;
         let sums = workers.clone().map(|workers| fleet(&gateways::describe(workers)));
         let workers = workers.unwrap_or_default();
+        let unseen_sessions =
+            open.within(&scope).filter(|key| key.frees_itself_at_us.is_some()).count() as u64;
+        let held_after_503 =
+            open.within(&scope).filter(|key| is_held_after_503(key)).count() as u64;
+
         Ok(Self {
             loss: store.loss,
             store_risks: admin.driver.store_risks(),
@@ -164,18 +172,8 @@ impl Facts {
             evidence,
             write_failure: admin.driver.write_failure(),
             unknown_in_sessions: unknown_in_sessions.count,
-            unseen_sessions: open
-                .within(&scope)
-                .filter(|key| key.frees_itself_at_us.is_some())
-                .count() as u64,
-            held_after_503: open
-                .within(&scope)
-                .filter(|key| {
-                    key.stuck
-                        && key.state.known() == Some(KeyState::Held)
-                        && key.last_status == Some(503)
-                })
-                .count() as u64,
+            unseen_sessions,
+            held_after_503,
             rejecting_rules,
             failing_addresses,
             gateways: sums,
@@ -191,6 +189,10 @@ impl Facts {
     }
 }
 
+fn is_held_after_503(key: &KeySummary) -> bool {
+    key.stuck && key.state.known() == Some(KeyState::Held) && key.last_status == Some(503)
+}
+
 async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<FailingAddress>> {
     let mut rules_by_url = BTreeMap::<&str, Vec<String>>::new();
     for (namespace, rule, asked) in admin.settings.webhooks.asked.rules() {
@@ -199,11 +201,16 @@ async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Failin
         }
     }
     let calls = try_join_all(rules_by_url.keys().map(|url| addresses::failing(admin, url))).await?;
+
     let mut failing = Vec::new();
     for ((url, rules), calls) in rules_by_url.into_iter().zip(calls) {
         if let Some(calls) = calls {
-            let (host, since_s) = (host_of(url), calls.first_failure_us / 1_000_000);
-            failing.push(FailingAddress { host, rules, since_s, failure: calls.failure });
+            failing.push(FailingAddress {
+                host: host_of(url),
+                rules,
+                since_s: calls.first_failure_us / 1_000_000,
+                failure: calls.failure,
+            });
         }
     }
     Ok(failing)

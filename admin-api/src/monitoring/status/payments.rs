@@ -31,6 +31,7 @@ impl Facts {
         let ran: u64 = rules().map(|rule| rule.successes.since(from_s)).sum();
         let clients = rules().flat_map(|rule| rule.clients.values());
         let failed: u64 = clients.map(|client| client.failed_or_declined().since(from_s)).sum();
+
         let mut text = match ran + failed {
             0 => format!("no payment in {RECENT_MINUTES} minutes"),
             all => format!(
@@ -39,6 +40,7 @@ impl Facts {
                 many(all, "payment")
             ),
         };
+
         if let Some(last_s) = rules().filter_map(|rule| rule.sure_successes.last()).max() {
             let ago_s = Width::TenSeconds.start(self.evidence.now_s).saturating_sub(last_s);
             let last = if succeeded == 0 { "success" } else { "one" };
@@ -68,6 +70,7 @@ impl Facts {
             if has_successes && failing.leading == Statistic::Result(RequestResult::RuleMissing) {
                 continue;
             }
+
             let is_cause = |outage: &&Outage| {
                 outage.rule == *rule && outage.to_s > failing.since_s && is_outage(failing.leading)
             };
@@ -79,6 +82,7 @@ impl Facts {
             };
             lines.push(of_rule(rule, failing.level, finding));
         }
+
         // A few payments and their retries are too few for the evidence, but may be all that a small shop has.
         for outage in self.outages.outages.iter().filter(|outage| outage.ongoing) {
             let from_s = outage.from_s + Width::TenSeconds.seconds();
@@ -93,6 +97,7 @@ impl Facts {
             };
             lines.push(of_rule(&outage.rule, level, ongoing(outage)));
         }
+
         for (rule, sums) in &self.evidence.by_rule {
             lines.extend(self.recent_failures(rule, sums));
         }
@@ -108,6 +113,7 @@ impl Facts {
         let all = failed + sums.outcomes().succeeded + sums.observed.succeeded;
         let has_outage =
             self.outages.outages.iter().any(|outage| [rule, NO_RULE].contains(&&*outage.rule));
+
         let text = format!(
             "{} of {}{} failed or lost their client in {RECENT_MINUTES} minutes",
             count(failed),
@@ -125,6 +131,7 @@ impl Facts {
         all.sort_by_key(|found| {
             Reverse((found.kind.may_pay, found.kind.rule == found.rule, found.requests))
         });
+
         let mut lines = Vec::new();
         for Unguarded { level, rule, kind, request, since_s, requests } in all {
             let (why, remedy) = explain(&kind.reason);
@@ -152,14 +159,17 @@ impl Facts {
         let misses = self.evidence.namespaces.values().flat_map(|traffic| &traffic.misses);
         let passed = misses.filter(|((kind, _), _)| kind.reason == Reason::NoServer.name());
         let passed = Series::sum_of(passed.map(|(_, series)| series));
+
         let starts = self.evidence.namespaces.values().flat_map(|traffic| &traffic.passed_since_s);
         let from_s = Width::TenSeconds.start(starts.copied().chain(passed.first_from(0)).min()?);
         let last_s = passed.last()?;
         // The last report of a long outage has the time of its first request. State failures count when they arrive.
         let arrivals = self.evidence.total(NO_RULE, &[Statistic::StateFailures]);
         let to_s = arrivals.first_from(last_s).unwrap_or(last_s) + Width::TenSeconds.seconds();
+
         let text = format!(
-            "{} ran unguarded between {} and {}, while Latchkey was unavailable. Check that time for double charges",
+            "{} ran unguarded between {} and {}, while Latchkey was unavailable. Check that time \
+             for double charges",
             many(passed.total(), "request"),
             clock(from_s),
             clock(to_s)
@@ -175,13 +185,14 @@ impl Facts {
 fn not_done(rule: &str, denied: &DeniedSuccesses) -> Finding {
     let text = format!(
         "{} under {rule} looked like successes since {}, but count as not done, so their retries \
-         run again. A proxy may add `Idempotency-Outcome: not_done`, as our former lines for nginx did",
+         run again. A proxy may add `Idempotency-Outcome: not_done`, as our former lines for nginx \
+         did",
         many(denied.responses, "response"),
         clock(denied.since_s),
     );
-    let remedy = "Replace those lines (docs/deploying.md#let-nginx-say-that-it-sent-nothing). Without \
-                  nginx, check who sends that header, and the rule's `outcomes`. Then look for \
-                  requests that ran twice in your service's records.";
+    let remedy = "Replace those lines (docs/deploying.md#let-nginx-say-that-it-sent-nothing). \
+                  Without nginx, check who sends that header, and the rule's `outcomes`. Then look \
+                  for requests that ran twice in your service's records.";
     since(denied.since_s, line(FindingKind::Errors, text, "/traffic", remedy))
 }
 
@@ -219,18 +230,21 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
         Statistic::Result(RequestResult::Abandoned) => (
             "abandoned",
             "/traffic",
-            "Clients hang up before the service responds, and do not retry. Their requests may still run. Find out why the service is slow.",
+            "Clients hang up before the service responds, and do not retry. Their requests may \
+             still run. Find out why the service is slow.",
         ),
         Statistic::Result(RequestResult::RequestInProgress) => (
             RequestResult::RequestInProgress.name(),
             "/in-flight",
-            "Earlier requests still hold these keys or sessions. Find out why the service has not answered them.",
+            "Earlier requests still hold these keys or sessions. Find out why the service has not \
+             answered them.",
         ),
         Statistic::Result(code) => (code.name(), "/conflicts", remedy(code.name())),
         Statistic::Redirected => (
             "redirects",
             "/traffic",
-            "Find out where they lead, such as to a login page. If they mean a success, say so in the rule's `outcomes`.",
+            "Find out where they lead, such as to a login page. If they mean a success, say so in \
+             the rule's `outcomes`.",
         ),
         Statistic::Declined | Statistic::ObservedDeclined => (
             "declines",
@@ -240,7 +254,8 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
         _ => (
             "errors of the service",
             "/traffic",
-            "Look for these requests in the service's log. Check its last deploy, and the client's credentials. If these errors are declines, say so in the rule's `outcomes`.",
+            "Look for these requests in the service's log. Check its last deploy, and the client's \
+             credentials. If these errors are declines, say so in the rule's `outcomes`.",
         ),
     }
 }

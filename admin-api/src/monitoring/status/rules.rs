@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use latchkey_api::gateways::GatewayRule;
 use latchkey_api::overview::rules::{MissRow, RuleRow};
 use latchkey_api::overview::status::{Finding, FindingKind};
 use latchkey_api::text::many;
@@ -21,47 +22,47 @@ const PATHS_MAX: usize = 20;
 
 impl Facts {
     pub(super) fn rules_and_misses(&self) -> (Vec<RuleRow>, Vec<MissRow>) {
-        let (evidence, misses) = (&self.evidence, self.misses());
-        let modes = || self.gateways.iter().flat_map(|fleet| &fleet.rules);
-        let mut names: BTreeSet<&str> = evidence.by_rule.keys().map(String::as_str).collect();
-        names.extend(
-            modes()
-                .map(|mode| mode.rule.as_str())
-                .chain(misses.iter().map(|miss| miss.rule.as_str())),
-        );
-        let row = |name: &str| {
-            let sums = evidence.by_rule.get(name).cloned().unwrap_or_default();
-            let has_mode =
-                |observes| modes().any(|mode| mode.rule == name && mode.observes == observes);
-            let mode = match (has_mode(false), has_mode(true)) {
-                (true, false) => "enforce",
-                (false, true) => "observe",
-                (true, true) => "mixed",
-                (false, false) => "",
-            };
-            RuleRow {
-                rule: name.to_owned(),
-                mode: mode.to_owned(),
-                outcomes: sums.outcomes(),
-                observed: sums.observed.requests,
-                missed: misses
-                    .iter()
-                    .filter(|miss| miss.rule == name)
-                    .map(|miss| miss.requests)
-                    .sum(),
-                last_success_s: evidence
-                    .rules_named(name)
-                    .filter_map(|rule| rule.sure_successes.last())
-                    .max(),
-            }
-        };
+        let misses = self.misses();
+        let mut names: BTreeSet<&str> = self.evidence.by_rule.keys().map(String::as_str).collect();
+        names.extend(self.rule_modes().map(|mode| mode.rule.as_str()));
+        names.extend(misses.iter().map(|miss| miss.rule.as_str()));
+
         let mut rows: Vec<_> = names
             .into_iter()
-            .map(row)
+            .map(|name| self.rule_row(name, &misses))
             .filter(|row| row.rule != NO_RULE || row.outcomes.total() + row.missed > 0)
             .collect();
         rows.sort_by_key(|row| row.rule == NO_RULE);
         (rows, misses)
+    }
+
+    fn rule_modes(&self) -> impl Iterator<Item = &GatewayRule> {
+        self.gateways.iter().flat_map(|fleet| &fleet.rules)
+    }
+
+    fn rule_row(&self, name: &str, misses: &[MissRow]) -> RuleRow {
+        let sums = self.evidence.by_rule.get(name).cloned().unwrap_or_default();
+        let has_mode =
+            |observes| self.rule_modes().any(|mode| mode.rule == name && mode.observes == observes);
+        let mode = match (has_mode(false), has_mode(true)) {
+            (true, false) => "enforce",
+            (false, true) => "observe",
+            (true, true) => "mixed",
+            (false, false) => "",
+        };
+
+        RuleRow {
+            rule: name.to_owned(),
+            mode: mode.to_owned(),
+            outcomes: sums.outcomes(),
+            observed: sums.observed.requests,
+            missed: misses.iter().filter(|miss| miss.rule == name).map(|miss| miss.requests).sum(),
+            last_success_s: self
+                .evidence
+                .rules_named(name)
+                .filter_map(|rule| rule.sure_successes.last())
+                .max(),
+        }
     }
 
     fn misses(&self) -> Vec<MissRow> {
@@ -82,6 +83,7 @@ impl Facts {
                     .or_default()[0] += requests;
             }
         }
+
         let mut rows = Vec::new();
         for (rule, mut counts) in by_rule {
             keep_leading(&mut counts, PATHS_MAX);
@@ -112,7 +114,9 @@ impl Facts {
                 .iter()
                 .any(|row| (miss.rule == NO_RULE || row.rule == miss.rule) && has_worked(row))
         })?;
-        let (requests, example) = (many(miss.requests, "request"), of_request(&miss.request));
+
+        let requests = many(miss.requests, "request");
+        let example = of_request(&miss.request);
         let text = match miss.rule.as_str() {
             NO_RULE => {
                 format!("No rule has had a success, and {requests} matched no rule{example}")
