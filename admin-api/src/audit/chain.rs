@@ -48,15 +48,20 @@ impl AuditLog {
         let texts: Vec<_> = entries.iter().map(text).collect();
         let digests: Vec<_> = texts.iter().map(|text| Digest::of(text)).collect();
         let numbers = self.driver.side_data().audit_entries().append(texts).await?;
+
         let mut block = ChainBlock::default();
         for (&number, digest) in numbers.iter().zip(digests) {
             block.entries.push(Reference { number, digest });
         }
         let block = String::from(self.add_block(block).await?);
+
         // For log systems. The reason stays out, because it can name a client's key.
-        for it in entries.iter().filter(|it| it.intent.is_some() || it.outcome.is_some()) {
-            let (action, subject) = (it.action.name(), it.subject.as_deref());
-            tracing::info!(actor = it.actor, action, subject, outcome = ?it.outcome, link = block, "audit");
+        for entry in
+            entries.iter().filter(|entry| entry.intent.is_some() || entry.outcome.is_some())
+        {
+            let action = entry.action.name();
+            let subject = entry.subject.as_deref();
+            tracing::info!(actor = entry.actor, action, subject, outcome = ?entry.outcome, link = block, "audit");
         }
         Ok(numbers)
     }
@@ -79,7 +84,8 @@ impl AuditLog {
     ///
     /// Two servers that see the same latest block compute the same number, so only one of them succeeds.
     pub(super) async fn add_block(&self, mut block: ChainBlock) -> Result<Digest, StoreError> {
-        let (signer, _turn) = (self.secrets.signer().await, self.turn.lock().await);
+        let signer = self.secrets.signer().await;
+        let _turn = self.turn.lock().await;
         for _ in 0..ROUNDS_MAX {
             let latest = self.latest_block(&signer).await?;
             let number = match &latest {
@@ -88,6 +94,7 @@ impl AuditLog {
             };
             block.previous = latest.map(|latest| latest.digest);
             block.number = Some(number);
+
             let text = signer.sign(serde_json::to_string(&block).unwrap_or_default());
             let digest = Digest::of(&text);
             if self.driver.side_data().audit_blocks().add_at(number, text).await? {

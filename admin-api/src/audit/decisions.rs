@@ -89,6 +89,7 @@ impl Parts for Decisions {
         if rows.is_empty() {
             return Ok(None);
         }
+
         let mut lines = String::new();
         for (number, text) in rows {
             self.before = Some(number);
@@ -100,6 +101,7 @@ impl Parts for Decisions {
                 }
                 continue;
             };
+
             self.ended_intents.extend(entry.intent);
             if is_due && wanted(&entry, &self.query, &self.scope) {
                 lines.push_str(&line(&entry));

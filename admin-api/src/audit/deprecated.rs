@@ -22,6 +22,6 @@ const NEWER_ACTIONS: &[Action] = &[
 /// themselves `latchkey-cli`.
 pub(super) fn can_read(headers: &HeaderMap, action: Open<Action>) -> bool {
     let is_older =
-        headers.get(USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"latchkey/"));
+        headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"latchkey/"));
     !(is_older && action.known().is_none_or(|action| NEWER_ACTIONS.contains(&action)))
 }

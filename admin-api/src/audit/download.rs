@@ -90,6 +90,7 @@ pub(crate) async fn start<P: Parts>(
         let why = "Your other exports are still running. Wait until one ends, or cancel it.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     };
+
     // If the store is unavailable, the response should say so.
     let first_lines = parts.next(&admin).await?.unwrap_or_default();
     let beginning = Some(format!("{BYTE_ORDER_MARK}{}{first_lines}", line(P::COLUMNS)));

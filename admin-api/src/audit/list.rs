@@ -49,25 +49,31 @@ fn narrow_to_days(query: &mut AuditQuery) -> ApiResult<u64> {
 }
 
 pub(super) fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> bool {
-    // Lists show only the first digits of an identity.
-    let is_about = |asked: &String| {
-        let fits = |it: &String| {
-            it == asked || asked.len() >= IDENTITY_DIGITS_MIN && it.starts_with(asked)
-        };
-        let is_label = |label: &String| {
-            let words = label.split(|it: char| !it.is_alphanumeric());
-            words.chain([label.as_str()]).any(|it| !it.is_empty() && it.eq_ignore_ascii_case(asked))
-        };
-        entry.subject.as_ref().is_some_and(fits) || entry.label.as_ref().is_some_and(is_label)
-    };
-    (*scope == Scope::ALL || scope.covers(&Scope::of([&entry.namespaces])))
+    let is_in_scope = *scope == Scope::ALL || scope.covers(&Scope::of([&entry.namespaces]));
+
+    is_in_scope
         && query
             .actor
             .as_ref()
-            .is_none_or(|it| entry.actor == *it || entry.proposed_by.as_ref() == Some(it))
+            .is_none_or(|name| entry.actor == *name || entry.proposed_by.as_ref() == Some(name))
         && (query.people != Some(true) || is_decision_of_person(entry))
         && query.action.is_none_or(|action| entry.action == action)
-        && query.subject.as_ref().is_none_or(is_about)
+        && query.subject.as_ref().is_none_or(|text| is_about(entry, text))
+}
+
+/// Whether `text` names the entry's subject, its label, or a word of its label.
+fn is_about(entry: &AuditEntry, text: &str) -> bool {
+    if let Some(subject) = &entry.subject {
+        // Lists show only the first digits of an identity.
+        let is_prefix = text.len() >= IDENTITY_DIGITS_MIN && subject.starts_with(text);
+        if subject == text || is_prefix {
+            return true;
+        }
+    }
+
+    let Some(label) = &entry.label else { return false };
+    let words = label.split(|character: char| !character.is_alphanumeric());
+    words.chain([label.as_str()]).any(|word| !word.is_empty() && word.eq_ignore_ascii_case(text))
 }
 
 fn is_decision_of_person(entry: &AuditEntry) -> bool {
@@ -90,29 +96,39 @@ pub(crate) async fn list(
     headers: HeaderMap,
 ) -> ApiResult<Json<AuditPage>> {
     let oldest = narrow_to_days(&mut query)?;
-    let (limit, scope) = (limit(&query, LIMIT)?, actor.sees());
+    let limit = limit(&query, LIMIT)?;
+    let scope = actor.sees();
     let is_grouped = query.grouped == Some(true);
     let scan_max = if is_grouped { GROUPED_SCAN_MAX } else { SCAN_MAX };
-    let (mut page, mut scanned, mut before) = (page::Page::default(), 0, query.before);
+
+    let mut page = page::Page::default();
+    let mut scanned = 0;
+    let mut before = query.before;
     let mut last_phase = Phase::Intent;
     loop {
         let mut part = read(&admin, before, CHUNK).await?;
         part.retain(|entry| entry.number >= oldest);
         let ended = part.len() < CHUNK;
+
         for entry in part {
             // If a page ended between a bulk's outcomes and its intents, these would seem to have none.
             let is_inside = is_grouped
                 && entry.bulk
                 && (entry.phase, last_phase) != (Phase::Outcome, Phase::Intent);
             let is_full = page.entries.len() == limit && page.group_of(&entry).is_none();
-            if is_full || scanned >= scan_max + if is_inside { 2 * BULK_MAX } else { 0 } {
+            let scan_limit = if is_inside { scan_max + 2 * BULK_MAX } else { scan_max };
+            if is_full || scanned >= scan_limit {
                 return Ok(Json(AuditPage { entries: page.entries, next: before }));
             }
-            (scanned, before, last_phase) = (scanned + 1, Some(entry.number), entry.phase);
+
+            scanned += 1;
+            before = Some(entry.number);
+            last_phase = entry.phase;
             if wanted(&entry, &query, &scope) && deprecated::can_read(&headers, entry.action) {
                 page.add(entry, is_grouped);
             }
         }
+
         if ended {
             return Ok(Json(AuditPage { entries: page.entries, next: None }));
         }
@@ -140,9 +156,11 @@ pub(crate) async fn export(
         let why = "Your last export is still running. Wait until it ends, or cancel it.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     };
+
     // If the store is unavailable, the response should say so.
     let first = read(&admin, query.before, CHUNK).await?;
-    let (scope, proof) = (actor.sees(), actor.proof);
+    let scope = actor.sees();
+    let proof = actor.proof;
     let export =
         Export { admin, query, scope, proof, oldest, left, next: Some(first), _slot: slot };
     let lines = Body::from_stream(try_unfold(export, Export::chunk));
@@ -173,8 +191,13 @@ impl Export {
                 .map_err(|error| io::Error::other(error.detail))?,
         };
         entries.retain(|entry| entry.number >= self.oldest);
-        let Some(last) = entries.last().filter(|_| self.left > 0) else { return Ok(None) };
+
+        if self.left == 0 {
+            return Ok(None);
+        }
+        let Some(last) = entries.last() else { return Ok(None) };
         self.query.before = Some(last.number);
+
         let mut lines = String::new();
         for entry in
             entries.iter().filter(|entry| wanted(entry, &self.query, &self.scope)).take(self.left)

@@ -86,14 +86,11 @@ pub(super) async fn read(
     let mut read = Vec::new();
     let mut before = before;
     while read.len() < limit {
-        let part = admin
-            .driver
-            .side_data()
-            .audit_entries()
-            .latest(before, CHUNK.min(limit - read.len()))
-            .await?;
+        let part_limit = CHUNK.min(limit - read.len());
+        let part = admin.driver.side_data().audit_entries().latest(before, part_limit).await?;
         let Some((last, _)) = part.last() else { break };
         before = Some(*last);
+
         for (number, text) in part {
             match serde_json::from_str::<AuditEntry>(&text) {
                 Ok(entry) => read.push(AuditEntry { number, ..entry }),

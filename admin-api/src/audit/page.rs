@@ -16,8 +16,8 @@ pub(super) struct Page {
 }
 
 struct Group {
-    /// The place of its latest entry, which stands for it.
-    at: usize,
+    /// The index of its latest entry, which stands for it.
+    index: usize,
     oldest_us: u64,
     keys: HashSet<Option<String>>,
 }
@@ -26,10 +26,11 @@ impl Page {
     /// The group that `entry` belongs to, if the page has it.
     pub(super) fn group_of(&self, entry: &AuditEntry) -> Option<usize> {
         self.groups.iter().position(|group| {
-            let it = &self.entries[group.at];
+            let latest = &self.entries[group.index];
             entry.bulk
-                && (&it.actor, it.action, &it.reason) == (&entry.actor, entry.action, &entry.reason)
-                && (it.force, it.status, &it.proposed_by)
+                && (&latest.actor, latest.action, &latest.reason)
+                    == (&entry.actor, entry.action, &entry.reason)
+                && (latest.force, latest.status, &latest.proposed_by)
                     == (entry.force, entry.status, &entry.proposed_by)
                 && group.oldest_us.saturating_sub(entry.at_us) < PAUSE_US
         })
@@ -40,18 +41,26 @@ impl Page {
         if !(is_grouped && entry.bulk) {
             return self.entries.push(entry);
         }
+
         let group = self.group_of(&entry).unwrap_or_else(|| {
-            self.groups.push(Group { at: self.entries.len(), oldest_us: 0, keys: HashSet::new() });
+            self.groups.push(Group {
+                index: self.entries.len(),
+                oldest_us: 0,
+                keys: HashSet::new(),
+            });
             self.entries.push(entry.clone());
             self.groups.len() - 1
         });
         let group = &mut self.groups[group];
         group.oldest_us = entry.at_us;
+
         // A key's latest entry is its outcome, unless that is missing.
         if group.keys.insert(entry.subject) {
-            let outcome = entry.outcome.filter(|_| entry.phase == Phase::Outcome);
-            let outcome = outcome.unwrap_or(OperationOutcome::Unknown.into());
-            let counts = &mut self.entries[group.at].outcomes;
+            let outcome = match entry.outcome {
+                Some(outcome) if entry.phase == Phase::Outcome => outcome,
+                Some(_) | None => OperationOutcome::Unknown.into(),
+            };
+            let counts = &mut self.entries[group.index].outcomes;
             match counts.iter_mut().find(|(known, _)| *known == outcome) {
                 Some((_, keys)) => *keys += 1,
                 None => counts.push((outcome, 1)),

@@ -96,6 +96,7 @@ impl Snapshot {
                 }
                 self.blocks.push(stored);
             }
+
             progress(self.blocks.len() + self.entries.len());
             if rows.len() < BLOCKS_CHUNK {
                 return Ok(());
@@ -126,6 +127,7 @@ impl Snapshot {
                     logged_tokens.extend(entry.subject);
                 }
             }
+
             progress(self.blocks.len() + self.entries.len());
             if rows.len() < CHUNK {
                 return Ok(logged_tokens);

@@ -32,9 +32,11 @@ impl AuditLog {
         else {
             return Ok(());
         };
+
         // Not the time itself. After a wrong clock, that time could excuse entries that are yet to be written.
         let trimmed_before = latest_expired.saturating_add(1);
         self.record_trimming(trimmed_before, &signer).await?;
+
         // Entries go first, so that none is ever without its block.
         while self.driver.side_data().audit_entries().drop_before(trimmed_before, CHUNK).await?
             == CHUNK
@@ -59,6 +61,7 @@ impl AuditLog {
         {
             return Ok(());
         }
+
         let block = ChainBlock {
             trimmed_before: Some(trimmed_before),
             trimmed_at: Some(self.driver.moment().now.0),
@@ -88,6 +91,7 @@ impl AuditLog {
                 }
                 has_kept_one = true;
             }
+
             self.driver.side_data().audit_blocks().drop_rows(&expired).await?;
             if rows.len() < BLOCKS_CHUNK {
                 return Ok(());

@@ -1,4 +1,7 @@
 //! Compares the audit log with its chain, by the ten rules in `docs/security.md`.
+//!
+//! The number of an entry or of a block is a time, in µs since the Unix epoch. So this file
+//! compares numbers with the retention and with the times of tokens.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -42,6 +45,7 @@ impl AuditLog {
     ) -> Result<Verified, StoreError> {
         let signer = self.secrets.signer().await;
         let snapshot = Snapshot::read(&self.driver, &signer, options.block_wait, progress).await?;
+
         let mut verification = Verification::new(&snapshot, options, signer.has_secret());
         verification.check_stored_entries();
         verification.check_absent_entries();
@@ -67,14 +71,15 @@ struct Coverage {
 /// An absent entry, or an absent block with all blocks before it.
 #[derive(Clone, Copy)]
 struct Absence {
-    /// The number of the latest absent entry, as the store has it. This decides only how bad the absence is.
-    claimed_number: u64,
-    /// No absent entry has a higher number, as a block proves. Only this can excuse the absence.
-    proven_number: u64,
+    /// The time of the latest absent entry, as the store has it. This decides only how bad the
+    /// absence is.
+    claimed_at_us: u64,
+    /// No absent entry is later, as a block proves. Only this can excuse the absence.
+    proven_at_us: u64,
     /// What it is if no retention can explain it.
     kind: FlawKind,
     /// Where the report shows it.
-    shown_number: u64,
+    shown_at_us: u64,
 }
 
 struct Verification<'a> {
@@ -82,16 +87,16 @@ struct Verification<'a> {
     blocks: HashMap<Digest, &'a StoredBlock>,
     now_us: u64,
     /// Earlier entries have expired by your setting.
-    expired_before: u64,
+    expired_before_us: u64,
     /// Earlier entries were deleted, as a trusted block records.
-    trimmed_before: u64,
+    trimmed_before_us: u64,
     /// The same by a trusted block that was written at a time that has not come yet. The store's clock was
     /// wrong then, and its administrator can set that clock.
-    trimmed_too_early_before: u64,
+    trimmed_too_early_before_us: u64,
     /// The same by any block. A secret that you have removed may have signed it.
-    claimed_trimmed_before: u64,
-    /// The earliest entry from `trimmed_before` on. A restore can bring back earlier ones.
-    earliest_entry: Option<u64>,
+    claimed_trimmed_before_us: u64,
+    /// The earliest entry from `trimmed_before_us` on. A restore can bring back earlier ones.
+    earliest_entry_us: Option<u64>,
     verified: Verified,
 }
 
@@ -108,31 +113,36 @@ impl<'a> Verification<'a> {
             has_known: options.known.map(has_block),
             ..Verified::default()
         };
+
         let mut this = Self {
             snapshot,
             blocks,
             now_us: options.now_us,
-            expired_before: options.now_us.saturating_sub(retention_us),
-            trimmed_before: 0,
-            trimmed_too_early_before: 0,
-            claimed_trimmed_before: 0,
-            earliest_entry: None,
+            expired_before_us: options.now_us.saturating_sub(retention_us),
+            trimmed_before_us: 0,
+            trimmed_too_early_before_us: 0,
+            claimed_trimmed_before_us: 0,
+            earliest_entry_us: None,
             verified,
         };
+
         for stored in &snapshot.blocks {
-            let trimmed_before = stored.block.trimmed_before.unwrap_or(0);
-            this.claimed_trimmed_before = this.claimed_trimmed_before.max(trimmed_before);
+            let trimmed_before_us = stored.block.trimmed_before.unwrap_or(0);
+            this.claimed_trimmed_before_us = this.claimed_trimmed_before_us.max(trimmed_before_us);
             if !this.is_trusted(stored) {
                 continue;
             }
+
             if stored.block.trimmed_at > Some(options.now_us.saturating_add(CLOCK_TOLERANCE_US)) {
-                this.trimmed_too_early_before = this.trimmed_too_early_before.max(trimmed_before);
+                this.trimmed_too_early_before_us =
+                    this.trimmed_too_early_before_us.max(trimmed_before_us);
             } else {
-                this.trimmed_before = this.trimmed_before.max(trimmed_before);
+                this.trimmed_before_us = this.trimmed_before_us.max(trimmed_before_us);
             }
         }
-        let numbers = snapshot.entries.iter().map(|entry| entry.number);
-        this.earliest_entry = numbers.filter(|number| *number >= this.trimmed_before).min();
+
+        let times_us = snapshot.entries.iter().map(|entry| entry.number);
+        this.earliest_entry_us = times_us.filter(|at_us| *at_us >= this.trimmed_before_us).min();
         this
     }
 
@@ -142,15 +152,16 @@ impl<'a> Verification<'a> {
         stored.is_signed || !self.verified.checked_signatures
     }
 
-    fn add(&mut self, kind: FlawKind, number: u64) {
-        self.verified.add(kind, number);
+    fn add(&mut self, kind: FlawKind, at_us: u64) {
+        self.verified.add(kind, at_us);
     }
 
-    /// Where the entry with this number is in the snapshot. Among rows with one number, the valid name comes first.
-    fn place_of(&self, number: u64) -> Option<usize> {
+    /// The index of the entry with this time. Among rows with one time, the valid name comes first.
+    fn index_of(&self, at_us: u64) -> Option<usize> {
         let entries = &self.snapshot.entries;
-        let place = entries.partition_point(|entry| entry.number > number);
-        entries.get(place).filter(|entry| entry.number == number).map(|_| place)
+        let index = entries.partition_point(|entry| entry.number > at_us);
+        let entry = entries.get(index)?;
+        (entry.number == at_us).then_some(index)
     }
 
     /// Each entry that the API can show needs a block, however old it claims to be.
@@ -159,32 +170,36 @@ impl<'a> Verification<'a> {
         let mut coverages = vec![Coverage::default(); snapshot.entries.len()];
         for stored in &snapshot.blocks {
             for named in &stored.block.entries {
-                let Some(place) = self.place_of(named.number) else { continue };
-                if snapshot.entries[place].digest == named.digest {
-                    coverages[place].has_block = true;
-                    coverages[place].has_trusted_block |= self.is_trusted(stored);
+                let Some(index) = self.index_of(named.number) else { continue };
+                if snapshot.entries[index].digest == named.digest {
+                    coverages[index].has_block = true;
+                    coverages[index].has_trusted_block |= self.is_trusted(stored);
                 } else {
-                    coverages[place].is_changed = true;
+                    coverages[index].is_changed = true;
                 }
             }
         }
-        let mut later_entry = None;
+
+        let mut later_entry_us = None;
         for (entry, coverage) in snapshot.entries.iter().zip(coverages) {
-            let number = entry.number;
+            let at_us = entry.number;
             if !entry.has_valid_name {
-                self.add(FlawKind::Moved, number);
+                self.add(FlawKind::Moved, at_us);
             } else if coverage.is_changed {
-                self.add(FlawKind::Changed, number);
+                self.add(FlawKind::Changed, at_us);
             } else if coverage.has_trusted_block {
                 self.verified.entries += 1;
             } else {
                 let kind =
                     if coverage.has_block { FlawKind::Unsigned } else { FlawKind::Unchained };
-                self.add(kind, number);
-                self.verified.add_uncovered(number, later_entry);
-                self.verified.acceptable.entries.push(Reference { number, digest: entry.digest });
+                self.add(kind, at_us);
+                self.verified.add_uncovered(at_us, later_entry_us);
+                self.verified
+                    .acceptable
+                    .entries
+                    .push(Reference { number: at_us, digest: entry.digest });
             }
-            later_entry = Some(number);
+            later_entry_us = Some(at_us);
         }
     }
 
@@ -194,13 +209,13 @@ impl<'a> Verification<'a> {
         let mut checked = HashSet::new();
         // The entries of later blocks may have been written after the entries were read.
         for stored in snapshot.blocks.iter().take(snapshot.early_blocks) {
-            for &Reference { number, .. } in &stored.block.entries {
-                if self.place_of(number).is_none() && checked.insert(number) {
+            for &Reference { number: at_us, .. } in &stored.block.entries {
+                if self.index_of(at_us).is_none() && checked.insert(at_us) {
                     self.check_absence(Absence {
-                        claimed_number: number,
-                        proven_number: number,
+                        claimed_at_us: at_us,
+                        proven_at_us: at_us,
                         kind: FlawKind::Missing,
-                        shown_number: number,
+                        shown_at_us: at_us,
                     });
                 }
             }
@@ -210,10 +225,11 @@ impl<'a> Verification<'a> {
     /// Checks that the blocks before `stored` exist, and that its row has the number that they give it.
     fn check_block(&mut self, stored: &StoredBlock) {
         let block = &stored.block;
-        let shown_number = block.first_entry().unwrap_or(stored.row_number);
+        let shown_at_us = block.first_entry().unwrap_or(stored.row_number);
         if stored.is_damaged {
-            return self.add(FlawKind::Broken, shown_number);
+            return self.add(FlawKind::Broken, shown_at_us);
         }
+
         let previous = block.previous.and_then(|digest| self.blocks.get(&digest).copied());
         let expected_number = match (block.number, previous) {
             (Some(number), _) => number,
@@ -223,20 +239,20 @@ impl<'a> Verification<'a> {
             (None, None) => stored.row_number,
         };
         if !stored.has_valid_name || stored.row_number != expected_number {
-            self.add(FlawKind::Moved, shown_number);
+            self.add(FlawKind::Moved, shown_at_us);
         }
 
-        let absence = |claimed_number, proven_number| Absence {
-            claimed_number,
-            proven_number,
+        let absence = |claimed_at_us, proven_at_us| Absence {
+            claimed_at_us,
+            proven_at_us,
             kind: FlawKind::Broken,
-            shown_number,
+            shown_at_us,
         };
         if block.previous.is_some() && previous.is_none() {
             // A block of 0.3.0 proves only that the absent entries came before its own.
             let before_first_entry = block.first_entry().map(|first| first.saturating_sub(1));
-            let proven_number = block.number.or(before_first_entry).unwrap_or(u64::MAX);
-            self.check_absence(absence(stored.row_number, proven_number));
+            let proven_at_us = block.number.or(before_first_entry).unwrap_or(u64::MAX);
+            self.check_absence(absence(stored.row_number, proven_at_us));
         }
         for join in &block.joins {
             if !self.blocks.contains_key(&join.digest) {
@@ -246,34 +262,36 @@ impl<'a> Verification<'a> {
     }
 
     fn check_absence(&mut self, absence: Absence) {
-        if absence.proven_number < self.trimmed_before {
+        if absence.proven_at_us < self.trimmed_before_us {
             return;
         }
+
         // Servers of 0.3.0 and servers without the secret trim the log too, but cannot sign that.
         let is_at_beginning =
-            self.earliest_entry.is_none_or(|first| first > absence.claimed_number);
-        if is_at_beginning && absence.proven_number < self.expired_before {
+            self.earliest_entry_us.is_none_or(|first| first > absence.claimed_at_us);
+        if is_at_beginning && absence.proven_at_us < self.expired_before_us {
             return;
         }
+
         // Such a server may have had a shorter retention, or may be in the middle of its work.
-        let is_old_enough = absence.claimed_number < self.now_us.saturating_sub(RETENTION_MIN_US);
+        let is_old_enough = absence.claimed_at_us < self.now_us.saturating_sub(RETENTION_MIN_US);
         let is_said_to_be_expired =
-            absence.claimed_number < self.expired_before.max(self.claimed_trimmed_before);
+            absence.claimed_at_us < self.expired_before_us.max(self.claimed_trimmed_before_us);
         let may_have_expired = is_old_enough && (is_at_beginning || is_said_to_be_expired);
-        if may_have_expired || absence.proven_number < self.trimmed_too_early_before {
-            self.add(FlawKind::Trimmed, absence.shown_number);
-            self.offer_trimming(absence.proven_number);
+        if may_have_expired || absence.proven_at_us < self.trimmed_too_early_before_us {
+            self.add(FlawKind::Trimmed, absence.shown_at_us);
+            self.offer_trimming(absence.proven_at_us);
         } else {
-            self.add(absence.kind, absence.shown_number);
+            self.add(absence.kind, absence.shown_at_us);
         }
     }
 
-    /// If a person accepts the result, entries up to this number may be absent.
-    fn offer_trimming(&mut self, number: u64) {
+    /// If a person accepts the result, entries up to this time may be absent.
+    fn offer_trimming(&mut self, at_us: u64) {
         // No acceptance may excuse the entries that are yet to be written.
-        let trimmed_before = Some(number.saturating_add(1).min(self.now_us));
+        let trimmed_before_us = Some(at_us.saturating_add(1).min(self.now_us));
         let acceptable = &mut self.verified.acceptable;
-        acceptable.trimmed_before = acceptable.trimmed_before.max(trimmed_before);
+        acceptable.trimmed_before = acceptable.trimmed_before.max(trimmed_before_us);
     }
 
     /// Checks the blocks that no other block names. Nothing shows whether more blocks once followed them, so
@@ -287,20 +305,25 @@ impl<'a> Verification<'a> {
                 continued.extend(stored.block.joins.iter().map(|join| join.digest));
             }
         }
+
         for stored in snapshot.blocks.iter().filter(|stored| !continued.contains(&stored.digest)) {
             let is_trusted = self.is_trusted(stored);
-            let number = stored.next_number();
+            let end_us = stored.next_number();
             if Some(stored.digest) == snapshot.last_block {
                 // Usually its entries are reported already.
                 if !is_trusted && self.verified.result == Integrity::Intact {
-                    self.add(FlawKind::Unsigned, number);
+                    self.add(FlawKind::Unsigned, end_us);
                 }
                 continue;
             }
-            let has_expired = number < self.trimmed_before.max(self.expired_before);
+
+            let has_expired = end_us < self.trimmed_before_us.max(self.expired_before_us);
             if !(is_trusted && has_expired) {
-                self.add(FlawKind::Restarted, number);
-                self.verified.acceptable.joins.push(Reference { number, digest: stored.digest });
+                self.add(FlawKind::Restarted, end_us);
+                self.verified
+                    .acceptable
+                    .joins
+                    .push(Reference { number: end_us, digest: stored.digest });
             }
         }
     }
@@ -309,8 +332,8 @@ impl<'a> Verification<'a> {
     fn check_tokens(&mut self) {
         let snapshot = self.snapshot;
         for &created_at_us in &snapshot.unlogged_tokens_us {
-            let has_expired = created_at_us < self.trimmed_before.max(self.expired_before);
-            if !has_expired && self.earliest_entry.is_none_or(|first| first > created_at_us) {
+            let has_expired = created_at_us < self.trimmed_before_us.max(self.expired_before_us);
+            if !has_expired && self.earliest_entry_us.is_none_or(|first| first > created_at_us) {
                 self.add(FlawKind::Emptied, created_at_us);
                 self.offer_trimming(created_at_us);
             }

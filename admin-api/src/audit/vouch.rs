@@ -34,6 +34,7 @@ impl AuditLog {
         if !all_secrets.has_several_secrets() {
             return Ok(0);
         }
+
         let first_secret = all_secrets.only_first_secret();
         let mut rotation = Rotation::default();
         let mut after = None;
@@ -46,6 +47,7 @@ impl AuditLog {
                 if !rotation.follows(&stored, is_latest) || !stored.is_signed {
                     continue;
                 }
+
                 let is_signed_with_first_secret = StoredBlock::read(row, &first_secret).is_signed;
                 // The chain must end with a signed block, also if that block has nothing new to say.
                 if is_latest && !is_signed_with_first_secret {
@@ -53,11 +55,13 @@ impl AuditLog {
                 }
                 rotation.add(stored.block, is_signed_with_first_secret);
             }
+
             for trimming in std::mem::take(&mut rotation.trimmings_to_sign) {
                 self.add_block(trimming).await?;
             }
             signed_entries += rotation.to_sign.entries.len();
             self.vouch_for(std::mem::take(&mut rotation.to_sign)).await?;
+
             if rows.len() < BLOCKS_CHUNK {
                 return Ok(signed_entries);
             }
