@@ -95,6 +95,7 @@ async fn planned<T: Send + 'static>(
     let (records, mut lane) = admin.settlements.uploads.read(file, &choices).await?;
     let keys = plan::keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
     let now = admin.driver.moment().now;
+
     // This thread goes on if the operator hangs up, so it holds the turn and the lane.
     let planning = tokio::task::spawn_blocking(move || {
         let table = file::table(&records, &choices.sheet)?;
@@ -108,6 +109,7 @@ async fn planned<T: Send + 'static>(
         .await
         .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
         .map_err(ApiError::unprocessable)?;
+
     drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
     let finishing = tokio::task::spawn_blocking(move || (finish(plan), turn, lane));
     let failed = |_| ApiError::new(Code::Internal, "The plan failed. Nothing was changed.");
@@ -154,7 +156,8 @@ async fn start(
     let StartSettlement { name, file, choices, seen, reason } = start;
     let actor = uploader.actor.clone();
     let reason = audit::reason(&reason)?;
-    let name = name.chars().filter(|it| !it.is_control()).take(NAME_MAX).collect();
+    let name = name.chars().filter(|c| !c.is_control()).take(NAME_MAX).collect();
+
     let finish = move |mut plan: Plan| {
         plan::preview::keep_seen(&mut plan, &seen);
         run::columns::empty_unneeded(&mut plan);
@@ -167,6 +170,7 @@ async fn start(
             tally.text()
         )));
     }
+
     let progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
     save(&admin, &actor, progress, &parts).await.map(Json)
 }
@@ -202,6 +206,7 @@ async fn save(
     parts: &[Part],
 ) -> ApiResult<Settlement> {
     let steps = || parts.iter().flat_map(Part::steps);
+
     // Without the right to record responses, the settlement should not begin.
     if let Some(step) = steps().find(|step| step.paid.is_some()) {
         operations::check_secret(admin, actor, step.identity()?).await?;
@@ -210,6 +215,7 @@ async fn save(
         let record = admin.driver.get(first.identity()?).await?;
         progress.namespace = record.map(|record| record.subject.namespace);
     }
+
     let saving = async {
         run::room::make(admin, &progress).await?;
         for (number, part) in parts.iter().enumerate() {
@@ -248,9 +254,14 @@ async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<SettlementList>> {
-    let (all, scope) = (run::progress::all(&admin).await?, actor.sees());
-    let settlements =
-        all.iter().rev().filter(|it| scope.covers(&it.scope)).map(Progress::shown).collect();
+    let all = run::progress::all(&admin).await?;
+    let scope = actor.sees();
+    let settlements = all
+        .iter()
+        .rev()
+        .filter(|progress| scope.covers(&progress.scope))
+        .map(Progress::shown)
+        .collect();
     Ok(Json(SettlementList { settlements }))
 }
 
@@ -292,24 +303,29 @@ async fn switch(
     state: SettlementState,
     reason: &str,
 ) -> ApiResult<Json<Settlement>> {
-    let applies = |it: &Progress| ![state, SettlementState::Done].contains(&it.state);
+    let applies = |progress: &Progress| ![state, SettlementState::Done].contains(&progress.state);
     let before = run::progress::get(admin, actor, id).await?;
     if !applies(&before) {
         return Ok(Json(before.shown()));
     }
-    let switching = run::progress::update(admin, id, |it, _| {
-        (applies(it) && !it.is_being_deleted).then(|| {
-            (it.state, it.problem) = (state, None);
-            if state == SettlementState::Running {
-                it.hand_over(actor);
-            }
-        })
+
+    let switching = run::progress::update(admin, id, |progress, _| {
+        if !applies(progress) || progress.is_being_deleted {
+            return false;
+        }
+
+        progress.state = state;
+        progress.problem = None;
+        if state == SettlementState::Running {
+            progress.hand_over(actor);
+        }
+        true
     });
     let change = async {
         let (after, _) = switching.await?;
         if after.is_being_deleted {
-            let why = "The settlement is being deleted, so its file is no longer complete. Delete it, \
-                       and start a new one.";
+            let why = "The settlement is being deleted, so its file is no longer complete. Delete \
+                       it, and start a new one.";
             return Err(ApiError::unprocessable(why));
         }
         Ok(after)
@@ -336,6 +352,7 @@ async fn delete(
     if progress.state == SettlementState::Running {
         return Err(running());
     }
+
     let change = async {
         let is_gone = run::room::delete(&admin, &progress).await?;
         if is_gone { Ok(()) } else { Err(running()) }

@@ -58,10 +58,12 @@ impl Template {
 /// The parts that make `change` to each of `keys`.
 pub(super) fn split(keys: &[Selected], change: SelectionChange) -> ApiResult<(Tally, Vec<Part>)> {
     if keys.is_empty() || keys.len() > SELECTION_MAX {
-        let (number, most) = (count(keys.len()), count(SELECTION_MAX));
+        let number = count(keys.len());
+        let most = count(SELECTION_MAX);
         let why = format!("keys: {number} is out of range. Select 1 to {most} keys.");
         return Err(ApiError::unprocessable(why));
     }
+
     let template = Template::of(change)?;
     let response_bytes = serde_json::to_string(&template.paid).map_or(1, |json| json.len());
     let keys_max = RESPONSES_BYTES_MAX / response_bytes;
@@ -72,6 +74,7 @@ pub(super) fn split(keys: &[Selected], change: SelectionChange) -> ApiResult<(Ta
             count(keys_max)
         )));
     }
+
     let keys_per_part = (PART_BYTES / response_bytes).clamp(1, BULK_MAX);
     let mut parts = Vec::new();
     for chunk in keys.chunks(keys_per_part) {

@@ -121,6 +121,7 @@ impl Uploads {
             Err(ReadError::Memory | ReadError::Time) => None,
             Err(error) => return Err(not_read(error)),
         };
+
         // Small files go on while this one waits.
         drop(permit);
         let permit = wait_for(&self.large_lane).await?;
@@ -195,8 +196,8 @@ fn not_read(error: ReadError) -> ApiError {
         ReadError::Process(why) => {
             tracing::warn!(why, "the process that reads a file has failed");
             let why = format!(
-                "The process that reads the file has failed: {why}. Nothing was changed. Try again, \
-                 and check that the server may start processes."
+                "The process that reads the file has failed: {why}. Nothing was changed. Try \
+                 again, and check that the server may start processes."
             );
             ApiError::new(Code::Overloaded, why)
         }

@@ -134,12 +134,14 @@ impl<'a> CellWriter<'a> {
             // A blank cell takes no memory, but time: a million cells can share megabytes of spaces.
             return self.size.add_bytes(text.len());
         }
+
         let number = line.saturating_add(1);
         if self.line_number != Some(number) {
             self.size.add_line()?;
             self.line_number = Some(number);
             self.write(LINE, number, "")?;
         }
+
         self.size.widen(number, column.saturating_add(1))?;
         self.size.add_bytes(COPIES * text.len())?;
         self.write(CELL, column, text)
@@ -201,7 +203,8 @@ fn next_record<'a>(records: &mut &'a [u8]) -> Option<Record<'a>> {
 /// wide as the widest one, and costs `line_bytes` more.
 pub(crate) fn cost(records: &[u8], line_bytes: usize) -> usize {
     let mut rest = records.strip_prefix(FORMAT).unwrap_or_default();
-    let (mut lines, mut width) = (0_usize, 0);
+    let mut lines = 0_usize;
+    let mut width = 0;
     while let Some(record) = next_record(&mut rest) {
         match record.tag {
             LINE => lines += 1,
@@ -220,9 +223,11 @@ pub(crate) fn read(records: &[u8]) -> Result<Content, String> {
          restart the server."
             .to_owned()
     };
+
     let mut records = records.strip_prefix(FORMAT).ok_or_else(invalid)?;
     let mut size = Size::default();
     let mut sheets: Vec<Sheet> = Vec::new();
+
     loop {
         let Record { tag, number, text } = next_record(&mut records).ok_or_else(invalid)?;
         match tag {

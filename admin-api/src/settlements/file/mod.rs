@@ -114,10 +114,12 @@ fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, 
 pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
     let Content { format, mut sheets } = cells::read(records)?;
     sheets.retain(|sheet| !sheet.lines.is_empty());
+
     // Of equally long sheets, the first one.
-    let longest = (0..sheets.len()).rev().max_by_key(|at| sheets[*at].lines.len());
+    let longest = (0..sheets.len()).rev().max_by_key(|index| sheets[*index].lines.len());
     let chosen = if sheet.is_empty() { longest } else { Some(find_sheet(&sheets, sheet)?) };
-    let Sheet { name, mut lines } = chosen.map(|at| sheets.remove(at)).unwrap_or_default();
+    let Sheet { name, mut lines } = chosen.map(|index| sheets.remove(index)).unwrap_or_default();
+
     let sheet = matches!(format, Format::Workbook).then(|| name.clone());
     let separator = match format {
         Format::Text { separator } => separator.into(),
@@ -126,9 +128,11 @@ pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
             ','
         }
     };
+
     let columns = match header(&lines) {
-        Some(at) => {
-            let header = lines.drain(..=at).next_back().map(|it| it.cells).unwrap_or_default();
+        Some(index) => {
+            let header =
+                lines.drain(..=index).next_back().map(|line| line.cells).unwrap_or_default();
             // Exports of several pages repeat it.
             lines.retain(|line| line.cells != header);
             names(header)
@@ -138,6 +142,7 @@ pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
     if lines.is_empty() {
         return Err("The file has no lines to settle. Check that the export is complete.".into());
     }
+
     let mut table = Table { columns, lines, separator, sheet, other_sheets: sheets, note: None };
     if !table.other_sheets.is_empty() {
         table.note = Some(format!(
@@ -183,24 +188,33 @@ fn too_large(why: &str) -> String {
 
 /// The line with the most words and the fewest numbers, unless it looks like the lines below it.
 fn header(lines: &[Line]) -> Option<usize> {
-    let score = |line: &Line| -> isize {
-        let cells = line.cells.iter().map(|it| it.trim()).filter(|it| !it.is_empty());
-        let is_name = |it: &str| !it.contains(|c: char| c.is_ascii_digit()) && !it.ends_with(':');
-        cells.map(|it| if is_name(it) { 1 } else { -1 }).sum()
-    };
-    let rank = |(at, line): &(usize, &Line)| {
+    let rank = |(index, line): &(usize, &Line)| {
         // Titles end with an empty line.
-        let follows_gap = *at > 0 && lines[at - 1].number + 1 < line.number;
-        (score(line), follows_gap, std::cmp::Reverse(*at))
+        let follows_gap = *index > 0 && lines[index - 1].number + 1 < line.number;
+        (header_score(line), follows_gap, std::cmp::Reverse(*index))
     };
-    let (at, best) = lines.iter().enumerate().take(TITLE_LINES_MAX).max_by_key(rank)?;
-    let shares_a_cell = |line: &Line| {
-        let mut pairs = line.cells.iter().zip(&best.cells);
-        line.cells != best.cells && pairs.any(|(a, b)| a == b && !a.trim().is_empty())
-    };
-    let is_data = score(best) < best.cells.len().cast_signed()
-        && lines[at + 1..].iter().take(TITLE_LINES_MAX).any(shares_a_cell);
-    (score(best) > 0 && !is_data).then_some(at)
+    let (index, best) = lines.iter().enumerate().take(TITLE_LINES_MAX).max_by_key(rank)?;
+
+    let score = header_score(best);
+    let is_data = score < best.cells.len().cast_signed()
+        && lines[index + 1..].iter().take(TITLE_LINES_MAX).any(|line| shares_a_cell(line, best));
+    (score > 0 && !is_data).then_some(index)
+}
+
+/// How many cells look like a column's name, minus the other cells with content.
+fn header_score(line: &Line) -> isize {
+    let mut score = 0;
+    for cell in line.cells.iter().map(|cell| cell.trim()).filter(|cell| !cell.is_empty()) {
+        let is_name = !cell.contains(|c: char| c.is_ascii_digit()) && !cell.ends_with(':');
+        score += if is_name { 1 } else { -1 };
+    }
+    score
+}
+
+/// Whether two different lines have the same content in one column.
+fn shares_a_cell(line: &Line, other: &Line) -> bool {
+    let mut pairs = line.cells.iter().zip(&other.cells);
+    line.cells != other.cells && pairs.any(|(a, b)| a == b && !a.trim().is_empty())
 }
 
 /// Names that differ from each other, and fit into templates.
@@ -210,14 +224,21 @@ fn names(header: Vec<String>) -> Vec<String> {
         name.replace(['{', '}', '"'], " ").split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let names: Vec<_> = header.into_iter().map(tidy).collect();
-    let plain: Vec<_> = names.iter().map(|it| plain(it)).collect();
-    let name =
-        |(at, name): (usize, String)| match plain.iter().filter(|it| **it == plain[at]).count() {
-            _ if name.is_empty() => format!("column {}", at + 1),
-            1 => name,
-            _ => format!("{name} {}", at + 1),
-        };
-    names.into_iter().enumerate().map(name).collect()
+
+    let plain: Vec<_> = names.iter().map(|name| plain(name)).collect();
+
+    let mut unique = Vec::with_capacity(names.len());
+    for (index, name) in names.into_iter().enumerate() {
+        let uses = plain.iter().filter(|other| **other == plain[index]).count();
+        if name.is_empty() {
+            unique.push(format!("column {}", index + 1));
+        } else if uses == 1 {
+            unique.push(name);
+        } else {
+            unique.push(format!("{name} {}", index + 1));
+        }
+    }
+    unique
 }
 
 /// `text` without what people spell differently: `Not_found ` is `not found`.
@@ -226,9 +247,9 @@ pub(crate) fn plain(text: &str) -> String {
 }
 
 impl Table {
-    /// The place of the column with this name.
+    /// The index of the column with this name.
     pub(crate) fn column(&self, name: &str) -> Result<usize, String> {
-        self.columns.iter().position(|it| plain(it) == plain(name)).ok_or_else(|| {
+        self.columns.iter().position(|column| plain(column) == plain(name)).ok_or_else(|| {
             format!("The file has no column {name:?}. Use one of: {}.", self.columns.join(", "))
         })
     }
@@ -237,10 +258,12 @@ impl Table {
 impl Line {
     /// A cell, without the spaces around it and the ways to keep a number's leading zeros.
     pub(crate) fn cell(&self, column: usize) -> &str {
-        let is_blank = |it: char| it.is_whitespace() || ['\u{200b}', '\u{feff}'].contains(&it);
-        let text = self.cells.get(column).map_or("", |it| it.trim_matches(is_blank));
+        let is_blank = |c: char| c.is_whitespace() || ['\u{200b}', '\u{feff}'].contains(&c);
+        let text = self.cells.get(column).map_or("", |cell| cell.trim_matches(is_blank));
+
         let inner = |start| text.strip_prefix(start)?.strip_suffix('"');
-        let marked = text.strip_prefix('\'').filter(|it| it.bytes().all(|it| it.is_ascii_digit()));
+        let marked =
+            text.strip_prefix('\'').filter(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()));
         inner("=\"").or_else(|| inner("\"")).or(marked).unwrap_or(text)
     }
 }

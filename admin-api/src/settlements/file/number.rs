@@ -12,16 +12,16 @@ const MINUS_SIGNS: [char; 2] = ['-', '\u{2212}'];
 
 /// Whether `cell` is an amount below zero: `-12.50`, `$-12.50`, `12,50-` or `(12.50)`.
 pub(crate) fn is_negative(cell: &str) -> bool {
-    let Some(first_digit) = cell.find(|it: char| it.is_ascii_digit()) else { return false };
+    let Some(first_digit) = cell.find(|c: char| c.is_ascii_digit()) else { return false };
     let has_sign = cell[..first_digit].contains(MINUS_SIGNS)
         || cell[..first_digit].contains('(')
-        || cell.ends_with('-') && !cell.ends_with(",-") && !cell.ends_with(".-");
-    has_sign && cell.contains(|it| ('1'..='9').contains(&it))
+        || (cell.ends_with('-') && !cell.ends_with(",-") && !cell.ends_with(".-"));
+    has_sign && cell.contains(|c| ('1'..='9').contains(&c))
 }
 
 /// Whether `cell` is an amount of nothing, such as `0.00` or `0,00 €`.
 pub(crate) fn is_zero(cell: &str) -> bool {
-    cell.contains('0') && !cell.contains(|it| ('1'..='9').contains(&it))
+    cell.contains('0') && !cell.contains(|c| ('1'..='9').contains(&c))
 }
 
 /// The numbers that a spreadsheet can have rounded or cut to `text`, if that is like `1.23457E+15`.
@@ -33,16 +33,18 @@ pub(crate) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
     let (digits, exponent) = text.split_once(['E', 'e'])?;
     let decimals = digits.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     let exponent = exponent.parse::<i32>().ok()?.saturating_sub(i32::try_from(decimals).ok()?);
-    let (number, last_digit) = (text.parse::<f64>().ok()?, 10_f64.powi(exponent));
+    let number = text.parse::<f64>().ok()?;
+    let last_digit = 10_f64.powi(exponent);
+
     // Cutting takes away less than the last digit, and rounding adds half of it at most.
     Some(number - last_digit / 2.0..=number + (last_digit - 1.0).max(0.0))
 }
 
 /// Whether `text` is like `1.23457E+15`, which has lost digits.
 pub(super) fn is_rounded(text: &str) -> bool {
-    let is_number = |it: &str| {
-        it.starts_with(|c: char| c.is_ascii_digit())
-            && it.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
+    let is_number = |part: &str| {
+        part.starts_with(|c: char| c.is_ascii_digit())
+            && part.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
     };
     let parts = text.split_once("E+").or_else(|| text.split_once("e+"));
     parts.is_some_and(|(digits, exponent)| is_number(digits) && is_number(exponent))
@@ -56,7 +58,7 @@ pub(crate) fn decimal_mark<'a>(cells: impl Iterator<Item = &'a str>) -> Option<c
         _ => None,
     });
     let first = marks.next()?;
-    marks.all(|it| it == first).then_some(first)
+    marks.all(|mark| mark == first).then_some(first)
 }
 
 /// `cell` as JSON has it outside of quotes. The digits stay as they are.
@@ -81,9 +83,9 @@ pub(crate) fn whole(cell: &str) -> Option<String> {
     let digits = |mark| {
         let number = read(cell, mark)?;
         let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
-        decimals.bytes().all(|it| it == b'0').then(|| whole.to_owned())
+        decimals.bytes().all(|digit| digit == b'0').then(|| whole.to_owned())
     };
-    if !cell.starts_with(|it: char| it.is_ascii_digit()) || cell.ends_with(CURRENCY_SIGNS) {
+    if !cell.starts_with(|c: char| c.is_ascii_digit()) || cell.ends_with(CURRENCY_SIGNS) {
         return None;
     }
     match (digits('.'), digits(',')) {
@@ -94,25 +96,41 @@ pub(crate) fn whole(cell: &str) -> Option<String> {
 
 /// The number, if `text` is valid with this decimal mark.
 fn read(text: &str, mark: char) -> Option<String> {
-    let is_digits = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
     // The minus can stand on either side of a currency sign.
     let text = without_currency_sign(text);
     let (sign, text) = match text.strip_prefix(MINUS_SIGNS) {
         Some(text) => ("-", without_currency_sign(text)),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
     };
-    let (whole, decimals) = text.split_once(mark).map_or((text, None), |(a, b)| (a, Some(b)));
-    let groups: Vec<_> = whole.split(|it| ".,".contains(it) || SPACES.contains(&it)).collect();
-    let (first, others) = groups.split_first()?;
-    let is_grouped =
-        first.len() <= 3 && !first.starts_with('0') && others.iter().all(|it| it.len() == 3);
-    if !groups.iter().copied().chain(decimals).all(is_digits) || !(others.is_empty() || is_grouped)
-    {
+    let (whole, decimals) = match text.split_once(mark) {
+        Some((whole, decimals)) => (whole, Some(decimals)),
+        None => (text, None),
+    };
+
+    let groups: Vec<_> = whole.split(|c| ".,".contains(c) || SPACES.contains(&c)).collect();
+    if !groups.iter().copied().chain(decimals).all(is_digits) {
         return None;
     }
-    let whole = groups.concat();
-    let whole = Some(whole.trim_start_matches('0')).filter(|it| !it.is_empty()).unwrap_or("0");
-    Some(format!("{sign}{whole}{}", decimals.map(|it| format!(".{it}")).unwrap_or_default()))
+    let (first, others) = groups.split_first()?;
+    let is_grouped =
+        first.len() <= 3 && !first.starts_with('0') && others.iter().all(|group| group.len() == 3);
+    if !others.is_empty() && !is_grouped {
+        return None;
+    }
+
+    let digits = groups.concat();
+    let whole = match digits.trim_start_matches('0') {
+        "" => "0",
+        significant => significant,
+    };
+    Some(match decimals {
+        Some(decimals) => format!("{sign}{whole}.{decimals}"),
+        None => format!("{sign}{whole}"),
+    })
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// `12.50` for `$12.50` and for `12.50 €`.

@@ -42,6 +42,7 @@ pub(crate) fn read(
     while let Some(tag) = next_tag(&mut reader)? {
         styles.add(&tag, &mut reader)?;
     }
+
     let mut reader = xml_reader(content)?;
     while let Some(tag) = next_tag(&mut reader)? {
         match tag.name().into_inner() {
@@ -65,12 +66,15 @@ fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result
     let mut cell = Cell::default();
     // The cells of this row that have content, with their columns.
     let mut row: Vec<(usize, String)> = Vec::new();
-    let (mut line, mut lines, mut column) = (0_usize, 1, 0_usize);
+    let mut line = 0_usize;
+    let mut row_repeats = 1;
+    let mut column = 0_usize;
+
     loop {
         match reader.read_event().map_err(|why| damaged(&why))? {
             Event::Start(tag) => match tag.name().into_inner() {
                 "table:table-row" => {
-                    lines = repeats(&tag, "table:number-rows-repeated");
+                    row_repeats = repeats(&tag, "table:number-rows-repeated");
                     column = 0;
                 }
                 "table:table-cell" | "table:covered-table-cell" => {
@@ -93,18 +97,21 @@ fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result
                     let end = column.saturating_add(columns);
                     if !text.trim().is_empty() {
                         // Adding checks the limits, before anything is repeated.
-                        for at in column..end {
-                            writer.add(line, at, &text)?;
-                            row.push((at, text.clone()));
+                        for repeated_column in column..end {
+                            writer.add(line, repeated_column, &text)?;
+                            row.push((repeated_column, text.clone()));
                         }
                     }
                     column = end;
                 }
                 "table:table-row" => {
-                    let end = line.saturating_add(lines);
-                    for at in (line..end).skip(1).take_while(|_| !row.is_empty()) {
-                        for (column, text) in &row {
-                            writer.add(at, *column, text)?;
+                    let end = line.saturating_add(row_repeats);
+                    // An empty row can be repeated a million times.
+                    if !row.is_empty() {
+                        for repeated_line in (line..end).skip(1) {
+                            for (column, text) in &row {
+                                writer.add(repeated_line, *column, text)?;
+                            }
                         }
                     }
                     row.clear();
@@ -125,7 +132,7 @@ fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result
 }
 
 fn cell_value(tag: &BytesStart<'_>) -> Option<String> {
-    if let Some(number) = attribute(tag, "office:value").and_then(|it| it.parse().ok()) {
+    if let Some(number) = attribute(tag, "office:value").and_then(|text| text.parse().ok()) {
         return Some(value::number(number));
     }
     attribute(tag, "office:date-value")
@@ -140,6 +147,7 @@ impl SheetStyles {
         if !is_for_sheets {
             return Ok(());
         }
+
         let mut is_displayed = None;
         loop {
             let event = reader.read_event().map_err(|why| damaged(&why))?;
@@ -150,6 +158,7 @@ impl SheetStyles {
                 break;
             }
         }
+
         let style = SheetStyle { parent: attribute(tag, "style:parent-style-name"), is_displayed };
         self.0.insert(attribute(tag, "style:name").unwrap_or_default(), style);
         Ok(())
@@ -203,5 +212,5 @@ fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
 }
 
 fn repeats(tag: &BytesStart<'_>, name: &str) -> usize {
-    attribute(tag, name).and_then(|it| it.parse().ok()).unwrap_or(1)
+    attribute(tag, name).and_then(|text| text.parse().ok()).unwrap_or(1)
 }

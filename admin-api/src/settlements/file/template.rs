@@ -25,18 +25,22 @@ impl Template {
         if text.len() > TEXT_BYTES_MAX || text.matches('{').count() > BRACES_MAX {
             return Err("A template has more than 64 KiB, or 500 braces. Shorten it.".into());
         }
-        let (mut slots, mut before, mut rest) = (Vec::new(), String::new(), text);
+        let mut slots = Vec::new();
+        let mut before = String::new();
+        let mut rest = text;
         while let Some((start, after)) = rest.split_once('{') {
             before.push_str(start);
-            let is_name = |it: &str| !it.contains(['{', '"']) && !it.trim().is_empty();
+            let is_name = |name: &str| !name.contains(['{', '"']) && !name.trim().is_empty();
             let Some((name, after)) = after.split_once('}').filter(|(name, _)| is_name(name))
             else {
                 before.push('{');
                 rest = after;
                 continue;
             };
-            let padded =
-                name.rsplit_once(":0").and_then(|(name, it)| Some((name, it.parse().ok()?)));
+
+            let padded = name
+                .rsplit_once(":0")
+                .and_then(|(name, digits)| Some((name, digits.parse().ok()?)));
             let (name, digits): (_, u8) = padded.unwrap_or((name, 0));
             let slot = Slot { column: table.column(name)?, digits: digits.into() };
             slots.push((std::mem::take(&mut before), slot));
@@ -45,24 +49,25 @@ impl Template {
         Ok(Self { slots, end: before + rest })
     }
 
-    /// The text for `line`. `write` gets the place of each slot, and its cell.
+    /// The text for `line`. `write` gets the index of each slot, and its cell.
     pub(crate) fn fill_with(
         &self,
         line: &Line,
         write: impl Fn(usize, &str) -> Result<String, String>,
     ) -> Result<String, String> {
         let mut text = String::new();
-        for (at, (before, Slot { column, digits })) in self.slots.iter().enumerate() {
+        for (index, (before, Slot { column, digits })) in self.slots.iter().enumerate() {
             let cell = line.cell(*column);
             if number::is_rounded(cell) {
                 return Err(format!(
-                    "A spreadsheet has rounded a long number to {cell}. Use the provider's original \
-                     file, or import the column as text."
+                    "A spreadsheet has rounded a long number to {cell}. Use the provider's \
+                     original file, or import the column as text."
                 ));
             }
-            let whole = (*digits > 0).then(|| number::whole(cell)).flatten();
-            let padded = whole.map(|it| format!("{it:0>digits$}"));
-            text.extend([before.as_str(), &write(at, padded.as_deref().unwrap_or(cell))?]);
+
+            let whole = if *digits > 0 { number::whole(cell) } else { None };
+            let padded = whole.map(|whole| format!("{whole:0>digits$}"));
+            text.extend([before.as_str(), &write(index, padded.as_deref().unwrap_or(cell))?]);
             if text.len() > TEXT_BYTES_MAX {
                 return Err("The template gives more than 64 KiB for this line. Shorten it.".into());
             }

@@ -23,12 +23,17 @@ pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, Stri
     {
         return Err(damaged(&"it is not CSV, xlsx, xls or ods"));
     }
+
     let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
     let (text, separator, mut line) = match first.trim_matches('"').as_bytes() {
-        [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', it, ..] if it.is_ascii() => (rest, *it, 1),
+        [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', named, ..] if named.is_ascii() => {
+            (rest, *named, 1)
+        }
         _ => (text, separator(text), 0),
     };
-    let (mut record, mut reader) = (StringRecord::new(), reader(text, separator));
+
+    let mut record = StringRecord::new();
+    let mut reader = reader(text, separator);
     writer.begin_sheet("")?;
     let mut start = 0;
     while reader.read_record(&mut record).map_err(|why| damaged(&why))? {
@@ -39,6 +44,7 @@ pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, Stri
         if content.trim_end().contains('\n') && content.matches('"').count() % 2 == 1 {
             return Err(format!("Line {} has a quote that does not end. Correct it.", line + 1));
         }
+
         for (column, cell) in record.iter().enumerate() {
             writer.add(line, column, cell)?;
         }
@@ -74,5 +80,5 @@ fn separator(text: &str) -> u8 {
         }
         lines.into_iter().filter(|(cells, _)| *cells > 1).map(|(cells, lines)| (lines, cells)).max()
     };
-    SEPARATORS.into_iter().max_by_key(fit).filter(|it| fit(it).is_some()).unwrap_or(b',')
+    SEPARATORS.into_iter().max_by_key(fit).filter(|best| fit(best).is_some()).unwrap_or(b',')
 }

@@ -5,13 +5,13 @@ const SHOWN_MAX: usize = 120;
 
 /// The runs of letters and digits in `text`.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|it: char| !it.is_alphanumeric()).filter(|word| !word.is_empty())
+    text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
 }
 
 /// The words of `text` that could be a key's name. `Order #ab-77, paid.` has `Order`, `ab-77` and `paid`.
 pub(crate) fn possible_names(text: &str) -> impl Iterator<Item = &str> {
-    let is_inner_mark = |it: char| ['-', '_', '.', '/'].contains(&it);
-    let pieces = text.split(move |it: char| !it.is_alphanumeric() && !is_inner_mark(it));
+    let is_inner_mark = |c: char| ['-', '_', '.', '/'].contains(&c);
+    let pieces = text.split(move |c: char| !c.is_alphanumeric() && !is_inner_mark(c));
     pieces.map(move |piece| piece.trim_matches(is_inner_mark)).filter(|name| !name.is_empty())
 }
 
@@ -47,13 +47,14 @@ pub(crate) fn clipped(text: &str) -> String {
 /// `name` without what spreadsheets and people change: its case, its punctuation, leading zeros,
 /// separators of thousands, and decimals that are zero.
 pub(crate) fn outline(name: &str) -> String {
-    let without_decimals = [".0", ".00", ",0", ",00"].iter().find_map(|it| name.strip_suffix(it));
+    let without_decimals =
+        [".0", ".00", ",0", ",00"].iter().find_map(|suffix| name.strip_suffix(suffix));
     let mut outline = String::new();
     let mut follows_mark = false;
     for character in without_decimals.unwrap_or(name).chars().map(narrow) {
         if character.is_alphanumeric() {
             // 1-23 and 12-3 are different orders.
-            let follows_digit = outline.ends_with(|it: char| it.is_ascii_digit());
+            let follows_digit = outline.ends_with(|c: char| c.is_ascii_digit());
             if follows_mark && follows_digit && character.is_ascii_digit() {
                 outline.push('-');
             }
@@ -63,8 +64,8 @@ pub(crate) fn outline(name: &str) -> String {
             follows_mark = true;
         }
     }
-    let (word, number) =
-        outline.split_at(outline.find(|it: char| it.is_ascii_digit()).unwrap_or(0));
+
+    let (word, number) = outline.split_at(outline.find(|c: char| c.is_ascii_digit()).unwrap_or(0));
     format!("{word}{}", number.trim_start_matches('0'))
 }
 

@@ -37,10 +37,12 @@ impl<'a> Archive<'a> {
         let mut bytes_left = UNPACKED_BYTES_MAX;
         let mut entries = Vec::new();
         // Whatever the directory says, an entry can only begin at one of these places.
-        let starts = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(ENTRY));
-        for entry in starts.map(|at| &bytes[at..]) {
-            let field = |at: usize| {
-                entry.get(at..at + 2).map_or(0, |it| usize::from(it[0]) | usize::from(it[1]) << 8)
+        let starts = (0..bytes.len()).filter(|start| bytes[*start..].starts_with(ENTRY));
+        for entry in starts.map(|start| &bytes[start..]) {
+            // The 16-bit fields of the entry's header are little-endian.
+            let field = |offset: usize| match entry.get(offset..offset + 2) {
+                Some(&[low, high]) => usize::from(u16::from_le_bytes([low, high])),
+                _ => 0,
             };
             let is_stored = field(8) == 0;
             let stored_bytes = field(18) | field(20) << 16;
@@ -68,9 +70,10 @@ impl<'a> Archive<'a> {
 
     /// Whether it has CSV files or similar ones, and no workbook. Some providers deliver a long report like that.
     pub(super) fn has_only_text_files(&self) -> bool {
-        let has =
-            |ending: &[u8]| self.0.iter().any(|it| it.name.to_ascii_lowercase().ends_with(ending));
-        [b".csv", b".tsv", b".txt", b".tab"].into_iter().any(|it| has(it)) && !has(b".rels")
+        let has = |ending: &[u8]| {
+            self.0.iter().any(|entry| entry.name.to_ascii_lowercase().ends_with(ending))
+        };
+        [b".csv", b".tsv", b".txt", b".tab"].into_iter().any(|ending| has(ending)) && !has(b".rels")
     }
 
     /// The content of the last entry with this name, if there is one.

@@ -56,7 +56,7 @@ pub(super) fn of(
 ) -> Beginning {
     // Without ids, another failure has ended another payment.
     let is_step = |entry: &&Entry<'_>| {
-        entry.place == failure.place
+        entry.index == failure.index
             || (entry.payment_id == failure.payment_id
                 && (!entry.payment_id.is_empty() || entry.role != Role::Unpaid))
     };
@@ -66,6 +66,7 @@ pub(super) fn of(
     if refers_to_missing_step {
         return Beginning::Missing;
     }
+
     let is_dated_by_creation = has_creation_times && failure.time.is_some();
     if !is_dated_by_creation && !steps.iter().copied().any(is_first_step) {
         let value = plain(failure.value);
@@ -76,6 +77,7 @@ pub(super) fn of(
             return Beginning::Unknown;
         }
     }
+
     // `None` is less than any time, so one step without a time leaves the beginning open.
     let earliest = steps.iter().map(|step| step.at()).min().flatten();
     earliest.map_or(Beginning::Unknown, Beginning::NotBefore)

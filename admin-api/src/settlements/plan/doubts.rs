@@ -33,6 +33,7 @@ pub(crate) async fn drop_doubted_changes(admin: &Admin, scope: &Scope, plan: &mu
     for (line, ruling) in plan.rulings.iter().enumerate() {
         candidates.extend(ruling.changed_key().map(|key| Candidate { line, key }));
     }
+
     let search = Search::Whole(named_by(plan.choices.by));
     for chunk in candidates.chunks(KEYS_AT_ONCE) {
         let mut keys = Vec::new();
@@ -59,9 +60,11 @@ fn drop_if_doubted(admin: &Admin, plan: &mut Plan, candidate: &Candidate, others
     if doubts.is_empty() {
         return;
     }
+
     let line = &plan.table.lines[candidate.line];
     let lacks_zone = plan.times.as_ref().is_some_and(|times| times.lacks_zone(line));
     plan.missing.extend(remedies(&case, &doubts, lacks_zone));
+
     let facts: Vec<&str> = doubts.iter().take(FACTS_MAX).map(|doubt| doubt.fact.as_str()).collect();
     plan.rulings[candidate.line] = Ruling::new(LineVerdict::Unsafe, facts.join(" "));
     plan.rulings[candidate.line].key = Some(candidate.key);
@@ -80,7 +83,9 @@ fn remedies(case: &Case<'_>, doubts: &[Doubt], lacks_zone: bool) -> Vec<MissingC
         remedies.push(MissingChoice::ExportedAt);
         remedies.extend(lacks_zone.then_some(MissingChoice::TimeZone));
     }
-    let has_other_owner = case.others.keys.iter().any(|it| !it.is_same_client || !it.is_same_rule);
+
+    let has_other_owner =
+        case.others.keys.iter().any(|key| !key.is_same_client || !key.is_same_rule);
     if has(DoubtKind::LineFitsOtherKey) && has_other_owner {
         remedies.push(MissingChoice::ClientOrRule);
     }

@@ -8,8 +8,8 @@ use crate::settlements::file::Line;
 
 /// A line, with what it says.
 pub(crate) struct Entry<'a> {
-    /// Its place in the table.
-    pub(crate) place: usize,
+    /// Its index in the table.
+    pub(crate) index: usize,
     pub(crate) line: &'a Line,
     pub(crate) role: Role,
     /// Its cell in the column with the result.
@@ -35,7 +35,10 @@ impl Entry<'_> {
     }
 
     pub(super) fn is_later_than(&self, other: &Entry<'_>) -> bool {
-        self.at().zip(other.at()).is_some_and(|(own, other)| own > other)
+        match (self.at(), other.at()) {
+            (Some(own), Some(other)) => own > other,
+            _ => false,
+        }
     }
 
     pub(super) fn is_copy_of(&self, other: &Entry<'_>) -> bool {

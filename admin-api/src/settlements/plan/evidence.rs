@@ -51,7 +51,8 @@ impl Statements {
         record: &Record,
     ) -> Evidence {
         let counts = !self.is_exported_now || doubt::accepts_export_from_now(record);
-        Evidence { exported_at: self.exported_at.filter(|_| counts), ..self.evidence(line_time) }
+        let exported_at = if counts { self.exported_at } else { None };
+        Evidence { exported_at, ..self.evidence(line_time) }
     }
 }
 

@@ -70,36 +70,38 @@ struct Form<'a> {
 /// The template that finds the most keys, if no other one finds half as many in another way.
 pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, String)> {
     let mut by_text = HashMap::<&str, Vec<(Form<'_>, usize)>>::new();
-    for (at, key) in keys.iter().enumerate().filter(|(_, key)| key.is_stuck()) {
+    for (index, key) in keys.iter().enumerate().filter(|(_, key)| key.is_stuck()) {
         for by in [MatchBy::Label, MatchBy::Key, MatchBy::UpstreamKey] {
             for (text, form) in forms(key.name(by), by) {
                 let known = by_text.entry(text).or_default();
                 if known.len() < KEYS_PER_TEXT_MAX {
-                    known.push((form, at));
+                    known.push((form, index));
                 }
             }
         }
     }
+
     // For each column and form, the keys that it finds, each with its first line.
     let mut found = HashMap::<(Form<'_>, usize), HashMap<usize, usize>>::new();
     for line in &table.lines {
         for column in 0..table.columns.len() {
             let cell = line.cell(column);
             let exact = by_text.get(cell).into_iter().flatten();
-            let formatted =
-                cell.contains(['.', ',', ' ', '\u{a0}', '\u{202f}']).then(|| number::whole(cell));
-            let numbers =
-                formatted.flatten().and_then(|it| by_text.get(&*it)).into_iter().flatten();
+            let is_formatted = cell.contains(['.', ',', ' ', '\u{a0}', '\u{202f}']);
+            let digits = if is_formatted { number::whole(cell) } else { None };
+            let numbers = digits.and_then(|digits| by_text.get(&*digits)).into_iter().flatten();
             for (form, key) in exact.chain(numbers.filter(|(form, _)| form.digits > 0)) {
                 found.entry((*form, column)).or_default().entry(*key).or_insert(line.number);
             }
         }
     }
+
     let ((form, column), best) =
         found.iter().max_by_key(|(way, keys)| (keys.len(), Reverse(**way)))?;
     let is_rival = |other: &HashMap<usize, usize>| {
         2 * other.iter().filter(|(key, line)| best.get(key) != Some(line)).count() >= best.len()
     };
+
     let digits = if form.digits > 0 { format!(":0{}", form.digits) } else { String::new() };
     let template = format!("{}{{{}{digits}}}", form.prefix, table.columns[*column]);
     (!found.values().any(is_rival)).then_some((form.by, template))
@@ -107,13 +109,13 @@ pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, Stri
 
 /// The cells that could stand for `name`. For `order-007`, these are also `007` and `7`.
 fn forms(name: &str, by: MatchBy) -> Vec<(&str, Form<'_>)> {
-    let word = name.find(|it: char| it.is_ascii_digit() || it == '{').unwrap_or(name.len());
-    let after_mark = name[..word].rfind(['-', '_', ':', '/']).map_or(0, |at| at + 1);
+    let word = name.find(|c: char| c.is_ascii_digit() || c == '{').unwrap_or(name.len());
+    let after_mark = name[..word].rfind(['-', '_', ':', '/']).map_or(0, |index| index + 1);
     let mut forms = Vec::new();
     for start in BTreeSet::from([0, after_mark, word]) {
         let (prefix, rest) = name.split_at(start);
         forms.push((rest, Form { prefix, digits: 0, by }));
-        if rest.bytes().all(|it| it.is_ascii_digit()) {
+        if rest.bytes().all(|byte| byte.is_ascii_digit()) {
             forms.push((rest.trim_start_matches('0'), Form { prefix, digits: rest.len(), by }));
         }
     }
@@ -123,7 +125,8 @@ fn forms(name: &str, by: MatchBy) -> Vec<(&str, Form<'_>)> {
 
 /// The only column with the values that you decided about, or else the only one with a fitting name.
 pub(super) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
-    let decided: Vec<_> = choices.paid.iter().chain(&choices.unpaid).map(|it| plain(it)).collect();
+    let decided: Vec<_> =
+        choices.paid.iter().chain(&choices.unpaid).map(|value| plain(value)).collect();
     let has_value = |column: usize| {
         let is_decided = |cell: &str| !cell.is_empty() && decided.contains(&plain(cell));
         !decided.is_empty() && table.lines.iter().any(|line| is_decided(line.cell(column)))
@@ -132,11 +135,16 @@ pub(super) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
         let name = plain(&table.columns[column]);
         !name.starts_with("latchkey") && RESULT_WORDS.iter().any(|word| name.ends_with(word))
     };
-    let only = |fits: &dyn Fn(usize) -> bool| {
-        let mut fitting = (0..table.columns.len()).filter(|it| fits(*it));
-        fitting.next().filter(|_| fitting.next().is_none())
-    };
-    only(&has_value).or_else(|| only(&has_name)).map(|it| table.columns[it].clone())
+
+    let column = only_column(table, has_value).or_else(|| only_column(table, has_name))?;
+    Some(table.columns[column].clone())
+}
+
+/// The column that `fits`, if exactly one does.
+fn only_column(table: &Table, fits: impl Fn(usize) -> bool) -> Option<usize> {
+    let mut fitting = (0..table.columns.len()).filter(|column| fits(*column));
+    let first = fitting.next()?;
+    fitting.next().is_none().then_some(first)
 }
 
 pub(super) fn type_columns(table: &Table) -> Vec<usize> {
@@ -152,7 +160,8 @@ pub(super) fn amount_column(table: &Table) -> Option<usize> {
 
 /// The column with the provider's id for a payment. The columns that name the key do not count.
 pub(super) fn payment_id_column(table: &Table, name_columns: &[usize]) -> Option<usize> {
-    let names: Vec<String> = table.columns.iter().map(|it| words(&plain(it)).collect()).collect();
+    let names: Vec<String> =
+        table.columns.iter().map(|name| words(&plain(name)).collect()).collect();
     let find = |wanted: &&str| names.iter().position(|name| name == wanted);
     PAYMENT_ID_COLUMNS.iter().filter_map(find).find(|column| !name_columns.contains(column))
 }

@@ -71,10 +71,12 @@ impl LineHistories<'_> {
                 "The responses are larger than 32 MiB in all. Shorten them, or split the file.";
             return Err(why.to_owned());
         }
+
         if let (Conclusion::Change { entry, .. }, Some(why)) = (&conclusion, blocked) {
             conclusion =
                 Conclusion::Objection { entry, verdict: LineVerdict::Unsafe, why: why.clone() };
         }
+
         let is_open = matches!(conclusion, Conclusion::Objection { .. } | Conclusion::Nothing);
         if is_open && entries.iter().any(|entry| self.lacks_meaning(entry)) {
             self.missing.insert(MissingChoice::Meaning);
@@ -98,7 +100,8 @@ impl LineHistories<'_> {
         first_paid: &'a Entry<'a>,
     ) -> Conclusion<'a> {
         let earlier = Earlier::new(&key.record, entries);
-        let own: Vec<_> = entries.iter().copied().filter(|it| !earlier.may_have(it)).collect();
+        let own: Vec<_> =
+            entries.iter().copied().filter(|entry| !earlier.may_have(entry)).collect();
         if own.iter().any(|entry| entry.role == Role::Paid) {
             let mut conclusion = self.conclude_paid(key, &own);
             if let Conclusion::Change { entry, evidence, .. } = &mut conclusion {
@@ -106,12 +109,14 @@ impl LineHistories<'_> {
             }
             return conclusion;
         }
+
         let rest: Vec<_> =
-            entries.iter().copied().filter(|it| !earlier.has_surely_paid(it)).collect();
+            entries.iter().copied().filter(|entry| !earlier.has_surely_paid(entry)).collect();
         let has_own_failure = own.iter().any(|entry| entry.role == Role::Unpaid);
         if has_own_failure && rest.iter().all(|entry| entry.role != Role::Paid) {
             return self.conclude_unpaid(key, &rest);
         }
+
         let why = "The line could be about another key, because its payment may have begun before \
                    this request. Match by the upstream key.";
         Conclusion::Objection {
@@ -129,6 +134,7 @@ impl LineHistories<'_> {
             unpaid.sort_by_key(|entry| Reverse(entry.at()));
             return self.conclude_failed(key, entries, &unpaid);
         }
+
         for &entry in entries {
             if let Role::OtherKind(sign) = &entry.role
                 && self.meanings.of(entry.line) != Meaning::Unstated
@@ -157,22 +163,28 @@ impl LineHistories<'_> {
     ) -> Conclusion<'a> {
         let objection =
             |entry, why| Conclusion::Objection { entry, verdict: LineVerdict::Unsafe, why };
+
         let with_beginning = |failure: &&'a Entry<'a>| {
             (*failure, beginning::of(failure, entries, self.has_creation_times))
         };
         let mut latest = failures.iter().take(FAILURES_MAX).map(with_beginning);
-        let Some((failure, beginning)) = latest.find(|(_, it)| *it != Beginning::Missing) else {
+        let Some((failure, beginning)) =
+            latest.find(|(_, beginning)| *beginning != Beginning::Missing)
+        else {
             let why = format!(
-                "{:?} is a later step of a payment whose beginning is not in the file. That payment may \
-                 be older than the request. Export a file that begins earlier, or decide the key on its own.",
+                "{:?} is a later step of a payment whose beginning is not in the file. That \
+                 payment may be older than the request. Export a file that begins earlier, or \
+                 decide the key on its own.",
                 clipped(failures[0].value)
             );
             return objection(failures[0], why);
         };
+
         let why = self.objection_to_release(entries, failure);
         if let Some(why) = why.or_else(|| unreadable_time(failures)) {
             return objection(failure, why);
         }
+
         let evidence = Evidence {
             is_other_operation: self.meanings.kind(failure.line).is_other_operation(),
             payment_began: match beginning {
@@ -232,7 +244,10 @@ impl LineHistories<'_> {
                 && self.meanings.of(entry.line) == Meaning::Unpaid;
             entry.role == Role::Unpaid || is_left_out
         };
-        entries.iter().copied().find(|it| is_failure(it) && payments::may_undo(it, latest_paid))
+        entries
+            .iter()
+            .copied()
+            .find(|entry| is_failure(entry) && payments::may_undo(entry, latest_paid))
     }
 
     /// At least one of `entries` is paid.
@@ -248,7 +263,8 @@ impl LineHistories<'_> {
         }
         if let Some(failure) = self.failure_of_payment(entries, &paid) {
             let why = format!(
-                "Line {} says {:?}, and may be a later step of this payment. Check it with your provider.",
+                "Line {} says {:?}, and may be a later step of this payment. Check it with your \
+                 provider.",
                 failure.line.number,
                 clipped(failure.value)
             );
@@ -287,7 +303,8 @@ impl LineHistories<'_> {
     fn objection_to_resolve(&self, entries: &[&Entry<'_>], paid: &[&Entry<'_>]) -> Option<String> {
         let latest = paid.iter().max_by_key(|entry| entry.at())?;
         for entry in entries {
-            let (number, value) = (entry.line.number, clipped(entry.value));
+            let number = entry.line.number;
+            let value = clipped(entry.value);
             let is_void = self.meanings.kind(entry.line) == Kind::Void
                 && self.meanings.kind(latest.line) != Kind::Void
                 && matches!(self.meanings.of(entry.line), Meaning::Paid | Meaning::Unstated);
@@ -296,13 +313,14 @@ impl LineHistories<'_> {
                     "Line {number} may have voided this payment. Check it with your provider."
                 ));
             }
+
             let is_earlier = latest.is_later_than(entry)
                 || (is_first_step(entry) && !entry.is_later_than(latest));
             let may_be_step = payments::may_be_one_payment(entry, latest);
             if may_be_step && !is_earlier && self.lacks_meaning(entry) {
                 return Some(format!(
-                    "Line {number} says {value:?}, and may be a later step of this payment. Say what \
-                     it means with --paid, --unpaid or --ignore."
+                    "Line {number} says {value:?}, and may be a later step of this payment. Say \
+                     what it means with --paid, --unpaid or --ignore."
                 ));
             }
         }
@@ -337,8 +355,10 @@ impl LineHistories<'_> {
         let unpaid = entries.iter().filter(|entry| self.meanings.of(entry.line) == Meaning::Unpaid);
         let failed_ids: HashSet<&str> =
             unpaid.flat_map(|entry| [entry.own_id, entry.payment_id]).collect();
+
         for entry in entries {
-            let (number, value) = (entry.line.number, clipped(entry.value));
+            let number = entry.line.number;
+            let value = clipped(entry.value);
             let kind = self.meanings.kind(entry.line);
             if self.lacks_meaning(entry) {
                 return Some(format!(
@@ -346,6 +366,7 @@ impl LineHistories<'_> {
                      --paid, --unpaid or --ignore."
                 ));
             }
+
             let is_providers_fee = kind == Kind::Fee && self.meanings.is_harmless(entry.line);
             if is_providers_fee || (is_about_refund && kind == Kind::Payment) {
                 continue;
@@ -360,6 +381,7 @@ impl LineHistories<'_> {
                     "Line {number} says {value:?}, so the order may have been paid."
                 ));
             }
+
             let has_no_result = if entry.payment_id.is_empty() {
                 entry.is_later_than(failure)
             } else {
@@ -378,7 +400,7 @@ impl LineHistories<'_> {
     fn ruling(entry: &Entry<'_>, conclusion: &Conclusion<'_>) -> Ruling {
         let deciding = match conclusion {
             Conclusion::Change { entry: deciding, paid, evidence }
-                if deciding.place == entry.place =>
+                if deciding.index == entry.index =>
             {
                 let verdict =
                     if paid.is_some() { LineVerdict::ToResolve } else { LineVerdict::ToRelease };
@@ -386,7 +408,7 @@ impl LineHistories<'_> {
                 return Ruling { paid: paid.clone(), evidence, ..Ruling::new(verdict, "") };
             }
             Conclusion::Objection { entry: doubted, verdict, why }
-                if doubted.place == entry.place =>
+                if doubted.index == entry.index =>
             {
                 return Ruling::new(*verdict, why);
             }
@@ -396,6 +418,7 @@ impl LineHistories<'_> {
             Conclusion::Change { entry, .. } | Conclusion::Objection { entry, .. } => Some(entry),
             Conclusion::PaidTwice(_) | Conclusion::Nothing => None,
         };
+
         let ignored = |why: &str| Ruling::new(LineVerdict::Ignored, why);
         match (&entry.role, deciding) {
             (Role::Undecided, _) => {
@@ -440,7 +463,8 @@ fn disputed_time(paid: &[&Entry<'_>], record: &Record) -> Option<String> {
     let entry = paid.iter().find(|entry| is_before_request(entry.earliest_reading, record))?;
     Some(format!(
         "Line {} may be older than the request, because its zone is unknown or is not that of \
-         --time-zone. Write the zone in the file like +09:00 or Asia/Seoul, or match by the upstream key.",
+         --time-zone. Write the zone in the file like +09:00 or Asia/Seoul, or match by the \
+         upstream key.",
         entry.line.number
     ))
 }

@@ -24,7 +24,8 @@ pub(super) struct Earlier<'a> {
 
 impl<'a> Earlier<'a> {
     pub(super) fn new(record: &'a Record, entries: &[&Entry<'a>]) -> Self {
-        let (mut begun_ids, mut paid_ids) = (HashSet::new(), HashSet::new());
+        let mut begun_ids = HashSet::new();
+        let mut paid_ids = HashSet::new();
         let mut paid_values = HashSet::new();
         for entry in entries.iter().filter(|entry| is_before_request(entry.time, record)) {
             begun_ids.insert(entry.payment_id);
@@ -33,6 +34,7 @@ impl<'a> Earlier<'a> {
                 paid_values.insert(plain(entry.value));
             }
         }
+
         begun_ids.remove("");
         paid_ids.remove("");
         Self { record, begun_ids, paid_ids, paid_values }

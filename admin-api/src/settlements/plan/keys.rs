@@ -34,11 +34,12 @@ pub(crate) async fn open(
     rule: &str,
     lane: &mut Lane,
 ) -> ApiResult<Vec<OpenKey>> {
-    let (mut keys, mut open_records) = (Vec::new(), admin.driver.open_records(LIMITS));
+    let mut keys = Vec::new();
+    let mut open_records = admin.driver.open_records(LIMITS);
     while let Some(records) = open_records.next().await? {
         let view = View::now(admin);
-        let wanted = records.into_iter().filter(|(_, it)| {
-            scope.has(&it.subject.namespace) && (rule.is_empty() || it.subject.rule == rule)
+        let wanted = records.into_iter().filter(|(_, record)| {
+            scope.has(&record.subject.namespace) && (rule.is_empty() || record.subject.rule == rule)
         });
         keys.extend(wanted.map(|(identity, record)| OpenKey {
             identity,
@@ -47,6 +48,7 @@ pub(crate) async fn open(
         }));
         lane.make_room_for_keys(keys.len()).await?;
     }
+
     if open_records.lacks_stuck_keys() {
         let why = format!(
             "More than {OPEN_READ_MAX} keys are stuck or running. Decide some in the list first."

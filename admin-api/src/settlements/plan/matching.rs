@@ -23,7 +23,7 @@ const TOTALS: [&str; 7] = ["total", "totals", "subtotal", "grand", "sum", "summe
 /// The header of another sheet is among its first lines.
 const HEADER_LINES_MAX: usize = 30;
 
-/// What a line names. Keys are places in the list of open keys.
+/// What a line names. Keys are indexes into the list of open keys.
 pub(super) enum Match {
     Key(usize),
     /// The line is about an earlier try of this order, so it decides nothing.
@@ -69,7 +69,7 @@ struct Outline {
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Similar {
     Spelling(Outline),
-    /// These places in the list of numbers.
+    /// These indexes into the list of numbers.
     Rounding(Range<usize>),
 }
 
@@ -118,6 +118,7 @@ pub(super) fn match_lines(
         let found = matcher.match_line(line, name);
         matcher.matches.lines.push(found);
     }
+
     let blocked_by_table: Vec<usize> = matcher.matches.blocked.keys().copied().collect();
     matcher.matches.mentioned.extend(blocked_by_table);
     for sheet in &table.other_sheets {
@@ -138,6 +139,7 @@ impl<'a> Matcher<'a> {
             let example = table.columns.first().map_or("", String::as_str);
             return Err(format!("The template names no column. Put one in braces: {{{example}}}."));
         }
+
         let name_columns = name.slots.iter().map(|(_, slot)| slot.column).collect();
         let mut matcher = Self {
             table,
@@ -157,33 +159,36 @@ impl<'a> Matcher<'a> {
             shared_names: HashMap::new(),
             matches: Matches { name_columns, ..Matches::default() },
         };
-        for (place, key) in keys.iter().enumerate() {
-            matcher.index(place, key);
+
+        for (index, key) in keys.iter().enumerate() {
+            matcher.add_key(index, key);
         }
         matcher.by_number.sort_by(|one, other| one.number.total_cmp(&other.number));
         Ok(matcher)
     }
 
-    fn index(&mut self, place: usize, key: &'a OpenKey) {
+    fn add_key(&mut self, index: usize, key: &'a OpenKey) {
         let client = if self.choices.client.is_empty() { "" } else { key.client() };
         for name in key.earlier_names(self.choices.by) {
-            self.by_earlier_name.entry((name, client)).or_default().push(place);
+            self.by_earlier_name.entry((name, client)).or_default().push(index);
         }
+
         let name = key.name(self.choices.by);
         if name.is_empty() {
             return;
         }
-        self.by_name.entry((name, client)).or_default().push(place);
+        self.by_name.entry((name, client)).or_default().push(index);
+
         if !key.is_stuck() {
             return;
         }
         for client in BTreeSet::from([String::new(), outline(client)]) {
             let similar = Outline { name: outline(name), client };
-            self.by_outline.entry(similar).or_default().push(place);
+            self.by_outline.entry(similar).or_default().push(index);
         }
         let digits: String = name.chars().filter(char::is_ascii_digit).collect();
         if let Ok(number) = digits.parse() {
-            self.by_number.push(NumberedKey { number, key: place });
+            self.by_number.push(NumberedKey { number, key: index });
         }
         // Wide characters take three bytes, and spreadsheets add separators.
         self.name_bytes_max = self.name_bytes_max.max(3 * name.len() + 32);
@@ -193,25 +198,31 @@ impl<'a> Matcher<'a> {
         if self.widths.is_wrong(line, self.meanings) {
             return self.match_damaged_line(line);
         }
+
         let name = match name {
             Ok(name) => name,
             Err(why) => {
                 let columns = &self.matches.name_columns;
-                let rounded = columns.iter().filter_map(|it| self.by_rounding(line.cell(*it)));
+                let rounded =
+                    columns.iter().filter_map(|column| self.by_rounding(line.cell(*column)));
                 let similar = rounded.collect();
                 return Match::Unclear { why, key: self.block_for_line(similar, line) };
             }
         };
+
         // Without a readable client, the line may be about any client.
         let client = self.client.fill(line).unwrap_or_default();
-        let has_name = self.matches.name_columns.iter().all(|it| !line.cell(*it).is_empty());
-        let earlier_try = has_name.then(|| self.match_earlier_try(line, &name, &client)).flatten();
+        let has_name =
+            self.matches.name_columns.iter().all(|column| !line.cell(*column).is_empty());
+        let earlier_try =
+            if has_name { self.match_earlier_try(line, &name, &client) } else { None };
         if has_name && let Some(found) = self.match_exactly(line, &name, &client) {
             return found;
         }
         if let Some(order) = earlier_try {
             return Match::EarlierTry(order);
         }
+
         if has_totals(line) {
             return Match::NoName("This line has totals.");
         }
@@ -248,10 +259,12 @@ impl<'a> Matcher<'a> {
         if self.by_earlier_name.is_empty() {
             return None;
         }
+
         let mut names = vec![text];
         if self.choices.contains {
             names.extend(possible_names(text));
         }
+
         let is_paid = self.meanings.role(line) == Role::Paid;
         let mut first = None;
         for name in names {
@@ -263,8 +276,8 @@ impl<'a> Matcher<'a> {
             for order in orders {
                 self.matches.blocked.entry(*order).or_insert_with(|| {
                     format!(
-                        "Line {} says that an earlier try of this order is paid. Check it with your \
-                         provider, and decide the order on its own.",
+                        "Line {} says that an earlier try of this order is paid. Check it with \
+                         your provider, and decide the order on its own.",
                         line.number
                     )
                 });
@@ -277,7 +290,9 @@ impl<'a> Matcher<'a> {
         let mut name = text;
         if self.choices.contains && !self.by_name.contains_key(&(text, client)) {
             let words: BTreeSet<&str> = possible_names(text).collect();
-            name = words.iter().copied().find(|it| self.by_name.contains_key(&(*it, client)))?;
+            name =
+                words.iter().copied().find(|word| self.by_name.contains_key(&(*word, client)))?;
+
             // `Order 1001, part 2` is not about the order 2, even if 1001 has no open key.
             let name_shape = shape(name);
             let is_rival = |word: &str| {
@@ -285,10 +300,14 @@ impl<'a> Matcher<'a> {
                 word != name && (looks_alike || self.by_name.contains_key(&(word, client)))
             };
             if let Some(rival) = words.iter().copied().find(|word| is_rival(word)) {
-                let similar = words.iter().filter_map(|it| self.by_spelling(it, client)).collect();
+                let similar =
+                    words.iter().filter_map(|word| self.by_spelling(word, client)).collect();
                 let key = self.block_for_line(similar, line)?;
-                let (name, rival) = (clipped(name), clipped(rival));
-                let why = format!("The line could name {name:?} or {rival:?}. Use another column.");
+                let why = format!(
+                    "The line could name {:?} or {:?}. Use another column.",
+                    clipped(name),
+                    clipped(rival)
+                );
                 return Some(Match::Unclear { why, key: Some(key) });
             }
         }
@@ -299,6 +318,7 @@ impl<'a> Matcher<'a> {
             self.matches.mentioned.insert(first);
             return Some(Match::Key(first));
         }
+
         let differ_in_client_or_rule = *self.shared_names.entry(first).or_insert_with(|| {
             self.matches.mentioned.extend(found);
             let owner = |key: usize| (self.keys[key].client(), self.keys[key].rule());
@@ -313,13 +333,15 @@ impl<'a> Matcher<'a> {
             if let Some(key) = self.block_for_line(similar, line) {
                 let column = &self.table.columns[self.matches.name_columns[0]];
                 let why = format!(
-                    "No key matches {:?}, but one is called {:?}. A spreadsheet may have changed the \
-                     cell. For a number with 6 digits and leading zeros, write {{{column}:06}}.",
+                    "No key matches {:?}, but one is called {:?}. A spreadsheet may have changed \
+                     the cell. For a number with 6 digits and leading zeros, write \
+                     {{{column}:06}}.",
                     clipped(name),
                     self.name_of(key)
                 );
                 return Some(Match::Unclear { why, key: Some(key) });
             }
+
             let similar = possible_names(name).filter_map(|word| self.by_spelling(word, client));
             if let Some(key) = self.block_for_line(similar.collect(), line) {
                 let remedy = if self.choices.contains {
@@ -327,7 +349,8 @@ impl<'a> Matcher<'a> {
                 } else {
                     "To match words in a text, add --contains."
                 };
-                let (name, similar) = (clipped(name), self.name_of(key));
+                let name = clipped(name);
+                let similar = self.name_of(key);
                 let why = format!("No key matches {name:?}, but it mentions {similar:?}. {remedy}");
                 return Some(Match::Unclear { why, key: Some(key) });
             }
@@ -342,6 +365,7 @@ impl<'a> Matcher<'a> {
                 similar.extend(self.by_spelling(&name, client));
             }
         }
+
         let key = self.block_for_line(similar, line)?;
         let why = format!("The line has {:?} in another column. Correct it.", self.name_of(key));
         Some(Match::Unclear { why, key: Some(key) })
@@ -353,10 +377,11 @@ impl<'a> Matcher<'a> {
         let mut first_lines = sheet.lines.iter().take(HEADER_LINES_MAX);
         let name_column =
             first_lines.find_map(|line| line.cells.iter().position(|cell| plain(cell) == wanted));
+
         for line in &sheet.lines {
             let mut similar = Vec::new();
             for column in 0..line.cells.len() {
-                let can_be_name = name_column.is_none_or(|it| it == column)
+                let can_be_name = name_column.is_none_or(|name_column| name_column == column)
                     || has_letter_and_digit(line.cell(column));
                 if can_be_name {
                     similar.extend(self.similar_to_cell(line, column));
@@ -364,7 +389,8 @@ impl<'a> Matcher<'a> {
             }
             self.block(similar, || {
                 format!(
-                    "Line {} of the sheet {:?} may be about this key too. Put all lines on one sheet.",
+                    "Line {} of the sheet {:?} may be about this key too. Put all lines on one \
+                     sheet.",
                     line.number,
                     clipped(&sheet.name)
                 )
@@ -419,9 +445,11 @@ impl<'a> Matcher<'a> {
                 Similar::Spelling(outline) => {
                     self.by_outline[&outline].iter().take(wanted).copied().collect()
                 }
-                Similar::Rounding(places) => {
-                    self.by_number[places].iter().take(wanted).map(|it| it.key).collect()
-                }
+                Similar::Rounding(indexes) => self.by_number[indexes]
+                    .iter()
+                    .take(wanted)
+                    .map(|numbered| numbered.key)
+                    .collect(),
             };
             for key in keys {
                 first = first.or(Some(key));

@@ -108,13 +108,17 @@ struct TypeColumn {
 
 impl Meanings {
     pub(crate) fn new(table: &Table, choices: &SettleChoices) -> Result<Self, String> {
-        let all_plain = |values: &[String]| values.iter().map(|it| plain(it)).collect::<Vec<_>>();
-        let (paid, unpaid) = (all_plain(&choices.paid), all_plain(&choices.unpaid));
+        let all_plain =
+            |values: &[String]| values.iter().map(|value| plain(value)).collect::<Vec<_>>();
+        let paid = all_plain(&choices.paid);
+        let unpaid = all_plain(&choices.unpaid);
         let ignored = all_plain(&choices.ignore);
         if let Some(both) = paid.iter().find(|value| unpaid.contains(value)) {
             return Err(format!("{both:?} cannot mean both paid and not paid. Choose one."));
         }
-        if let Some(both) = ignored.iter().find(|it| paid.contains(it) || unpaid.contains(it)) {
+        if let Some(both) =
+            ignored.iter().find(|value| paid.contains(value) || unpaid.contains(value))
+        {
             return Err(format!("{both:?} cannot be ignored and have a meaning. Choose one."));
         }
 
@@ -128,6 +132,7 @@ impl Meanings {
             let has_results = Some(column) == result_column;
             type_columns.push(TypeColumn { column, name, is_about_cards, has_results });
         }
+
         let mut meanings = Self {
             result_column,
             paid,
@@ -139,6 +144,7 @@ impl Meanings {
             amount_column: guess::amount_column(table),
             expects_other_operations: false,
         };
+
         let mut selected_lines = table.lines.iter().filter(|line| meanings.is_selected(line));
         meanings.expects_other_operations = meanings.has_selection()
             && !choices.rule.is_empty()
@@ -229,8 +235,11 @@ impl Meanings {
 
     /// What the provider calls `line`, apart from its result and the way in which the customer pays.
     pub(super) fn line_type<'a>(&self, line: &'a Line) -> Vec<&'a str> {
-        let columns = self.type_columns.iter().filter(|it| !it.has_results && !it.is_about_cards);
-        columns.map(|it| line.cell(it.column)).collect()
+        let columns = self
+            .type_columns
+            .iter()
+            .filter(|type_column| !type_column.has_results && !type_column.is_about_cards);
+        columns.map(|type_column| line.cell(type_column.column)).collect()
     }
 
     /// Why `line` does not look like a payment, unless your choices show that you mean such lines.
@@ -249,6 +258,7 @@ impl Meanings {
                 return Some(format!("its {} is {cell:?}", clipped(&type_column.name)));
             }
         }
+
         if self.expects_other_operations {
             return None;
         }
@@ -259,6 +269,7 @@ impl Meanings {
         if is_zero && self.of(line) == Meaning::Paid {
             return Some("its amount is zero".to_owned());
         }
+
         // Stripe changes a payment's own line to `Refunded`. That can mean paid, but never not paid.
         let is_refunded = is_reversal(self.value(line)) && self.of(line) == Meaning::Unpaid;
         is_refunded.then(|| format!("it says {:?}", clipped(self.value(line))))
@@ -281,6 +292,7 @@ impl TypeColumn {
         let has_word = |wanted: &[&str]| words(&cell).any(|word| wanted.contains(&word));
         let is_type = |wanted: &[&str]| !self.has_results && has_word(wanted);
         let is_credit = cell == "credit" && !self.is_about_cards;
+
         if has_word(&FEE_WORDS) && !is_reversal(&cell) {
             Kind::Fee
         } else if is_reversal(&cell) || is_credit || is_type(&PAYOUT_WORDS) {

@@ -76,9 +76,13 @@ impl Plan {
             (choices.by, choices.template) = guess;
         }
         let name = choices.column.take().or_else(|| guess::column(&table, &choices));
-        let column = name.filter(|it| !it.is_empty()).map(|it| table.column(&it)).transpose()?;
-        choices.column = Some(column.map(|it| table.columns[it].clone()).unwrap_or_default());
+        let column = match name {
+            Some(name) if !name.is_empty() => table.columns[table.column(&name)?].clone(),
+            Some(_) | None => String::new(),
+        };
+        choices.column = Some(column);
         let exported_at = time::fix_export_time(&mut choices, now)?;
+
         let mut plan = Self {
             meanings: Meanings::new(&table, &choices)?,
             times: LineTimes::new(&table, &choices, now)?,
@@ -90,6 +94,7 @@ impl Plan {
             missing: BTreeSet::new(),
             paid_twice_without_key: Vec::new(),
         };
+
         if !plan.choices.template.is_empty() {
             plan.matches =
                 matching::match_lines(&plan.table, &plan.keys, &plan.choices, &plan.meanings)?;
@@ -102,19 +107,19 @@ impl Plan {
         Tally::of(self.rulings.iter().map(|ruling| ruling.verdict))
     }
 
-    /// The places of the stuck keys that no line of the table is about.
+    /// The indexes of the stuck keys that no line of the table is about.
     pub(super) fn keys_without_line(&self) -> Vec<usize> {
         let client = &self.choices.client;
         let is_any_client = client.is_empty() || client.contains('{');
-        let mut places = Vec::new();
-        for (place, key) in self.keys.iter().enumerate() {
+        let mut indexes = Vec::new();
+        for (index, key) in self.keys.iter().enumerate() {
             let is_wanted = key.is_stuck() && (is_any_client || key.client() == client);
-            if is_wanted && !self.matches.mentioned.contains(&place) {
-                places.push(place);
+            if is_wanted && !self.matches.mentioned.contains(&index) {
+                indexes.push(index);
             }
         }
-        places.sort_by_key(|place| self.keys[*place].record.created_at);
-        places
+        indexes.sort_by_key(|index| self.keys[*index].record.created_at);
+        indexes
     }
 
     fn rule_lines(&mut self, statements: Statements) -> Result<(), String> {
@@ -130,29 +135,12 @@ impl Plan {
             response_bytes: 0,
             missing: BTreeSet::new(),
         };
+
         let mut by_stuck_key = BTreeMap::<usize, Vec<Entry<'_>>>::new();
         let mut paid_without_key = BTreeMap::<&str, Vec<Entry<'_>>>::new();
         let mut rulings = Vec::with_capacity(self.table.lines.len());
-        for (place, (line, found)) in self.table.lines.iter().zip(&self.matches.lines).enumerate() {
-            let own_id = id_column.map_or("", |column| line.cell(column));
-            let referred_id = reference_column.map_or("", |column| line.cell(column));
-            let mut entry = Entry {
-                place,
-                line,
-                role: self.meanings.role(line),
-                value: self.meanings.value(line),
-                time: None,
-                has_unreadable_time: false,
-                earliest_reading: None,
-                own_id,
-                referred_id: if own_id.is_empty() || referred_id == own_id {
-                    ""
-                } else {
-                    referred_id
-                },
-                payment_id: own_id,
-                line_type: self.meanings.line_type(line),
-            };
+        for (index, (line, found)) in self.table.lines.iter().zip(&self.matches.lines).enumerate() {
+            let mut entry = self.entry(index, id_column, reference_column);
             rulings.push(self.ruling_on_its_own(found, &entry.role));
             match found {
                 Match::Key(key) if self.keys[*key].is_stuck() => {
@@ -166,7 +154,7 @@ impl Plan {
                     by_stuck_key.entry(*key).or_default().push(entry);
                 }
                 Match::NoKey if entry.role == Role::Paid => {
-                    paid_without_key.entry(&self.matches.names[place]).or_default().push(entry);
+                    paid_without_key.entry(&self.matches.names[index]).or_default().push(entry);
                 }
                 Match::SeveralKeys { differ_in_client_or_rule: true, .. } => {
                     histories.missing.insert(MissingChoice::ClientOrRule);
@@ -185,17 +173,49 @@ impl Plan {
             let decided =
                 histories.decide(&self.keys[key], &entries, self.matches.blocked.get(&key));
             for (entry, ruling) in entries.iter().zip(decided?) {
-                rulings[entry.place] = Ruling { key: Some(key), ..ruling };
+                rulings[entry.index] = Ruling { key: Some(key), ..ruling };
             }
         }
+
+        let mut paid_twice = Vec::new();
         for (name, mut entries) in paid_without_key {
             payments::join_steps(&mut entries);
             if let PaidLines::TwoPayments(..) = payments::compare(&Vec::from_iter(&entries)) {
-                self.paid_twice_without_key.push(name.to_owned());
+                paid_twice.push(name.to_owned());
             }
         }
-        (self.rulings, self.missing) = (rulings, histories.missing);
+        self.paid_twice_without_key = paid_twice;
+
+        self.rulings = rulings;
+        self.missing = histories.missing;
         Ok(())
+    }
+
+    /// The line with this `index`, still without its time.
+    fn entry(
+        &self,
+        index: usize,
+        id_column: Option<usize>,
+        reference_column: Option<usize>,
+    ) -> Entry<'_> {
+        let line = &self.table.lines[index];
+        let own_id = id_column.map_or("", |column| line.cell(column));
+        let referred_id = reference_column.map_or("", |column| line.cell(column));
+        let refers_to_other_step = !own_id.is_empty() && referred_id != own_id;
+
+        Entry {
+            index,
+            line,
+            role: self.meanings.role(line),
+            value: self.meanings.value(line),
+            time: None,
+            has_unreadable_time: false,
+            earliest_reading: None,
+            own_id,
+            referred_id: if refers_to_other_step { referred_id } else { "" },
+            payment_id: own_id,
+            line_type: self.meanings.line_type(line),
+        }
     }
 
     /// What a line does unless it is part of a stuck key's history.
@@ -217,11 +237,12 @@ impl Plan {
             }
             Match::EarlierTry(order) => {
                 let ruling = if *role == Role::Paid {
-                    let why = "This line says that an earlier try of the order is paid. Check it with your \
-                               provider, and decide the order on its own.";
+                    let why = "This line says that an earlier try of the order is paid. Check it \
+                               with your provider, and decide the order on its own.";
                     Ruling::new(LineVerdict::Unsafe, why)
                 } else {
-                    let why = "This line is about an earlier try of the order. Only the current try can be stuck.";
+                    let why = "This line is about an earlier try of the order. Only the current \
+                               try can be stuck.";
                     Ruling::new(LineVerdict::NotStuck, why)
                 };
                 Ruling { key: Some(*order), ..ruling }

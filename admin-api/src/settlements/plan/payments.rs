@@ -25,7 +25,8 @@ pub(super) enum PaidLines<'a> {
 /// Gives the lines that refer to each other one `payment_id`.
 pub(super) fn join_steps(entries: &mut [Entry<'_>]) {
     let with_id = entries.iter().filter(|entry| !entry.own_id.is_empty());
-    let referred: HashMap<&str, &str> = with_id.map(|it| (it.own_id, it.referred_id)).collect();
+    let referred: HashMap<&str, &str> =
+        with_id.map(|entry| (entry.own_id, entry.referred_id)).collect();
     for entry in entries {
         let mut earlier = entry.referred_id;
         for _ in 0..STEPS_MAX {
@@ -57,6 +58,7 @@ pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
         if (lacks_id && !entry.is_copy_of(same_step)) || same_step.payment_id != entry.payment_id {
             return PaidLines::TwoPayments(same_step, entry);
         }
+
         if same_step.own_id != entry.own_id {
             // One authorisation can be captured in parts, or twice.
             conclusion = PaidLines::Unclear(same_step, entry);

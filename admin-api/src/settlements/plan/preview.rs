@@ -30,6 +30,7 @@ pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
     let digests: Vec<_> =
         plan.rulings.iter().filter_map(|ruling| digest(&plan, ruling)).flatten().collect();
     let other_sheets = plan.table.other_sheets.iter().map(|sheet| sheet.name.clone());
+
     SettlementPreview {
         values: result_values(&plan),
         summary: summary(&plan, keys_without_line.len()),
@@ -54,10 +55,12 @@ pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
 pub(crate) fn keep_seen(plan: &mut Plan, seen: &str) {
     let seen = BASE64.decode(seen.as_bytes()).unwrap_or_default();
     let seen: HashSet<_> = seen.chunks(DIGEST_BYTES).collect();
-    for at in 0..plan.rulings.len() {
-        if digest(plan, &plan.rulings[at]).is_some_and(|it| !seen.contains(&it[..])) {
+    for index in 0..plan.rulings.len() {
+        if digest(plan, &plan.rulings[index])
+            .is_some_and(|digest_bytes| !seen.contains(&digest_bytes[..]))
+        {
             let why = "The key has changed since the preview. Settle the file again.";
-            plan.rulings[at] = Ruling::new(LineVerdict::Changed, why);
+            plan.rulings[index] = Ruling::new(LineVerdict::Changed, why);
         }
     }
 }
@@ -73,6 +76,7 @@ fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
     let status = plan.choices.status.unwrap_or(DEFAULT_STATUS);
     let with =
         if plan.choices.response.is_some() { "with this response" } else { "without a response" };
+
     let mut summary = Vec::new();
     for (verdict, lines) in plan.tally().0 {
         summary.push(if verdict == LineVerdict::ToResolve {
@@ -83,6 +87,7 @@ fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
             verdict.sentence(lines)
         });
     }
+
     summary.extend(match keys_without_line {
         _ if !plan.keys.iter().any(OpenKey::is_stuck) => Some(match &*plan.choices.rule {
             "" => "No keys are stuck.".to_owned(),
@@ -93,7 +98,8 @@ fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
             plan.table.columns.join(", ")
         )),
         keys if plan.matches.mentioned.is_empty() => Some(format!(
-            "No line matches any of the {} stuck keys. Check the column, and whether it has labels or keys.",
+            "No line matches any of the {} stuck keys. Check the column, and whether it has labels \
+             or keys.",
             count(keys)
         )),
         0 => None,
@@ -105,8 +111,13 @@ fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
 
 /// The lines that have a name, unlike totals and footers.
 fn named_lines(plan: &Plan) -> impl Iterator<Item = &Line> {
-    let has_name = |at: usize| !matches!(plan.matches.lines.get(at), Some(Match::NoName(_)));
-    plan.table.lines.iter().enumerate().filter(move |(at, _)| has_name(*at)).map(|(_, line)| line)
+    let has_name = |index: usize| !matches!(plan.matches.lines.get(index), Some(Match::NoName(_)));
+    plan.table
+        .lines
+        .iter()
+        .enumerate()
+        .filter(move |(index, _)| has_name(*index))
+        .map(|(_, line)| line)
 }
 
 fn result_values(plan: &Plan) -> Vec<(String, usize)> {
@@ -137,6 +148,7 @@ fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
     notes.extend(list("Means paid", paid));
     notes.extend(list("Means not paid", unpaid));
     notes.extend(list("Ignored", ignore));
+
     let lines = || plan.table.lines.iter();
     let results: HashSet<_> = lines().map(|line| plain(plan.meanings.value(line))).collect();
     let stated = paid.iter().chain(unpaid).chain(ignore);
@@ -148,27 +160,30 @@ fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
     notes.extend(list("No line has the value", unused));
 
     // Another client or rule can have the same order numbers.
-    let changed = || plan.rulings.iter().filter_map(Ruling::changed_key).map(|it| &plan.keys[it]);
+    let changed = || plan.rulings.iter().filter_map(Ruling::changed_key).map(|key| &plan.keys[key]);
     notes.extend(list("Clients", changed().map(OpenKey::client)));
     notes.extend(list("Rules", changed().map(OpenKey::rule)));
     if *by != MatchBy::UpstreamKey && changed().next().is_some() {
-        let advice = "Amounts are not compared. If your provider's file has the upstream key, match \
-                      by it: it names exactly one request.";
+        let advice = "Amounts are not compared. If your provider's file has the upstream key, \
+                      match by it: it names exactly one request.";
         notes.push(advice.to_owned());
     }
+
     let mut all_evidence = plan.rulings.iter().filter_map(|ruling| ruling.evidence);
     if *by != MatchBy::UpstreamKey && all_evidence.any(|evidence| evidence.line_time.is_none()) {
-        let warning = "Lines without a time decide keys here, and could be about older payments. If \
-                       the file has a column with times, name it with --time-column.";
+        let warning = "Lines without a time decide keys here, and could be about older payments. \
+                       If the file has a column with times, name it with --time-column.";
         notes.push(warning.to_owned());
     }
+
     let releases = plan.rulings.iter().filter(|ruling| ruling.verdict == LineVerdict::ToRelease);
     let mut released = releases.filter_map(Ruling::changed_key).map(|key| &plan.keys[key].record);
     if released.any(|record| record.subject.label.is_empty() && !record.is_order()) {
-        let warning = "This file releases keys without a label. Latchkey cannot check whether their \
-                       clients have already paid with other keys.";
+        let warning = "This file releases keys without a label. Latchkey cannot check whether \
+                       their clients have already paid with other keys.";
         notes.push(warning.to_owned());
     }
+
     let absent = keys_without_line.iter().map(|key| plan.keys[*key].name(*by));
     notes.extend(list("Stuck, but not in the file", absent));
     notes.extend(list("Not stuck, but paid more than once", &plan.paid_twice_without_key));
@@ -186,7 +201,7 @@ fn list<'a, Name: AsRef<str> + ?Sized + 'a>(
 ) -> Option<String> {
     let names: BTreeSet<&str> = names.into_iter().map(AsRef::as_ref).collect();
     let shown: Vec<_> =
-        names.iter().copied().filter(|it| !it.is_empty()).take(EXAMPLES_MAX).collect();
+        names.iter().copied().filter(|name| !name.is_empty()).take(EXAMPLES_MAX).collect();
     let more = if names.len() > shown.len() { " and more" } else { "" };
     (!shown.is_empty()).then(|| format!("{title}: {}{more}.", shown.join(", ")))
 }

@@ -42,22 +42,30 @@ impl ResponseTemplate {
         response: Option<&SuppliedResponse>,
         table: &Table,
     ) -> Result<Self, String> {
-        supplied::outcome(status, response.cloned()).map_err(|it| it.detail)?;
-        let lines = response.map_or(&[][..], |it| &it.headers);
-        let header = |it: &HeaderLine| Ok((it.name.clone(), Template::parse(&it.value, table)?));
-        let headers = lines.iter().map(header).collect::<Result<_, String>>()?;
-        let body = response.map(|it| Template::parse(&it.body, table)).transpose()?;
-        let kind = lines.iter().find(|it| it.name == "content-type");
-        let kind = kind.map(|it| it.value.to_lowercase()).unwrap_or_default();
+        supplied::outcome(status, response.cloned()).map_err(|error| error.detail)?;
+
+        let lines = response.map_or(&[][..], |response| &response.headers);
+        let mut headers = Vec::with_capacity(lines.len());
+        for line in lines {
+            headers.push((line.name.clone(), Template::parse(&line.value, table)?));
+        }
+        let body = response.map(|response| Template::parse(&response.body, table)).transpose()?;
+
+        let kind = lines.iter().find(|line| line.name == "content-type");
+        let kind = kind.map(|line| line.value.to_lowercase()).unwrap_or_default();
         let is_json = kind.contains("json");
-        let (mut is_quoted, mut is_escaped, mut escapes) = (false, false, Vec::new());
+
+        let mut escapes = Vec::new();
+        let mut is_quoted = false;
+        let mut is_escaped = false;
         let mut marks = vec![None; table.columns.len()];
-        for (before, slot) in body.iter().flat_map(|it| &it.slots) {
+        for (before, slot) in body.iter().flat_map(|body| &body.slots) {
             for character in before.chars() {
                 is_quoted ^= character == '"' && !is_escaped;
                 is_escaped = character == '\\' && !is_escaped;
             }
-            let mark = || number::decimal_mark(table.lines.iter().map(|it| it.cell(slot.column)));
+            let mark =
+                || number::decimal_mark(table.lines.iter().map(|line| line.cell(slot.column)));
             escapes.push(match is_json {
                 true if is_quoted => Escape::JsonText,
                 true => Escape::JsonNumber(*marks[slot.column].get_or_insert_with(mark)),
@@ -66,7 +74,8 @@ impl ResponseTemplate {
                 false => Escape::None,
             });
         }
-        if let Some(body) = body.as_ref().filter(|_| is_json) {
+
+        if is_json && let Some(body) = &body {
             let texts = body.slots.iter().map(|(before, _)| before.as_str());
             check_json(&texts.chain([body.end.as_str()]).collect::<Vec<_>>().join("1"))?;
         }
@@ -77,16 +86,17 @@ impl ResponseTemplate {
         let Some(body) = &self.body else {
             return Ok(Paid { status: self.status, response: None });
         };
-        let body = body.fill_with(line, |at, cell| self.escapes[at].write(cell))?;
+        let body = body.fill_with(line, |index, cell| self.escapes[index].write(cell))?;
         if self.is_json {
             check_json(&body)?;
         }
+
         let header = |(name, value): &(String, Template)| {
             Ok(HeaderLine { name: name.clone(), value: value.fill(line)? })
         };
         let headers = self.headers.iter().map(header).collect::<Result<_, String>>()?;
         let response = Some(SuppliedResponse { headers, body });
-        supplied::outcome(self.status, response.clone()).map_err(|it| it.detail)?;
+        supplied::outcome(self.status, response.clone()).map_err(|error| error.detail)?;
         Ok(Paid { status: self.status, response })
     }
 }
@@ -122,7 +132,7 @@ impl Paid {
             );
         };
         let headers: Vec<_> =
-            headers.iter().map(|it| format!("{}: {}\n", it.name, it.value)).collect();
+            headers.iter().map(|line| format!("{}: {}\n", line.name, line.value)).collect();
         format!("{}\n{}\n{body}", self.status, headers.concat())
     }
 }

@@ -30,12 +30,12 @@ const CSV_COLUMNS: [&str; 10] = [
 /// The rows of a plan, with the most urgent first.
 pub(super) struct Rows<'a> {
     plan: &'a Plan,
-    places: Vec<RowPlace>,
+    rows: Vec<PendingRow>,
 }
 
 /// A row before its texts are made. The fields are in the order by which rows are sorted.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct RowPlace {
+struct PendingRow {
     action: RowAction,
     /// A month's export has thousands of lines about orders that were never stuck.
     is_about_no_stuck_key: bool,
@@ -50,28 +50,29 @@ enum Source {
 
 impl<'a> Rows<'a> {
     pub(super) fn of(plan: &'a Plan) -> Self {
-        let mut places = Vec::new();
+        let mut rows = Vec::new();
         for (line, ruling) in plan.rulings.iter().enumerate() {
             let action = action(ruling.verdict);
             let is_about_no_stuck_key = action == RowAction::NoChange
                 && !ruling.key.is_some_and(|key| plan.keys[key].is_stuck());
-            places.push(RowPlace { action, is_about_no_stuck_key, source: Source::Line(line) });
+            rows.push(PendingRow { action, is_about_no_stuck_key, source: Source::Line(line) });
         }
         for key in plan.keys_without_line() {
             let requested_at = plan.keys[key].record.created_at;
-            places.push(RowPlace {
+            rows.push(PendingRow {
                 action: RowAction::NotInFile,
                 is_about_no_stuck_key: false,
                 source: Source::KeyWithoutLine { requested_at, key },
             });
         }
-        places.sort_unstable();
-        Self { plan, places }
+
+        rows.sort_unstable();
+        Self { plan, rows }
     }
 
     /// The rows for a screen.
     pub(super) fn first(&self) -> Vec<SettlementRow> {
-        self.for_screen().take(PREVIEW_ROWS_MAX).map(|place| self.row(place)).collect()
+        self.for_screen().take(PREVIEW_ROWS_MAX).map(|pending| self.row(pending)).collect()
     }
 
     pub(super) fn left_out(&self) -> usize {
@@ -80,8 +81,8 @@ impl<'a> Rows<'a> {
 
     pub(super) fn actions(&self) -> Vec<ActionCount> {
         let mut counts = BTreeMap::<RowAction, usize>::new();
-        for place in self.for_screen() {
-            *counts.entry(place.action).or_default() += 1;
+        for pending in self.for_screen() {
+            *counts.entry(pending.action).or_default() += 1;
         }
         counts
             .into_iter()
@@ -93,8 +94,8 @@ impl<'a> Rows<'a> {
     pub(super) fn csv(&self) -> String {
         let separator = self.plan.table.separator;
         let mut csv = format!("{BYTE_ORDER_MARK}{}\r\n", csv_line(&CSV_COLUMNS, separator));
-        for place in &self.places {
-            let row = self.row(place);
+        for pending in &self.rows {
+            let row = self.row(pending);
             let key = row.key.as_ref();
             let line = row.line.map(|number| number.to_string());
             let requested_at = key.map(|key| to_the_second(StoreTime(key.requested_at_us)));
@@ -110,30 +111,36 @@ impl<'a> Rows<'a> {
                 &row.doubt,
                 key.map_or("", |key| &key.identity),
             ];
+
             csv.push_str(&csv_line(&cells, separator));
             csv.push_str("\r\n");
         }
         csv
     }
 
-    fn for_screen(&self) -> impl Iterator<Item = &RowPlace> {
-        self.places.iter().filter(|place| !place.is_about_no_stuck_key)
+    fn for_screen(&self) -> impl Iterator<Item = &PendingRow> {
+        self.rows.iter().filter(|pending| !pending.is_about_no_stuck_key)
     }
 
-    fn row(&self, place: &RowPlace) -> SettlementRow {
+    fn row(&self, pending: &PendingRow) -> SettlementRow {
         let plan = self.plan;
-        match place.source {
-            Source::Line(at) => {
-                let (line, ruling) = (&plan.table.lines[at], &plan.rulings[at]);
+        match pending.source {
+            Source::Line(index) => {
+                let line = &plan.table.lines[index];
+                let ruling = &plan.rulings[index];
                 let key = ruling.key.map(|key| &plan.keys[key]);
-                let name = || plan.matches.names[at].clone();
+                let name = || plan.matches.names[index].clone();
                 SettlementRow {
                     line: Some(line.number),
                     order: key.map_or_else(name, |key| key.order(plan.choices.by)),
                     value: clipped(plan.meanings.value(line)),
-                    line_time: plan.times.as_ref().map(|it| it.text(line)).unwrap_or_default(),
+                    line_time: plan
+                        .times
+                        .as_ref()
+                        .map(|times| times.text(line))
+                        .unwrap_or_default(),
                     key: key.map(row_key),
-                    action: place.action.into(),
+                    action: pending.action.into(),
                     doubt: ruling.detail.clone(),
                 }
             }
@@ -143,7 +150,7 @@ impl<'a> Rows<'a> {
                 value: String::new(),
                 line_time: String::new(),
                 key: Some(row_key(&plan.keys[key])),
-                action: place.action.into(),
+                action: pending.action.into(),
                 doubt: plan.matches.blocked.get(&key).cloned().unwrap_or_default(),
             },
         }

@@ -9,7 +9,7 @@ use super::verdict::LineVerdict;
 pub(crate) struct Ruling {
     pub(crate) verdict: LineVerdict,
     pub(crate) detail: String,
-    /// The place of the one key that the line names, or nearly names.
+    /// The index of the one key that the line names, or nearly names.
     pub(crate) key: Option<usize>,
     pub(crate) paid: Option<Paid>,
     /// What a change rests on.
@@ -21,8 +21,9 @@ impl Ruling {
         Self { verdict, detail: detail.into(), key: None, paid: None, evidence: None }
     }
 
-    /// The place of the key that the line resolves or releases.
+    /// The index of the key that the line resolves or releases.
     pub(crate) fn changed_key(&self) -> Option<usize> {
-        self.key.filter(|_| matches!(self.verdict, LineVerdict::ToResolve | LineVerdict::ToRelease))
+        let is_change = matches!(self.verdict, LineVerdict::ToResolve | LineVerdict::ToRelease);
+        if is_change { self.key } else { None }
     }
 }

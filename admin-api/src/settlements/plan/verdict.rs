@@ -115,14 +115,18 @@ impl LineVerdict {
                 Some("show an order that was paid more than once: no change"),
             ),
         };
-        format!("{} {}.", count(lines), many.filter(|_| lines != 1).unwrap_or(one))
+
+        let text = if lines == 1 { one } else { many.unwrap_or(one) };
+        format!("{} {text}.", count(lines))
     }
 }
 
 impl Tally {
     pub(crate) fn of(verdicts: impl Iterator<Item = LineVerdict>) -> Self {
         let mut tally = Self::default();
-        verdicts.for_each(|it| *tally.0.entry(it).or_default() += 1);
+        for verdict in verdicts {
+            *tally.0.entry(verdict).or_default() += 1;
+        }
         tally
     }
 
@@ -132,8 +136,8 @@ impl Tally {
 
     /// How many keys are still to change.
     pub(crate) fn left(&self) -> usize {
-        self.count(|it| {
-            matches!(it, LineVerdict::ToResolve | LineVerdict::ToRelease | LineVerdict::ToKeep)
+        self.count(|verdict| {
+            matches!(verdict, LineVerdict::ToResolve | LineVerdict::ToRelease | LineVerdict::ToKeep)
         })
     }
 

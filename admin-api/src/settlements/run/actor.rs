@@ -14,20 +14,23 @@ use crate::http::problem::{ApiError, ApiResult};
 pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) -> ApiResult<Actor> {
     // In the two seconds for which servers cache tokens, a settlement changes thousands of keys.
     admin.access.read_tokens(&admin.driver).await?;
+
     let StoredActor { name, address, request } = progress.actor.clone();
     let author =
         Author { name: &name, proof: progress.proof.as_ref(), since_us: progress.started_at_us };
     let actor = admin.access.author(&admin.driver, author).await?;
     let Some(mut actor) = actor.filter(|actor| actor.changes().covers(&progress.scope)) else {
         let why = format!(
-            "It has stopped because the token or the rights of {name} have ended. Check the file. If \
-             you continue, it changes keys in your name."
+            "It has stopped because the token or the rights of {name} have ended. Check the file. \
+             If you continue, it changes keys in your name."
         );
         return Err(ApiError::new(Code::Forbidden, why));
     };
+
     if part.steps().any(|step| step.paid.is_some()) {
         actor.check_signed()?;
     }
-    (actor.address, actor.request) = (address, request);
+    actor.address = address;
+    actor.request = request;
     Ok(actor)
 }

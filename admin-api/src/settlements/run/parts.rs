@@ -111,20 +111,26 @@ pub(crate) fn split(plan: Plan) -> Vec<Part> {
     let absent = describe_keys_without_line(&plan);
     let Plan { table, keys, rulings, .. } = plan;
     let separator = table.separator;
-    let width = table.lines.iter().map(|it| it.cells.len()).fold(table.columns.len(), usize::max);
+    let width =
+        table.lines.iter().map(|line| line.cells.len()).fold(table.columns.len(), usize::max);
     let text = |cells: &[String]| {
-        let cells: Vec<_> = (0..width).map(|at| cells.get(at).map_or("", String::as_str)).collect();
+        let cells: Vec<_> =
+            (0..width).map(|column| cells.get(column).map_or("", String::as_str)).collect();
         csv_line(&cells, separator)
     };
+
     let mut parts = Vec::new();
     let mut part = Part { header: Some(text(&table.columns)), ..Part::empty(separator) };
-    let (mut bytes, mut steps) = (0, 0);
+    let mut bytes = 0;
+    let mut steps = 0;
     for (line, ruling) in table.lines.iter().zip(rulings) {
         if bytes >= PART_BYTES || steps == BULK_MAX {
             parts.push(std::mem::replace(&mut part, Part::empty(separator)));
-            (bytes, steps) = (0, 0);
+            bytes = 0;
+            steps = 0;
         }
-        let key = ruling.changed_key().map(|at| &keys[at]);
+
+        let key = ruling.changed_key().map(|index| &keys[index]);
         let step = key.map(|key| Step {
             identity: key.identity.to_hex(),
             seen: key.seen(),
@@ -141,11 +147,13 @@ pub(crate) fn split(plan: Plan) -> Vec<Part> {
             step,
             planned: None,
         };
-        bytes += serde_json::to_string(&line).map_or(0, |it| it.len());
+
+        bytes += serde_json::to_string(&line).map_or(0, |json| json.len());
         steps += usize::from(key.is_some());
         part.lines.push(line);
     }
     parts.push(part);
+
     for details in absent.chunks(KEYS_WITHOUT_LINE_PER_PART) {
         let line = |detail: &String| text(&[]) + &csv_line(&["", NOT_IN_FILE, detail], separator);
         let keys_without_line = details.iter().map(line).collect();
@@ -155,10 +163,10 @@ pub(crate) fn split(plan: Plan) -> Vec<Part> {
 }
 
 fn describe_keys_without_line(plan: &Plan) -> Vec<String> {
-    let places = plan.keys_without_line();
+    let indexes = plan.keys_without_line();
     let mut details = Vec::new();
-    for place in places.iter().take(KEYS_WITHOUT_LINE_MAX) {
-        let key = &plan.keys[*place];
+    for index in indexes.iter().take(KEYS_WITHOUT_LINE_MAX) {
+        let key = &plan.keys[*index];
         details.push(format!(
             "{} is stuck. Client: {}. Rule: {}. Requested at {}.",
             key.order(plan.choices.by),
@@ -167,8 +175,8 @@ fn describe_keys_without_line(plan: &Plan) -> Vec<String> {
             to_the_second(key.record.created_at)
         ));
     }
-    if places.len() > details.len() {
-        let more = count(places.len() - details.len());
+    if indexes.len() > details.len() {
+        let more = count(indexes.len() - details.len());
         details.push(format!("{more} more keys are stuck. The preview's table has all."));
     }
     details

@@ -135,7 +135,8 @@ impl Progress {
     }
 
     pub(crate) fn shown(&self) -> Settlement {
-        let problem = self.problem.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
+        let problem =
+            self.problem.as_ref().map(|problem| format!(" {problem}")).unwrap_or_default();
         Settlement {
             id: self.id.clone(),
             name: self.name.clone(),
@@ -147,7 +148,7 @@ impl Progress {
             changes: self.changes,
             done: self.changes.saturating_sub(self.tally.left()),
             failed: self.tally.count(LineVerdict::is_problem),
-            unknown: self.tally.count(|it| it == LineVerdict::Unknown),
+            unknown: self.tally.count(|verdict| verdict == LineVerdict::Unknown),
             summary: self.tally.text() + &problem,
         }
     }
@@ -159,7 +160,7 @@ fn table(admin: &Admin) -> Table<Progress> {
 
 /// The name of a settlement's progress, or of one of its parts.
 pub(crate) fn name(id: &str, part: Option<usize>) -> Name {
-    let part = part.map(|it| it.to_string()).unwrap_or_default();
+    let part = part.map(|number| number.to_string()).unwrap_or_default();
     Name(Sha256::digest(format!("{id}/{part}")).into())
 }
 
@@ -174,13 +175,13 @@ pub(crate) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
     let limit = 2 * SETTLEMENTS_MAX;
     let rows = table(admin).rows(limit).await?;
     let mut all: Vec<Progress> = rows.into_iter().map(|(_, progress)| progress).collect();
-    all.sort_by_key(|it| it.started_at_us);
+    all.sort_by_key(|progress| progress.started_at_us);
     Ok(all)
 }
 
 /// A settlement within the namespaces that `actor` can change.
 pub(crate) async fn get(admin: &Admin, actor: &Actor, id: &str) -> ApiResult<Progress> {
-    let (progress, _) = update(admin, id, |_, _| None).await?;
+    let (progress, _) = update(admin, id, |_, _| false).await?;
     actor.changes().covers(&progress.scope).then_some(progress).ok_or_else(not_found)
 }
 
@@ -194,15 +195,15 @@ pub(crate) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {
     })
 }
 
-/// Saves what `change` does, unless it returns `None`. Returns the result, and whether it is new.
+/// Saves what `change` does if it returns true. Returns the result, and whether it was saved.
 pub(crate) async fn update(
     admin: &Admin,
     id: &str,
-    change: impl Fn(&mut Progress, StoreTime) -> Option<()>,
+    change: impl Fn(&mut Progress, StoreTime) -> bool,
 ) -> ApiResult<(Progress, bool)> {
     let decide = |stored: Option<Progress>, moment: Moment| {
         let Some(mut progress) = stored else { return (None, None) };
-        let is_changed = change(&mut progress, moment.now).is_some();
+        let is_changed = change(&mut progress, moment.now);
         let put = is_changed.then(|| RowChange::Put(progress.clone(), Kept::Listed));
         (put, Some((progress, is_changed)))
     };

@@ -69,18 +69,22 @@ pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
         if share.fits(share_max) && total.fits(TOTAL_MAX) {
             break;
         }
-        (share, total) = (share.without(old), total.without(old));
+        share = share.without(old);
+        total = total.without(old);
         to_delete.push(old);
     }
+
     if !share.fits(share_max) {
         let why = "Too many settlements are running. Wait until one ends.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     }
     if !total.fits(TOTAL_MAX) {
-        let why = "The store has no room for this settlement, because all namespaces together keep too \
-                   many. Ask an operator of all namespaces to delete finished ones, or split the file.";
+        let why = "The store has no room for this settlement, because all namespaces together keep \
+                   too many. Ask an operator of all namespaces to delete finished ones, or split \
+                   the file.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     }
+
     for old in to_delete {
         // A settlement that somebody has just continued stays. The next new one makes up for that.
         delete(admin, old).await?;

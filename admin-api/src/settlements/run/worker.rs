@@ -14,7 +14,7 @@ use latchkey_api::settlements::SettlementState;
 use latchkey_core::doubt::OtherKeys;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{CompletedBy, State};
-use latchkey_core::time::SECOND_US;
+use latchkey_core::time::{SECOND_US, StoreTime};
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, sleep};
 
@@ -89,23 +89,39 @@ impl SettlementWorker {
 }
 
 /// Runs a part of the oldest settlement that is free. Returns whether there was one.
-async fn next_part(admin: &Arc<Admin>, me: &str) -> ApiResult<bool> {
+async fn next_part(admin: &Arc<Admin>, worker_id: &str) -> ApiResult<bool> {
     for listed in progress::all(admin).await? {
-        if listed.state == SettlementState::Running {
-            let taking = progress::update(admin, &listed.id, |it, now| {
-                let is_free = it.runner == me || it.lease_until_us <= now.0;
-                (it.state == SettlementState::Running && is_free).then(|| {
-                    (it.runner, it.lease_until_us) = (me.to_owned(), now.plus(LEASE_US).0);
-                    it.begun_at_us = if it.tries == 0 { now.0 } else { it.begun_at_us };
-                    it.tries += 1;
-                })
-            });
-            if let (taken, true) = taking.await? {
-                return run(admin, &taken).await.map(|()| true);
-            }
+        if listed.state != SettlementState::Running {
+            continue;
+        }
+
+        let (taken, has_lease) = progress::update(admin, &listed.id, |progress, now| {
+            take_lease(progress, worker_id, now)
+        })
+        .await?;
+        if has_lease {
+            run(admin, &taken).await?;
+            return Ok(true);
         }
     }
     Ok(false)
+}
+
+/// Begins a run of the next part. Returns false if the settlement is not running, or another worker
+/// has its lease.
+fn take_lease(progress: &mut Progress, worker_id: &str, now: StoreTime) -> bool {
+    let is_free = progress.runner == worker_id || progress.lease_until_us <= now.0;
+    if progress.state != SettlementState::Running || !is_free {
+        return false;
+    }
+
+    worker_id.clone_into(&mut progress.runner);
+    progress.lease_until_us = now.plus(LEASE_US).0;
+    if progress.tries == 0 {
+        progress.begun_at_us = now.0;
+    }
+    progress.tries += 1;
+    true
 }
 
 async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
@@ -113,11 +129,13 @@ async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
         Ok(read) => read,
         Err(error) => return stop(admin, taken, error).await,
     };
+
     if part.steps().next().is_some() {
         let mut actor = match actor::for_part(admin, taken, &part).await {
             Ok(actor) => actor,
             Err(error) => return stop(admin, taken, error).await,
         };
+
         // The store's administrators can write a part, but cannot sign it.
         actor.is_signed &= is_signed;
         change(admin, &actor, taken, &mut part).await?;
@@ -125,18 +143,30 @@ async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
         // Another server may have written its results first.
         part = parts::read(admin, taken, taken.next).await?.0;
     }
-    let advance = |it: &mut Progress, _| {
-        (it.next == taken.next).then(|| {
-            for line in &part.lines {
-                line.planned.into_iter().for_each(|planned| it.tally.change(planned, line.verdict));
-            }
-            (it.next, it.tries) = (it.next + 1, 0);
-            if it.next >= it.parts {
-                it.state = SettlementState::Done;
-            }
-        })
-    };
-    progress::update(admin, &taken.id, advance).await.map(drop)
+
+    progress::update(admin, &taken.id, |progress, _| advance(progress, taken.next, &part)).await?;
+    Ok(())
+}
+
+/// Counts the results of the part with this `number`, and moves on to the next part. Returns false
+/// if another server has done that.
+fn advance(progress: &mut Progress, number: usize, part: &Part) -> bool {
+    if progress.next != number {
+        return false;
+    }
+
+    for line in &part.lines {
+        if let Some(planned) = line.planned {
+            progress.tally.change(planned, line.verdict);
+        }
+    }
+
+    progress.next += 1;
+    progress.tries = 0;
+    if progress.next >= progress.parts {
+        progress.state = SettlementState::Done;
+    }
+    true
 }
 
 /// Stops the settlement before it has begun its part, unless waiting for the store is enough.
@@ -144,15 +174,20 @@ async fn stop(admin: &Admin, taken: &Progress, error: ApiError) -> ApiResult<()>
     if error.code == Code::StoreUnavailable {
         return Err(error);
     }
+
     let stop = |progress: &mut Progress, _| {
         // Another operator may have continued it in the meantime, with rights of their own.
-        (progress.actor == taken.actor && progress.next == taken.next).then(|| {
-            progress.state = SettlementState::Stopped;
-            progress.problem = Some(error.detail.clone());
-            progress.tries = progress.tries.saturating_sub(1);
-        })
+        if progress.actor != taken.actor || progress.next != taken.next {
+            return false;
+        }
+
+        progress.state = SettlementState::Stopped;
+        progress.problem = Some(error.detail.clone());
+        progress.tries = progress.tries.saturating_sub(1);
+        true
     };
-    if let (_, true) = progress::update(admin, &taken.id, stop).await? {
+    let (_, has_stopped) = progress::update(admin, &taken.id, stop).await?;
+    if has_stopped {
         tracing::warn!(id = taken.id, detail = error.detail, "a settlement has stopped");
     }
     Ok(())
@@ -167,7 +202,7 @@ async fn change(
 ) -> ApiResult<()> {
     let mut others = search_others(admin, actor, part).await;
     let mut lines: Vec<_> =
-        part.lines.iter_mut().filter_map(|it| Some((it.step.take()?, it))).collect();
+        part.lines.iter_mut().filter_map(|line| Some((line.step.take()?, line))).collect();
     let preparing: Vec<_> = lines
         .iter()
         .map(|(step, _)| {
@@ -177,7 +212,9 @@ async fn change(
         .collect();
     let prepared: Vec<_> =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).collect().await;
-    let (mut changes, mut changed) = (Vec::new(), Vec::new());
+
+    let mut changes = Vec::new();
+    let mut changed = Vec::new();
     for ((step, line), prepared) in lines.iter_mut().zip(prepared) {
         line.planned = Some(line.verdict);
         match prepared {
@@ -188,24 +225,32 @@ async fn change(
             Err(error) if error.code == Code::StoreUnavailable && taken.tries < TRIES_MAX => {
                 return Err(error);
             }
-            Err(error) => (line.verdict, line.detail) = (LineVerdict::Failed, error.detail),
+            Err(error) => {
+                line.verdict = LineVerdict::Failed;
+                line.detail = error.detail;
+            }
         }
     }
+
     let results =
         operations::commit(Arc::clone(admin), actor, &taken.reason, changes, true).await?;
+
     // While this server was slow, another one may have taken over and changed the keys.
     let has_other_try = taken.tries > 1 || is_taken_over(admin, taken).await;
     for ((step, line), result) in changed.into_iter().zip(results) {
         if result.outcome == OperationOutcome::Unknown && taken.tries < TRIES_MAX {
             return Err(ApiError::new(Code::StoreUnavailable, result.detail));
         }
-        (line.verdict, line.detail) = (LineVerdict::of(result.outcome.or_unknown()), result.detail);
+
+        line.verdict = LineVerdict::of(result.outcome.or_unknown());
+        line.detail = result.detail;
         if step.is_selected {
             line.name_key(&result.name, &result.identity);
             if !result.doubts.is_empty() {
                 line.verdict = LineVerdict::Unsafe;
             }
         }
+
         let is_new = matches!(line.verdict, LineVerdict::Resolved | LineVerdict::Released);
         if has_other_try && !is_new && was_changed_before(admin, taken, step).await {
             line.verdict =
@@ -217,7 +262,7 @@ async fn change(
 }
 
 async fn is_taken_over(admin: &Admin, taken: &Progress) -> bool {
-    let current = progress::update(admin, &taken.id, |_, _| None).await;
+    let current = progress::update(admin, &taken.id, |_, _| false).await;
     current.is_ok_and(|(current, _)| current.runner != taken.runner)
 }
 
@@ -242,7 +287,8 @@ async fn prepare(
     step: &Step,
     others: Option<OtherKeys>,
 ) -> ApiResult<operations::Change> {
-    let (force, grounds) = (step.force, step.evidence.map_or(Grounds::Selection, Grounds::File));
+    let force = step.force;
+    let grounds = step.evidence.map_or(Grounds::Selection, Grounds::File);
     let what = match (step.keep_days, step.paid.clone()) {
         (Some(days), _) => What::Keep { days },
         (None, Some(paid)) => What::Resolve {
@@ -252,6 +298,7 @@ async fn prepare(
         },
         (None, None) => What::Release { force, grounds },
     };
+
     let key = Target { identity: step.identity()?, seen: step.seen };
     operations::prepare_with(admin, by, key, &what, others, Instant::now() + STORE_TIMEOUT).await
 }
@@ -260,6 +307,7 @@ async fn prepare(
 async fn was_changed_before(admin: &Admin, taken: &Progress, step: &Step) -> bool {
     let Ok(identity) = step.identity() else { return false };
     let Ok(Some(record)) = admin.driver.get(identity).await else { return false };
+
     let is_as_wanted = match (&record.state, &step.paid) {
         (State::Completed { outcome, by: CompletedBy::Operator }, Some(paid)) => {
             outcome.status == paid.status

@@ -75,6 +75,7 @@ async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
     let (Some(mut input), Some(output)) = (reader.stdin.take(), reader.stdout.take()) else {
         return Err(ReadError::Process("it has no pipes".to_owned()));
     };
+
     let sending = async move {
         // A reader that ends early closes its input, and its exit status says why.
         let _closed = input.write_all(base64).await;
@@ -82,6 +83,7 @@ async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
     let mut records = Vec::new();
     let mut output = output.take(limits.records_bytes as u64 + 1);
     let ((), received) = tokio::join!(sending, output.read_to_end(&mut records));
+
     if received.map_err(failed)? > limits.records_bytes {
         // This also waits, so that the reader's memory is free before the lane is.
         reader.kill().await.map_err(failed)?;

@@ -126,14 +126,17 @@ impl WrittenTime {
 
     /// Takes `2026-03-01 2` and `30:15.250 PM CET`, which stand around the first colon.
     fn with_clock(up_to_hour: &str, after_hour: &str) -> Option<Self> {
-        let date = up_to_hour.trim_end_matches(|it: char| it.is_ascii_digit());
+        let date = up_to_hour.trim_end_matches(|c: char| c.is_ascii_digit());
         let mut hour: i8 = up_to_hour[date.len()..].parse().ok()?;
         let (minute, mut rest) = leading_digits(after_hour);
-        let (mut second, mut microsecond) = (0, 0);
+
+        let mut second = 0;
+        let mut microsecond = 0;
         let mut precision = SignedDuration::from_mins(1);
         if let Some(after_minute) = rest.strip_prefix(':') {
             let (digits, after_second) = leading_digits(after_minute);
-            (second, rest) = (digits.parse().ok()?, after_second);
+            second = digits.parse().ok()?;
+            rest = after_second;
             precision = SignedDuration::from_secs(1);
             if let Some(fraction) = rest.strip_prefix(['.', ',']) {
                 let (digits, after_fraction) = leading_digits(fraction);
@@ -155,6 +158,7 @@ impl WrittenTime {
             hour = hour % 12 + if half_of_day == "pm" { 12 } else { 0 };
             zone = after_word.trim();
         }
+
         Some(Self {
             parts: date_parts(date.strip_suffix('T').unwrap_or(date))?,
             clock: Time::new(hour, minute.parse().ok()?, second, microsecond * 1_000).ok()?,
@@ -165,7 +169,7 @@ impl WrittenTime {
 }
 
 fn leading_digits(text: &str) -> (&str, &str) {
-    text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()))
+    text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
 }
 
 fn date_parts(date: &str) -> Option<[DatePart; 3]> {

@@ -146,12 +146,14 @@ impl LineTimes {
         if is_clock && header_zone.is_none() {
             header_zone = Zone::in_header(next_name);
         }
+
         // A file can have several times, each followed by its zone.
         let mut later_then_earlier = (date_column..table.columns.len()).chain(0..date_column);
         let zone_column = later_then_earlier.find(|column| {
             let name = plain(&table.columns[*column]);
             ZONE_COLUMNS.iter().any(|end| name.ends_with(end))
         });
+
         let orders = possible_orders(table, date_column);
         Ok(Some(Self {
             date_column,
@@ -177,8 +179,12 @@ impl LineTimes {
     pub(crate) fn earliest_disputed_reading(&self, line: &Line) -> Option<TimeRange> {
         let written = self.written(line)?;
         let LineZone { zone, is_disputed } = self.zone(line, &written);
+        if !is_disputed {
+            return None;
+        }
+
         let ranges = zone.each().filter_map(|zone| self.range_in(&zone, &written));
-        ranges.min_by_key(|range| range.latest).filter(|_| is_disputed)
+        ranges.min_by_key(|range| range.latest)
     }
 
     fn range_in(&self, zone: &Zone, written: &WrittenTime) -> Option<TimeRange> {
@@ -267,13 +273,16 @@ impl LineTimes {
         let Some(named) = named else {
             return LineZone { zone: Zone::anywhere(), is_disputed: true };
         };
+
         // `Z` and `+01:00` are a part of the time, and nobody mistakes them.
         let is_offset = written.zone.starts_with(['Z', '+', '-']);
-        let Some(chosen) = self.chosen_zone.as_ref().filter(|_| !is_offset) else {
-            return clear(named);
+        let chosen = match &self.chosen_zone {
+            Some(chosen) if !is_offset => chosen,
+            Some(_) | None => return clear(named),
         };
+
         let named = named.narrowed_to(chosen);
-        let mut days = self.orders.iter().filter_map(|it| written.first_and_last_moment(*it));
+        let mut days = self.orders.iter().filter_map(|order| written.first_and_last_moment(*order));
         if days.any(|(wall, _)| named.agrees_with(chosen, wall)) {
             clear(named)
         } else {
@@ -299,6 +308,7 @@ pub(crate) fn fix_export_time(
     if is_exported_now(choices) {
         return Ok(Some(now));
     }
+
     let exported_at = stated_time(stated, chosen_zone(choices)?)?;
     if exported_at > now {
         return Err(format!(
@@ -322,21 +332,23 @@ fn instant(time: StoreTime) -> String {
 
 /// The earliest moment that `stated` can mean.
 fn stated_time(stated: &str, chosen_zone: Option<Zone>) -> Result<StoreTime, String> {
-    let wrong = |why: &str| {
+    let invalid = |why: &str| {
         format!(
             "The time of the export, {:?}, {why}. Write now, or a time such as \
              2026-03-01T14:30:00+01:00.",
             clipped(stated)
         )
     };
-    let written = WrittenTime::parse(stated).ok_or_else(|| wrong("is not a time"))?;
+
+    let written = WrittenTime::parse(stated).ok_or_else(|| invalid("is not a time"))?;
     let zone = if written.zone.is_empty() { chosen_zone } else { Zone::parse(&written.zone) };
     let zone =
-        zone.filter(|zone| !zone.is_ambiguous()).ok_or_else(|| wrong("has no clear zone"))?;
+        zone.filter(|zone| !zone.is_ambiguous()).ok_or_else(|| invalid("has no clear zone"))?;
+
     let range = readings(&written, &DateOrder::ALL, &zone).into_iter().reduce(union);
-    let range = range.ok_or_else(|| wrong("is not a time"))?;
+    let range = range.ok_or_else(|| invalid("is not a time"))?;
     if range.latest.since(range.earliest) > STATED_RANGE_US_MAX {
-        return Err(wrong("can mean several days"));
+        return Err(invalid("can mean several days"));
     }
     Ok(range.earliest)
 }
@@ -348,7 +360,8 @@ fn chosen_zone(choices: &SettleChoices) -> Result<Option<Zone>, String> {
     match Zone::parse(&choices.time_zone) {
         Some(zone) if !zone.is_ambiguous() => Ok(Some(zone)),
         Some(_) | None => Err(format!(
-            "The time zone {:?} is unknown or ambiguous. Write it like UTC, +01:00 or Europe/Berlin.",
+            "The time zone {:?} is unknown or ambiguous. Write it like UTC, +01:00 or \
+             Europe/Berlin.",
             clipped(&choices.time_zone)
         )),
     }
@@ -384,7 +397,10 @@ fn possible_orders(table: &Table, column: usize) -> Vec<DateOrder> {
 }
 
 fn guess_column(table: &Table) -> Option<usize> {
-    let (mut first_neutral, mut first_of_payment, mut first_unreadable) = (None, None, None);
+    let mut first_neutral = None;
+    let mut first_of_payment = None;
+    let mut first_unreadable = None;
+
     for (column, name) in table.columns.iter().enumerate() {
         if !words(&plain(without_brackets(name))).all(is_known_word) {
             continue;

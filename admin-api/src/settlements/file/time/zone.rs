@@ -61,7 +61,9 @@ impl Zone {
     pub(super) fn parse(name: &str) -> Option<Self> {
         let name = name.trim();
         let meanings = match NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
-            Some((_, meanings)) => meanings.iter().filter_map(|it| exact_zone(it)).collect(),
+            Some((_, meanings)) => {
+                meanings.iter().filter_map(|meaning| exact_zone(meaning)).collect()
+            }
             None => vec![exact_zone(name)?],
         };
         Some(Self(meanings))
@@ -79,7 +81,7 @@ impl Zone {
     pub(super) fn may_be_in_header(name: &str, is_known_word: impl Fn(&str) -> bool) -> bool {
         let last_word = name.rsplit_once([' ', '_']).map_or("", |(_, word)| word);
         let is_short = (3..=4).contains(&last_word.len())
-            && last_word.bytes().all(|it| it.is_ascii_alphabetic());
+            && last_word.bytes().all(|byte| byte.is_ascii_alphabetic());
         name.ends_with(')') || (is_short && !is_known_word(&last_word.to_lowercase()))
     }
 
@@ -102,8 +104,8 @@ impl Zone {
     /// Whether it can mean different parts of the world, as `PST` does.
     pub(super) fn is_ambiguous(&self) -> bool {
         let offsets = self.0.iter().map(winter_offset_s);
-        let (west, east) = (offsets.clone().min(), offsets.max());
-        east.zip(west).is_some_and(|(east, west)| east - west > SUMMER_TIME_S)
+        let (Some(west), Some(east)) = (offsets.clone().min(), offsets.max()) else { return false };
+        east - west > SUMMER_TIME_S
     }
 
     /// Of the places that an ambiguous name can mean, those in the zone `chosen`, if there are any.
@@ -140,19 +142,21 @@ fn winter_offset_s(zone: &TimeZone) -> i32 {
 /// A name in the tz database, or an offset such as `+01:00`, `-0800` or `GMT+1`.
 fn exact_zone(name: &str) -> Option<TimeZone> {
     let upper_case = name.to_uppercase();
-    let without_prefix = ["UTC", "GMT"].iter().find_map(|it| upper_case.strip_prefix(it));
+    let without_prefix = ["UTC", "GMT"].iter().find_map(|prefix| upper_case.strip_prefix(prefix));
     let offset = without_prefix.unwrap_or(&upper_case).trim();
     let (sign, digits) = match offset.split_at_checked(1) {
         Some(("+", digits)) => (1, digits),
         Some(("-", digits)) => (-1, digits),
         _ => return TimeZone::get(name).ok().filter(|zone| !zone.is_unknown()),
     };
+
     let (hours, minutes) = match digits.split_once(':') {
         Some(both) => both,
         None if digits.len() == 4 => digits.split_at_checked(2)?,
         None => (digits, "0"),
     };
-    let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
+    let hours = hours.parse::<u8>().ok()?;
+    let minutes = minutes.parse::<u8>().ok()?;
     if hours > 14 || minutes > 59 {
         return None;
     }
