@@ -177,6 +177,7 @@ impl AdminPlane {
         #[cfg(feature = "sso")]
         let sso = settings.sso.clone().map(Provider::new);
         let access = Access::new(&settings);
+
         Self(Arc::new(Admin {
             log: AuditLog::new(Arc::clone(&driver), settings.secrets.clone()),
             webhooks: webhooks::Caller::new(settings.webhooks.secrets.clone())
@@ -305,6 +306,7 @@ impl AdminPlane {
         let login = login
             .route("/sso", get(sign_in::sso::start))
             .route(sign_in::sso::CALLBACK, get(sign_in::sso::finish));
+
         let routes =
             api.merge(login).merge(keys::deprecated::routes()).with_state(Arc::clone(&self.0));
         let routes = if self.0.settings.base_path.is_empty() {
@@ -312,6 +314,7 @@ impl AdminPlane {
         } else {
             Router::new().nest(&self.0.settings.base_path, routes)
         };
+
         let routes = routes.merge(dashboard::routes(Arc::clone(&self.0)));
         let routes = routes.merge(manual::routes(Arc::clone(&self.0)));
         middleware::guard::around(routes, Arc::clone(&self.0))

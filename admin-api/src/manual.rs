@@ -60,6 +60,7 @@ fn file(admin: &Admin, path: &str) -> Response {
     if files.is_empty() {
         return no_manual(path);
     }
+
     if let Some(bytes) = files.get(path) {
         return with_headers(path, bytes);
     }
@@ -67,11 +68,13 @@ fn file(admin: &Admin, path: &str) -> Response {
         // Only browsers ask for such a file, and all of them can read gzip.
         return ([(CONTENT_ENCODING, "gzip")], with_headers(path, bytes)).into_response();
     }
+
     // Alerts and messages name a page as the repository does. The browser keeps the `#section`.
     let page = format!("{}.html", path.trim_end_matches(".md"));
     if files.contains_key(&page) {
         return redirect(admin, &page);
     }
+
     let base = &admin.settings.base_path;
     let text = format!("The manual has no such page. Its contents are at {base}/docs/\n");
     (StatusCode::NOT_FOUND, text).into_response()
@@ -86,7 +89,7 @@ fn no_manual(path: &str) -> Response {
     let name = path.trim_end_matches(".html").trim_end_matches(".md");
     // Whoever writes a link must not choose what this server says.
     let is_page_name =
-        name.len() <= 32 && name.bytes().all(|it| it.is_ascii_lowercase() || it == b'-');
+        name.len() <= 32 && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
     let mut text = NO_MANUAL.to_owned();
     if is_page_name && path != FIRST_PAGE {
         text += &format!("\nThe page that you asked for is `{name}.md`.\n");

@@ -49,8 +49,8 @@ impl Modify for Schemes {
     fn modify(&self, document: &mut Document) {
         let components = document.components.get_or_insert_with(Default::default);
         let token = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
-        let name = "The name ends with the server's port. With TLS, it begins with `__Host-`, or with \
-                    `__Secure-` if the server has a base path.";
+        let name = "The name ends with the server's port. With TLS, it begins with `__Host-`, or \
+                    with `__Secure-` if the server has a base path.";
         let cookie = ApiKey::Cookie(ApiKeyValue::with_description("latchkey_session_7072", name));
         components.add_security_scheme("token", token);
         components.add_security_scheme("session", SecurityScheme::ApiKey(cookie));

@@ -43,10 +43,11 @@ pub async fn note_server(
     mut server: ServerSetup,
 ) -> Result<(), StoreError> {
     let now = driver.moment().now;
-    (server.seen_at_us, server.configurations) =
-        (now.0, configurations(endpoint.gateways(), now.0));
-    (server.token_checksum, server.secret_checksum) =
-        (endpoint.token_checksum(), signer.checksum());
+    server.seen_at_us = now.0;
+    server.configurations = configurations(endpoint.gateways(), now.0);
+    server.token_checksum = endpoint.token_checksum();
+    server.secret_checksum = signer.checksum();
+
     let renew = |row: Option<Vec<ServerSetup>>, _| {
         let is_kept = |other: &ServerSetup| {
             other.id != server.id && other.seen_at_us.abs_diff(now.0) < MINUTE_US
@@ -58,6 +59,7 @@ pub async fn note_server(
         )
     };
     Table::new(driver.side_data(), COLLECTION).update(SERVERS, renew).await?;
+
     if server.listen.is_some() {
         fleet::share(driver, endpoint.gateways()).await?;
     }
@@ -72,6 +74,7 @@ fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
         let latest = times.entry((worker.namespace, worker.configuration_hash)).or_default();
         *latest = [latest[0].max(started_us), latest[1].max(seen_us)];
     }
+
     let seen = |((namespace, hash), [started_at_us, seen_at_us]): (_, [u64; 2])| {
         SeenConfiguration { namespace, hash, started_at_us, seen_at_us }
     };
@@ -95,7 +98,8 @@ pub async fn note_backup(driver: &Driver) -> Result<(), StoreError> {
 /// # Errors
 /// If a store cannot be reached.
 pub async fn is_same_store(one: &Driver, other: &Driver) -> Result<bool, StoreError> {
-    let (name, now) = (Name(random()), one.moment().now);
+    let name = Name(random());
+    let now = one.moment().now;
     times(one).put(name, &now.0, Kept::Until(now.plus(DAY_US))).await?;
     let is_seen = times(other).get(name).await?.is_some();
     times(one).delete(name).await?;
@@ -115,9 +119,11 @@ pub(crate) async fn show(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<Setup>> {
-    let (driver, scope) = (&*admin.driver, actor.sees());
-    let (servers, times) =
-        (Table::<Vec<ServerSetup>>::new(driver.side_data(), COLLECTION), times(driver));
+    let driver = &*admin.driver;
+    let scope = actor.sees();
+    let servers = Table::<Vec<ServerSetup>>::new(driver.side_data(), COLLECTION);
+    let times = times(driver);
+
     let (servers, backup_at_us, space, was_notified, has_operator) = tokio::try_join!(
         servers.get(SERVERS),
         times.get(BACKUP),
@@ -126,6 +132,7 @@ pub(crate) async fn show(
         was_notified(driver),
         has_operator(&admin)
     )?;
+
     let mut servers = servers.unwrap_or_default();
     for server in &mut servers {
         server.configurations.retain(|configuration| scope.has(&configuration.namespace));
@@ -150,7 +157,8 @@ pub(crate) async fn show(
 /// # Errors
 /// If the store cannot be reached.
 pub async fn has_operator_token(driver: &Driver, signer: &Signer) -> Result<bool, StoreError> {
-    let (texts, now) = (token_texts(driver).await?, driver.moment().now);
+    let texts = token_texts(driver).await?;
+    let now = driver.moment().now;
     let mut tokens = texts
         .iter()
         .filter_map(|(id, text)| Some(parse_token(id, text, signer).ok()?.listed(signer, now)));
@@ -158,7 +166,8 @@ pub async fn has_operator_token(driver: &Driver, signer: &Signer) -> Result<bool
 }
 
 async fn has_operator(admin: &Admin) -> Result<bool, StoreError> {
-    let (settings, signer) = (&admin.settings, admin.settings.secrets.signer().await);
+    let settings = &admin.settings;
+    let signer = settings.secrets.signer().await;
     let has_token = has_operator_token(&admin.driver, &signer).await?;
     let has_group = settings
         .sso

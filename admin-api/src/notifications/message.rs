@@ -29,8 +29,9 @@ pub(super) fn body(
     let mut keys = Vec::new();
     let mut lost = None;
     let mut page = page(situation.kind);
-    for place in news.places.iter().take(ITEMS_MAX) {
-        match &situation.items[*place].details {
+
+    for index in news.indexes.iter().take(ITEMS_MAX) {
+        match &situation.items[*index].details {
             Details::Key(key) => {
                 lines.push(key_line(situation.kind, key, dashboard));
                 keys.push(key);
@@ -43,26 +44,33 @@ pub(super) fn body(
             }
             Details::Duplicate => {}
             Details::Loss(loss) => {
-                let (from, until) = (date_and_time(loss.from_us), date_and_time(loss.until_us));
+                let from = date_and_time(loss.from_us);
+                let until = date_and_time(loss.until_us);
                 lines.push(format!("{}. Keys from {from} to {until} UTC are missing.", loss.cause));
                 lost =
                     Some(json!({ "from": rfc3339(loss.from_us), "until": rfc3339(loss.until_us) }));
             }
         }
     }
-    if !findings.is_empty() && news.places.len() > ITEMS_MAX {
-        lines.push(format!("The status has {} more of this kind.", news.places.len() - ITEMS_MAX));
+
+    if !findings.is_empty() && news.indexes.len() > ITEMS_MAX {
+        lines.push(format!("The status has {} more of this kind.", news.indexes.len() - ITEMS_MAX));
     }
-    let got_503 = |place: &usize| matches!(&situation.items[*place].details, Details::Key(key) if key.is_held_after_503);
-    if situation.kind == Kind::StuckKeys && news.places.iter().any(got_503) {
+    let got_503 = |index: &usize| {
+        let details = &situation.items[*index].details;
+        matches!(details, Details::Key(key) if key.is_held_after_503)
+    };
+    if situation.kind == Kind::StuckKeys && news.indexes.iter().any(got_503) {
         lines.push(format!("At least one key got a 503. {ADVICE_ON_503}"));
     }
+
     let url = dashboard.map(|dashboard| format!("{dashboard}{page}"));
     lines.extend(url.as_deref().map(|url| link(url, "Open the dashboard")));
     let mut text = lines.join("\n");
     if !settings.environment.is_empty() {
         text = format!("[{}] {text}", escape(&settings.environment));
     }
+
     let body = json!({
         "type": situation.kind.name(),
         "timestamp": rfc3339(situation.read_at.0),
@@ -96,6 +104,7 @@ fn headline(situation: &Situation, new: u64) -> Option<String> {
             return Some("Latchkey: the store has lost data, so retries can run again.".to_owned());
         }
     };
+
     let what = if new == 1 { one } else { several };
     let total = situation.total();
     Some(if total > new {

@@ -77,9 +77,11 @@ impl Notifier {
         let read = Facts::read(admin, &Actor::without_token("server", "")).await;
         let status = read.as_ref().ok().map(Facts::status);
         let status = status.as_ref();
+
         let data_loss = self.notify(situation::data_loss(admin).await, status).await;
         let duplicates = self.notify(situation::suspected_duplicates(admin).await, status).await;
         let mut result = data_loss.and(duplicates);
+
         let of_keys = situation::of_keys(admin).await?;
         let findings = status.map(|status| situation::of_findings(status, read_at));
         for situation in of_keys.into_iter().chain(findings.unwrap_or_default()) {
@@ -97,7 +99,7 @@ impl Notifier {
             return false;
         }
         let mut since = self.gateways_since.lock();
-        *since = since.or(Some(situation.read_at)).filter(|_| !situation.items.is_empty());
+        *since = if situation.items.is_empty() { None } else { since.or(Some(situation.read_at)) };
         since.is_some_and(|since| situation.read_at.since(since) < GATEWAYS_SETTLE_US)
     }
 
@@ -110,11 +112,13 @@ impl Notifier {
         if self.caller.is_paused(self.url.expose()) {
             return Ok(());
         }
+
         let turn = match sent::take_turn(&self.admin.driver, &situation).await? {
             TurnResult::Taken(turn) => turn,
             TurnResult::NothingToSend => return Ok(()),
             TurnResult::WaitsAfterFailure(why) => return Err(NotifyError::Other(why)),
         };
+
         let posted = self.post(&situation, &turn, status).await;
         sent::end_turn(&self.admin.driver, &situation, &turn, &posted).await?;
         posted.map_err(NotifyError::Other)

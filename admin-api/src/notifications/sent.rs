@@ -47,8 +47,8 @@ struct Covered {
 /// What people have not heard yet.
 pub(super) struct News {
     pub(super) count: u64,
-    /// The places of the new items in [`Situation::items`].
-    pub(super) places: Vec<usize>,
+    /// The indexes of the new items in [`Situation::items`].
+    pub(super) indexes: Vec<usize>,
 }
 
 /// The right to send one message.
@@ -108,10 +108,12 @@ fn decide_turn(
             sent.failure.map_or(TurnResult::NothingToSend, TurnResult::WaitsAfterFailure),
         );
     }
+
     let stored = sent.clone();
     if matches!(situation.kind, Kind::Finding(_)) {
         forget_ended_findings(&mut sent, &situation.digests(), now);
     }
+
     let news = news(&sent.covered, situation);
     if news.count > 0 {
         let message_id = message_id(&sent, situation, &news);
@@ -121,6 +123,7 @@ fn decide_turn(
             TurnResult::Taken(turn),
         );
     }
+
     // A number that has fallen would hide the next rise. And a declined proposal can be made again.
     if situation.unnamed < sent.covered.unnamed || situation.kind == Kind::Proposals {
         sent.covered = Covered::of(situation);
@@ -140,6 +143,7 @@ fn forget_ended_findings(sent: &mut Sent, open: &BTreeSet<String>, now: StoreTim
             kept.insert(digest.clone(), found_at_us);
         }
     }
+
     sent.covered.digests = kept.keys().cloned().collect();
     sent.found_at_us = kept.values().copied().max().unwrap_or_default();
     sent.each_found_at_us = kept;
@@ -178,18 +182,18 @@ impl Covered {
 }
 
 fn news(covered: &Covered, situation: &Situation) -> News {
-    let is_new = |place: &usize| !covered.digests.contains(&situation.items[*place].digest);
-    let places: Vec<usize> = (0..situation.items.len()).filter(is_new).collect();
+    let is_new = |index: &usize| !covered.digests.contains(&situation.items[*index].digest);
+    let indexes: Vec<usize> = (0..situation.items.len()).filter(is_new).collect();
     // A key that was only counted before, and has a digest now, is not new.
-    let count = (places.len() as u64 + situation.unnamed).saturating_sub(covered.unnamed);
-    News { count, places }
+    let count = (indexes.len() as u64 + situation.unnamed).saturating_sub(covered.unnamed);
+    News { count, indexes }
 }
 
 fn message_id(sent: &Sent, situation: &Situation, news: &News) -> String {
     let mut hash = Sha256::new();
     hash.update(format!("{} {} {}", situation.kind.name(), sent.delivered_at_us, news.count));
-    for place in &news.places {
-        hash.update(&situation.items[*place].digest);
+    for index in &news.indexes {
+        hash.update(&situation.items[*index].digest);
     }
     format!("msg_{}", hex::encode(&hash.finalize()[..16]))
 }

@@ -129,6 +129,7 @@ impl Situation {
             self.unnamed += 1;
             return;
         }
+
         let subject = &record.subject;
         let key = NotifiedKey {
             identity: identity.to_hex(),
@@ -188,11 +189,13 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
     let mut stuck = Situation::empty(Kind::StuckKeys, read_at);
     let mut proposed = Situation::empty(Kind::Proposals, read_at);
     let mut expiring = Situation::empty(Kind::ExpiringKeys, read_at);
+
     let by_pointer = proposed_keys::read(admin).await?.keys;
     for (identity, key) in &by_pointer {
         let version = format!("{} {}", key.record.revision, key.author);
         proposed.add_key(identity, &key.record, &version, Some(key.author.as_str()));
     }
+
     let mut records = admin.driver.open_records(ReadLimits::STUCK);
     while let Some(page) = records.next().await? {
         let view = View::now(admin);
@@ -205,6 +208,7 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
                 let version = format!("{} {author}", record.revision);
                 proposed.add_key(identity, record, &version, Some(author));
             }
+
             if !view.needs_person(record) {
                 continue;
             }

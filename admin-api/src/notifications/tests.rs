@@ -25,7 +25,7 @@ async fn told(
         driver.ping().await.unwrap();
         for situation in situation::of_findings(&status, driver.moment().now) {
             if let TurnResult::Taken(turn) = sent::take_turn(driver, &situation).await.unwrap() {
-                rules.extend(turn.news.places.iter().map(|place| open[*place].0));
+                rules.extend(turn.news.indexes.iter().map(|index| open[*index].0));
                 sent::end_turn(driver, &situation, &turn, &Ok(())).await.unwrap();
             }
         }

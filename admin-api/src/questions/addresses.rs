@@ -101,6 +101,7 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
             news.push((url.clone(), calls, address.shared.is_failing(now)));
         }
     }
+
     for (url, calls, was_failing) in news {
         let add = |row: Option<Calls>, moment: Moment| {
             let mut row = row.unwrap_or_default();
@@ -108,6 +109,7 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
             (Some(RowChange::Put(row.clone(), Kept::Until(moment.now.plus(KEPT_US)))), row)
         };
         let shared = table(admin).update(name(admin, &url), add).await?;
+
         let host = host_of(&url);
         match (was_failing, shared.is_failing(now)) {
             (false, true) => error!(

@@ -160,8 +160,13 @@ impl<'de> Visitor<'de> for AnswerVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-        let (mut key, mut fence, mut answer) = (None, None, None);
-        let (mut response, mut detail, mut others) = (None, None, OtherMembers::default());
+        let mut key = None;
+        let mut fence = None;
+        let mut answer = None;
+        let mut response = None;
+        let mut detail = None;
+        let mut others = OtherMembers::default();
+
         while let Some(name) = members.next_key::<String>()? {
             let is_repeated = match name.as_str() {
                 "key" => key.replace(members.next_value()?).is_some(),
@@ -178,11 +183,18 @@ impl<'de> Visitor<'de> for AnswerVisitor {
                 return Err(A::Error::custom("a member appears twice"));
             }
         }
+
         let (Some(key), Some(fence), Some(answer)) = (key, fence, answer) else {
             return Err(A::Error::custom("a member is missing"));
         };
-        let (response, detail) = (response.flatten(), detail.flatten());
-        Ok(RawAnswer { key, fence, answer, response, detail, others })
+        Ok(RawAnswer {
+            key,
+            fence,
+            answer,
+            response: response.flatten(),
+            detail: detail.flatten(),
+            others,
+        })
     }
 }
 
@@ -204,18 +216,21 @@ enum RawHeader {
 }
 
 impl ServiceReply {
-    /// Reads the response to a question about the latest attempt of `record`, and passes its place on.
+    /// Reads the response to a question about the latest attempt of `record`, and passes its permit on.
     pub(crate) async fn read(
         response: CallResponse,
         record: &Record,
     ) -> (Self, Option<OwnedSemaphorePermit>) {
-        let (key, fence) = (record.candidate.derived_key.clone(), record.fence);
-        let (subject, is_long) = (record.subject.clone(), response.place.is_some());
+        let key = record.candidate.derived_key.clone();
+        let fence = record.fence;
+        let subject = record.subject.clone();
+        let is_long = response.permit.is_some();
         let read = move || {
-            let CallResponse { status, body, place } = response;
-            (Self::read_about(status, &body, &key, fence, &subject), place)
+            let CallResponse { status, body, permit } = response;
+            (Self::read_about(status, &body, &key, fence, &subject), permit)
         };
-        // Only long responses would hold up the runtime. Their few places limit the threads too.
+
+        // Only long responses would hold up the runtime. Their few permits limit the threads too.
         if !is_long {
             return read();
         }
@@ -233,12 +248,15 @@ impl ServiceReply {
         if status != 200 {
             return Self::none(&format!("The status is {status}. Only 200 counts as an answer."));
         }
+
         let mut json = serde_json::Deserializer::from_slice(body);
         let (Ok(raw), Ok(())) = (json.deserialize_map(AnswerVisitor), json.end()) else {
             return Self::none(
-                "The body is not a JSON object with the texts `key` and `answer` and the whole number `fence`.",
+                "The body is not a JSON object with the texts `key` and `answer` and the whole \
+                 number `fence`.",
             );
         };
+
         if raw.key != key {
             return Self::none("The answer is about another key. Repeat the question's `key`.");
         }
@@ -247,6 +265,7 @@ impl ServiceReply {
                 "The answer is about another attempt. Repeat the question's `fence`.",
             );
         }
+
         let statement = match (raw.answer.as_str(), raw.response) {
             ("done", response) => Statement::Done(read_done(response, raw.others, subject)),
             ("not_done", None) => Statement::NotDone,
@@ -258,7 +277,8 @@ impl ServiceReply {
             ("still_working", _) => Statement::StillWorking,
             _ => return Self::none("`answer` is not `done`, `not_done` or `still_working`."),
         };
-        let detail = raw.detail.and_then(|it| serde_json::from_str::<String>(it.get()).ok());
+        let detail =
+            raw.detail.and_then(|detail| serde_json::from_str::<String>(detail.get()).ok());
         Self { statement, detail: printable(&detail.unwrap_or_default()) }
     }
 
@@ -285,7 +305,7 @@ impl ServiceReply {
 /// The start of a text that a service controls, safe for a terminal.
 #[must_use]
 pub fn printable(text: &str) -> String {
-    let visible = |it: char| if it.is_control() || is_unseen(it) { ' ' } else { it };
+    let visible = |c: char| if c.is_control() || is_unseen(c) { ' ' } else { c };
     text.chars().take(DETAIL_MAX).map(visible).collect()
 }
 
@@ -294,7 +314,7 @@ fn read_done(
     others: OtherMembers,
     subject: &Subject,
 ) -> Result<DoneResult, InvalidResult> {
-    if response.is_some_and(|it| count_values(it.get().as_bytes()) > RESPONSE_VALUES_MAX) {
+    if response.is_some_and(|raw| count_values(raw.get().as_bytes()) > RESPONSE_VALUES_MAX) {
         let why = format!(
             "response: has over {RESPONSE_VALUES_MAX} JSON values. Send its body as a text."
         );
@@ -305,8 +325,11 @@ fn read_done(
             is_unclear: subject.outcomes.is_some(),
         });
     }
-    let response = response.map(|it| serde_json::from_str::<Value>(it.get()).unwrap_or_default());
-    let inside = response.as_ref().and_then(|it| u16::try_from(it.get("status")?.as_u64()?).ok());
+
+    let response = response.map(|raw| serde_json::from_str::<Value>(raw.get()).unwrap_or_default());
+    let inside = response
+        .as_ref()
+        .and_then(|response| u16::try_from(response.get("status")?.as_u64()?).ok());
     let status = if inside == others.status { inside } else { inside.xor(others.status) };
 
     let word = response.as_ref().and_then(word_in);
@@ -319,6 +342,7 @@ fn read_done(
             read_response(response, subject)
         })
     };
+
     result.map_err(|why| InvalidResult {
         why,
         status,
@@ -370,16 +394,20 @@ fn add_word_of_rule(result: &mut DoneResult, subject: &Subject) -> Result<(), St
 }
 
 fn parse_response(response: Value) -> Result<DoneResult, String> {
-    let (is_object, word) = (response.is_object(), word_in(&response));
-    let Some(raw) = serde_json::from_value::<RawResponse>(response).ok().filter(|_| is_object)
-    else {
-        return Err("response: must be an object with a number as `status`. Headers and body must be texts.".to_owned());
+    let is_object = response.is_object();
+    let word = word_in(&response);
+    let (true, Ok(raw)) = (is_object, serde_json::from_value::<RawResponse>(response)) else {
+        return Err(
+            "response: must be an object with a number as `status`. Headers and body must be texts."
+                .to_owned(),
+        );
     };
     if let Some(name) = raw.unknown.keys().next() {
         return Err(format!(
             "response.{name}: is unknown. Use `status`, `headers`, and `body` or `body_base64`."
         ));
     }
+
     let body = match (raw.body, raw.body_base64) {
         (Some(_), Some(_)) => return Err("response: has both `body` and `body_base64`.".to_owned()),
         (Some(text), None) => text.into_bytes(),
@@ -391,6 +419,7 @@ fn parse_response(response: Value) -> Result<DoneResult, String> {
         }
         (None, None) => Vec::new(),
     };
+
     let mut headers = Vec::new();
     for (name, header) in raw.headers.unwrap_or_default() {
         if name.len() > HEADER_NAME_MAX {

@@ -91,11 +91,13 @@ impl StoredQuestions {
         if !attempt.is_asked_anyway() && !is_wished {
             return None;
         }
+
         if !self.is_about(attempt) {
             // While the settings of a fleet change, a trial must not disturb a server that decides.
             let is_taken = attempt.is_trial && self.fence == attempt.record.fence.0;
             return (!is_taken).then_some(Due { since: attempt.unknown.ask_from, count: 0 });
         }
+
         // Outside of a trial, the record says when asking has ended.
         if self.is_trial && self.stopped_because.is_some() {
             return None;
@@ -126,9 +128,10 @@ impl StoredQuestions {
             *last = AnsweredQuestion { count, ..new };
             return;
         }
+
         if self.answers.len() >= ANSWERS_MAX {
             // Whoever decides the key must see that the service has once called it done.
-            let oldest_other = self.answers.iter().position(|it| it.answer != Answer::Done);
+            let oldest_other = self.answers.iter().position(|answer| answer.answer != Answer::Done);
             self.answers.remove(oldest_other.unwrap_or(0));
         }
         self.answers.push(new);
@@ -157,6 +160,7 @@ pub(crate) async fn of_key(
     if !is_current && stored.answers.is_empty() {
         return Ok(None);
     }
+
     let Moment { now, resumed_at, .. } = admin.driver.moment();
     let is_planned = is_current
         && stored.asked_by.is_none()
@@ -165,7 +169,7 @@ pub(crate) async fn of_key(
     Ok(Some(KeyQuestions {
         answers: stored.answers,
         next_at_us: is_planned.then_some(stored.next_at_us.max(record.changed_at.0)),
-        stopped_because: stored.stopped_because.filter(|_| is_current),
+        stopped_because: if is_current { stored.stopped_because } else { None },
     }))
 }
 
@@ -178,8 +182,9 @@ pub(crate) async fn begin<'a>(
     let take = |stored: Option<StoredQuestions>, moment: Moment| {
         let mut stored = stored.unwrap_or_default();
         let Some(due) = stored.due(&attempt, moment.now) else { return (None, None) };
+
         stored.keep_only_answers_about(attempt.record);
-        let was_done = stored.answers.iter().any(|it| it.answer == Answer::Done);
+        let was_done = stored.answers.iter().any(|answer| answer.answer == Answer::Done);
         let count = due.count.saturating_add(1);
         let begun = StoredQuestions {
             fence: attempt.record.fence.0,
@@ -207,10 +212,12 @@ pub(crate) async fn ask_again(
         if !attempt.is_asked_anyway() && stored.answers.iter().all(|answer| answer.is_trial) {
             return (None, AskedAgain::NeverAsked);
         }
+
         let is_under_way = stored.asked_by.is_some() && stored.next_at_us > moment.now.0;
         if stored.fence > attempt.record.fence.0 || (is_under_way && stored.is_about(&attempt)) {
             return (None, AskedAgain::Due);
         }
+
         let wished = StoredQuestions {
             fence: attempt.record.fence.0,
             is_trial: attempt.is_trial,
@@ -234,6 +241,7 @@ impl BegunQuestion<'_> {
         let pause =
             self.attempt.unknown.pause_after_question_us(self.count, StoreTime(answer.at_us));
         let pause = with_jitter(pause, self.attempt.identity, self.count);
+
         let end = |stored: Option<StoredQuestions>, moment: Moment| {
             let mut stored = stored.unwrap_or_default();
             stored.add(answer.clone());
@@ -256,8 +264,8 @@ impl BegunQuestion<'_> {
 /// number, and lets the simulation repeat a run.
 fn with_jitter(pause_us: u64, identity: Identity, count: u32) -> u64 {
     let digest = framed_digest([&identity.0[..], &count.to_be_bytes()]);
-    let lot = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
-    pause_us - lot % (pause_us / 4 + 1)
+    let jitter = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
+    pause_us - jitter % (pause_us / 4 + 1)
 }
 
 #[cfg(test)]

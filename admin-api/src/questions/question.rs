@@ -99,7 +99,8 @@ impl Questioner {
         let response = self.0.post(url.expose(), &id, question.body(now)).await;
         let response = response.map_err(|error| error.to_string())?;
         let Question { key, fence, .. } = *question;
-        let (status, subject) = (response.status, Subject::default());
+        let status = response.status;
+        let subject = Subject::default();
         Ok((status, ServiceReply::read_about(status, &response.body, key, fence, &subject)))
     }
 }

@@ -25,7 +25,8 @@ impl Cipher {
                 format!("The server cannot read its secret_file: {error}."),
             )
         })?;
-        let secrets = text.split_whitespace().map(|it| Secret::new(String::new(), it.as_bytes()));
+        let secrets =
+            text.split_whitespace().map(|secret| Secret::new(String::new(), secret.as_bytes()));
         Ok(Self { secrets: secrets.collect(), identity: Identity(name.0) })
     }
 

@@ -69,12 +69,15 @@ impl SecretFile {
             }
             Err(error) => error.to_string(),
         };
+
         if !last.has_warned {
             last.has_warned = true;
             if last.secrets.is_some() {
-                tracing::warn!(%file, %why, "cannot read secret_file, so its last secrets stay in use. Restore the file");
+                tracing::warn!(%file, %why, "cannot read secret_file, so its last secrets stay in \
+                    use. Restore the file");
             } else {
-                tracing::warn!(%file, %why, "cannot read secret_file, so audit entries are not signed. Correct the file");
+                tracing::warn!(%file, %why, "cannot read secret_file, so audit entries are not \
+                    signed. Correct the file");
             }
         }
         last.secrets.clone().map_or(content, Ok)

@@ -29,24 +29,27 @@ impl<'a> ResponseCipher<'a> {
             let why = format!("The server cannot read its secret_file: {error}.");
             ApiError::new(Code::NoSecret, why)
         })?;
+
         let id = &record.candidate.fingerprint.secret;
         let mut secrets =
             text.split_whitespace().map(|secret| Secret::new(id.clone(), secret.as_bytes()));
-        let is_it = |it: &Secret| has_derived_key(it, identity, record);
         // The derived key of an observed try may be only a name, which shows no secret.
-        let preferred =
-            secrets.clone().next().filter(|_| record.is_order() && record.is_observed());
-        secrets.find(is_it).or(preferred).map(|secret| Self { secret: [secret], identity, record }).ok_or_else(|| {
-            let why = if text.trim().is_empty() {
-                format!(
-                    "Responses are encrypted, and this server does not have the gateways' secret \
-                     {id:?}. Set LATCHKEY_SECRET or secret_file."
-                )
-            } else {
-                format!("This server's secret is not the gateways' secret {id:?}. Correct it.")
-            };
-            ApiError::new(Code::NoSecret, why)
-        })
+        let is_observed_try = record.is_order() && record.is_observed();
+        let fallback = if is_observed_try { secrets.clone().next() } else { None };
+        let matching = secrets.find(|secret| has_derived_key(secret, identity, record));
+        if let Some(secret) = matching.or(fallback) {
+            return Ok(Self { secret: [secret], identity, record });
+        }
+
+        let why = if text.trim().is_empty() {
+            format!(
+                "Responses are encrypted, and this server does not have the gateways' secret \
+                 {id:?}. Set LATCHKEY_SECRET or secret_file."
+            )
+        } else {
+            format!("This server's secret is not the gateways' secret {id:?}. Correct it.")
+        };
+        Err(ApiError::new(Code::NoSecret, why))
     }
 
     pub(crate) fn seal(&self, outcome: Outcome) -> ApiResult<Sealed> {
@@ -78,6 +81,7 @@ fn has_derived_key(secret: &Secret, identity: Identity, record: &Record) -> bool
     if first == *stored {
         return true;
     }
+
     // Without a client's key, the derived key also depends on how many declines came before the try.
     let Some(order) = record.of_order.as_ref().filter(|order| order.key.is_none()) else {
         return false;

@@ -92,21 +92,23 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
     ) -> (Range<u64>, Vec<Items<Q>>) {
         let mut known = self.known.lock();
         known.retain(|_, period| now_s.abs_diff(period.read_at_s) < FRESH_S);
-        let (mut longest, mut run) = ((range.start..range.start, Vec::new()), Vec::new());
+
+        let mut longest_range = range.start..range.start;
+        let mut longest = Vec::new();
+        let mut run = Vec::new();
         for period in periods(range.clone(), question.period_s()) {
-            match known
-                .get(&(question.clone(), period.start))
-                .filter(|_| is_final(question, &period, now_s))
-            {
-                Some(Remembered { items, .. }) => run.push(Arc::clone(items)),
-                None => run.clear(),
+            match known.get(&(question.clone(), period.start)) {
+                Some(Remembered { items, .. }) if is_final(question, &period, now_s) => {
+                    run.push(Arc::clone(items))
+                }
+                Some(_) | None => run.clear(),
             }
-            if run.len() > longest.1.len() {
-                longest =
-                    (period.end - run.len() as u64 * question.period_s()..period.end, run.clone());
+            if run.len() > longest.len() {
+                longest_range = period.end - run.len() as u64 * question.period_s()..period.end;
+                longest.clone_from(&run);
             }
         }
-        longest
+        (longest_range, longest)
     }
 
     /// Only one period's sums are in memory at a time, so `take` can stop a window that is too large.
@@ -120,6 +122,7 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
         if range.is_empty() {
             return Ok(());
         }
+
         let now_s = driver.moment().now.0 / 1_000_000;
         let mut finish = |period: Range<u64>, sums| {
             let items = question.items(sums);
@@ -133,8 +136,10 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
             }
             ApiResult::Ok(())
         };
+
         let mut periods = periods(range.clone(), question.period_s()).peekable();
-        let (mut sums, mut taken) = (Q::Sums::default(), Ok(()));
+        let mut sums = Q::Sums::default();
+        let mut taken = Ok(());
         let visit = |entry: Entry<'_>| {
             let (Entry::Counted(Counted { at_s, .. })
             | Entry::Sources(StoredSources { start_s: at_s, .. })) = entry;
@@ -143,13 +148,16 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
             {
                 taken = finish(period, std::mem::take(&mut sums));
             }
-            if let Some(period) = periods.peek().filter(|_| taken.is_ok()) {
+            if taken.is_ok()
+                && let Some(period) = periods.peek()
+            {
                 match entry {
                     Entry::Counted(counted) => question.add(&mut sums, period.start, counted),
                     Entry::Sources(sources) => question.add_sources(&mut sums, sources),
                 }
             }
         };
+
         each_entry(driver, range, visit).await?;
         taken?;
         periods.try_for_each(|period| finish(period, std::mem::take(&mut sums)))

@@ -85,7 +85,9 @@ impl StatisticsReader {
         if !has_long_name && !is_in_hours {
             return self.spans.each(&self.driver, question, range, take).await;
         }
-        let (mut sums, from_s) = (BTreeMap::new(), range.start);
+
+        let mut sums = BTreeMap::new();
+        let from_s = range.start;
         let add = |counted: Counted<'_>| question.add(&mut sums, from_s, counted);
         if is_in_hours {
             each_hour(&self.driver, range, add).await?;
@@ -140,10 +142,12 @@ impl StatisticsReader {
         scope: &Scope,
         number: fn(&Span) -> u64,
     ) -> ApiResult<Vec<u64>> {
-        let (mut minutes, mut hours) = (Vec::new(), vec![0; 24]);
+        let mut minutes = Vec::new();
         let from_s = self
             .minutes_of_the_day(scope, |span| minutes.push((span.start_s, number(span))))
             .await?;
+
+        let mut hours = vec![0; 24];
         for (start_s, number) in minutes {
             if let Some(sum) = hours.get_mut(((start_s - from_s) / HOUR_S) as usize) {
                 *sum += number;
@@ -171,6 +175,7 @@ impl Summary for Question {
         {
             return;
         }
+
         let (rule, client) = match by {
             By::Total => ("", ""),
             By::Rule => (counted.rule, ""),
@@ -178,7 +183,7 @@ impl Summary for Question {
         };
         let start_s = width.map_or(from_s, |width| width.start(counted.at_s));
         add_counted(
-            all.entry((start_s, rule.to_owned(), client.to_owned())).or_insert_with(none),
+            all.entry((start_s, rule.to_owned(), client.to_owned())).or_insert_with(empty_sums),
             &counted,
         );
     }
@@ -196,7 +201,7 @@ pub(crate) fn add_counted(sums: &mut Sums, counted: &Counted<'_>) {
 impl Wholes {
     pub(super) fn add(&mut self, spans: &[Span]) {
         for Span { rule, client, sums, .. } in spans {
-            self.0.entry((rule.clone(), client.clone())).or_insert_with(none).join(sums);
+            self.0.entry((rule.clone(), client.clone())).or_insert_with(empty_sums).join(sums);
         }
     }
 
@@ -205,7 +210,7 @@ impl Wholes {
     }
 }
 
-fn none() -> Sums {
+fn empty_sums() -> Sums {
     let times = vec![0; BUCKETS];
     Sums { claim_ms: times.clone(), complete_ms: times, ..Sums::default() }
 }
@@ -239,7 +244,7 @@ mod tests {
 
     #[test]
     fn every_statistic_has_its_own_position_and_number() {
-        let mut sums = none();
+        let mut sums = empty_sums();
         for position in 0..Statistic::COUNT {
             let what = Statistic::at(position).unwrap();
             *sums.get_mut(what).unwrap() += 3;

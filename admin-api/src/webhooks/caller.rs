@@ -19,7 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// As large as an operator's request to resolve a key: 1 MiB of body in base64, and its headers.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
-/// Each address can have many calls at once. So all of them share a few places for longer responses.
+/// Each address can have many calls at once. So all of them share a few permits for longer
+/// responses.
 const SHORT_BYTES_MAX: usize = 64 << 10;
 const LONG_RESPONSES_MAX: usize = 4;
 
@@ -53,8 +54,9 @@ pub type Network = Arc<dyn Fn(Vec<u8>) -> tokio::sync::oneshot::Receiver<Vec<u8>
 pub(crate) struct CallResponse {
     pub(crate) status: u16,
     pub(crate) body: Vec<u8>,
-    /// The place of a long response. Keep it for as long as you keep what you have read from `body`.
-    pub(crate) place: Option<OwnedSemaphorePermit>,
+    /// The permit for a long response. Keep it for as long as you keep what you have read from
+    /// `body`.
+    pub(crate) permit: Option<OwnedSemaphorePermit>,
 }
 
 /// Why a call has no complete response. Of the URL, it has only the host.
@@ -113,25 +115,27 @@ impl Caller {
         #[cfg(feature = "simulated")]
         if let Some(network) = &self.network {
             let body = network(body).await.map_err(|_| failed("cannot connect".to_owned()))?;
-            return Ok(CallResponse { status: 200, body, place: None });
+            return Ok(CallResponse { status: 200, body, permit: None });
         }
+
         let mut response = self.send(url, id, body).await.map_err(failed)?;
         self.heed_retry_after(url, &response);
 
-        let (mut body, mut place) = (Vec::new(), None);
+        let mut body = Vec::new();
+        let mut permit = None;
         while let Some(chunk) = response.chunk().await.map_err(client::cause).map_err(failed)? {
             let length = body.len() + chunk.len();
             if length > RESPONSE_BYTES_MAX {
                 return Err(CallError::TooLarge { host: host_of(url) });
             }
-            if length > SHORT_BYTES_MAX && place.is_none() {
-                place = Arc::clone(&self.long_responses).acquire_owned().await.ok();
+            if length > SHORT_BYTES_MAX && permit.is_none() {
+                permit = Arc::clone(&self.long_responses).acquire_owned().await.ok();
                 // A buffer that doubles leaves twice its size to the allocator.
                 body.reserve_exact(RESPONSE_BYTES_MAX - body.len());
             }
             body.extend_from_slice(&chunk);
         }
-        Ok(CallResponse { status: response.status().as_u16(), body, place })
+        Ok(CallResponse { status: response.status().as_u16(), body, permit })
     }
 
     async fn send(&self, url: &str, id: &str, body: Vec<u8>) -> Result<Response, String> {
@@ -139,9 +143,11 @@ impl Caller {
             let builder = client::builder(&self.authorities).await?;
             builder.pool_idle_timeout(IDLE_MAX).build().map_err(client::cause)
         });
+
         // The client would drop a password that is not UTF-8, so it gets ours as a header.
         let mut address = Url::parse(url).map_err(|error| error.to_string())?;
         let _has_a_host = address.set_username("").and(address.set_password(None));
+
         // The receiver compares this time with its own clock, so the store's clock is of no use.
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut request = client
@@ -160,12 +166,15 @@ impl Caller {
     }
 
     fn heed_retry_after(&self, url: &str, response: &Response) {
-        let retry_after =
-            response.headers().get("retry-after").filter(|_| response.status() == 429);
-        if let Some(seconds) = retry_after.and_then(|it| it.to_str().ok()?.parse().ok()) {
-            let until = Instant::now() + Duration::from_secs(seconds).min(PAUSE_MAX);
-            let mut paused_until = self.paused_until.lock();
-            paused_until.insert(url.to_owned(), until);
+        if response.status() != 429 {
+            return;
         }
+        let Some(retry_after) = response.headers().get("retry-after") else { return };
+        let Some(seconds) = retry_after.to_str().ok().and_then(|text| text.parse().ok()) else {
+            return;
+        };
+
+        let until = Instant::now() + Duration::from_secs(seconds).min(PAUSE_MAX);
+        self.paused_until.lock().insert(url.to_owned(), until);
     }
 }

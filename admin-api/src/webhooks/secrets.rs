@@ -82,7 +82,8 @@ impl WebhookSecrets {
             }
             Err(why) => {
                 if !last.has_warned {
-                    tracing::warn!(%file, %why, "cannot use webhook_secret_file, so its last secrets stay in use. Correct the file");
+                    tracing::warn!(%file, %why, "cannot use webhook_secret_file, so its last \
+                        secrets stay in use. Correct the file");
                 }
                 last.has_warned = true;
             }

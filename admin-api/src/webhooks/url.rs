@@ -20,7 +20,7 @@ impl WebhookUrl {
         let uri: Uri = text.parse().map_err(|_| "the URL is invalid")?;
         let host = uri.host().filter(|host| !host.is_empty()).ok_or("the URL has no host")?;
         // `Uri` ignores an invalid port, and the call would go to port 80 or 443.
-        let has_port = uri.authority().is_some_and(|it| !it.as_str().ends_with(host));
+        let has_port = uri.authority().is_some_and(|authority| !authority.as_str().ends_with(host));
         if has_port && uri.port_u16().is_none_or(|port| port == 0) {
             return Err("the URL has an invalid port");
         }
