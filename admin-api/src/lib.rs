@@ -268,12 +268,6 @@ impl AdminPlane {
         Some(status.ok()?.findings)
     }
 
-    /// Whether the status has a finding, or cannot be read.
-    #[deprecated = "use `findings`"]
-    pub async fn must_act(&self) -> bool {
-        self.findings().await.is_none_or(|findings| !findings.is_empty())
-    }
-
     /// What sends notifications, if the server has an address for them.
     #[must_use]
     pub fn notifier(&self) -> Option<Notifier> {

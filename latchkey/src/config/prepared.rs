@@ -27,7 +27,6 @@ pub(crate) const POINTER_FILE: &str = "settings-path";
 /// The store that `latchkey init` has prepared for a settings file.
 #[derive(Clone, Debug)]
 pub struct Prepared {
-    pub(crate) file: PathBuf,
     pub(crate) settings: PathBuf,
     pub(crate) url: StoreUrl,
     /// A copy of the store has the same id.
@@ -42,6 +41,10 @@ pub struct Prepared {
 impl Prepared {
     pub(crate) fn file_for(settings: &Path) -> PathBuf {
         settings.with_extension("store")
+    }
+
+    pub(crate) fn file(&self) -> PathBuf {
+        Self::file_for(&self.settings)
     }
 
     /// The lines for a store. 0.7.0 knows only `STORE`, which lacks options such as `schema`.
@@ -82,7 +85,7 @@ impl Prepared {
         let has_token = value("HAS_TOKEN").is_some();
         let data_dir = file.with_file_name(".");
         let settings = settings.to_owned();
-        Ok(Some(Self { file, settings, url, id, has_token, has_options, text, data_dir }))
+        Ok(Some(Self { settings, url, id, has_token, has_options, text, data_dir }))
     }
 
     /// What `latchkey init` has prepared in the folder of `settings`, or in this one.
@@ -116,7 +119,8 @@ impl Prepared {
 
     /// A drill on a copy has the same id, and must not share the file. So the name depends on the settings.
     pub(crate) fn stamp_file(&self) -> PathBuf {
-        let file = self.file.canonicalize().unwrap_or_else(|_| self.file.clone());
+        let file = self.file();
+        let file = file.canonicalize().unwrap_or(file);
         self.data_file("last-write", file.as_os_str().as_encoded_bytes())
     }
 

@@ -177,7 +177,7 @@ fn confirm(yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    if !terminal::is_there() {
+    if !terminal::is_interactive() {
         let why = "Not running in a terminal. Pass --yes to make these payments. Nothing was sent.";
         return Err(Failure::Usage(why.to_owned()));
     }

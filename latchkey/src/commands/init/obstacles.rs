@@ -11,7 +11,7 @@ use super::files;
 use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::former_store::{Former, how_to_move, look};
+use crate::commands::shared::former_store::{Contents, Former, contents_of, how_to_move};
 use crate::config::{
     Flags, Prepared, SQLITE_FILE, Variables, default_data_dir, parse_store, resolve_store, table,
 };
@@ -31,7 +31,8 @@ pub(super) async fn examine(
     let folder = data_dir.clone().or_else(|| default_data_dir(variables));
     let prepared = settings.prepared.clone().map(|prepared| prepared.with_data_dir(folder));
     let expected = stamp_file::expected(prepared.as_ref()).map_err(|why| refusal(&why))?;
-    let (found, is_in_use) = look(&target.url).await.map_err(|error| target.failure(&error))?;
+    let Contents { found, is_in_use } =
+        contents_of(&target.url).await.map_err(|error| target.failure(&error))?;
     let verdict = judge(&found, expected.as_ref());
     if let Verdict::Moved(address) = &verdict {
         return Err(target.failure(&StoreError::moved(address)));
@@ -45,7 +46,7 @@ pub(super) async fn examine(
             continue;
         }
         // A move fills a trial copy again.
-        let is_old_copy = look(&old).await.is_ok_and(|(former, _)| former.includes(&found));
+        let is_old_copy = contents_of(&old).await.is_ok_and(|former| former.found.includes(&found));
         let advice = |old: &StoreUrl| advice(old, target, settings, is_in_use && !is_old_copy);
         let why = match Former::at(&old, &target.url, expected.as_ref().filter(|_| is_ours), 0)
             .await
@@ -88,13 +89,13 @@ pub(super) async fn examine(
         .is_some_and(|(stamp, seen)| stamp.as_seen().began_after(&seen));
     let is_lost = found.stamp.is_none() || verdict == Verdict::Another && !is_fresh_start;
     match (prepared, verdict) {
-        (Some(Prepared { file, .. }), _) if is_lost => {
+        (Some(prepared), _) if is_lost => {
             return Err(refusal(&format!(
                 "{} does not have the store that was prepared here. Check its URL and its volume, or run `latchkey \
                  store restore`. If you have merged its keys into this store, or want to start without them, \
                  delete {}",
                 target.url,
-                file.display()
+                prepared.file().display()
             )));
         }
         (_, Verdict::Another) => print_aside(
@@ -149,7 +150,7 @@ fn warn_of_gone(address: &str) {
 fn how_to_leave(old: &StoreUrl, settings: &Settings) -> String {
     let named = format!("write the new `store` into {}", settings.file.display());
     match &settings.prepared {
-        Some(prepared) => format!("{named}, and delete {}", prepared.file.display()),
+        Some(prepared) => format!("{named}, and delete {}", prepared.file().display()),
         None if settings.store().is_none() && old.file().is_some() => format!("rename {old}"),
         None => named,
     }

@@ -42,7 +42,7 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
 
     // A script that starts from a terminal must not wait.
-    let is_for_person = terminal::is_there() && is_for_people() && !arguments.server.json;
+    let is_for_person = terminal::is_interactive() && is_for_people() && !arguments.server.json;
     let lookup = if is_for_person { Lookup::Patient } else { Lookup::Part };
     let response = find::detail_by(&client, &name, arguments.client.as_deref(), lookup)?;
     terminal::check_no_key_is_left(arguments.key.iter().chain(&arguments.deprecated.client_key))?;

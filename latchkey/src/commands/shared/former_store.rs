@@ -26,14 +26,24 @@ pub(crate) enum Former {
     Gone(String),
 }
 
-/// What is at `url`, and whether it has keys or tokens.
-pub(crate) async fn look(url: &StoreUrl) -> Result<(Found, bool), StoreError> {
+/// What is at a store's address.
+#[derive(Default)]
+pub(crate) struct Contents {
+    pub(crate) found: Found,
+    /// Whether it has keys or tokens.
+    pub(crate) is_in_use: bool,
+}
+
+/// A store that does not exist counts as empty.
+pub(crate) async fn contents_of(url: &StoreUrl) -> Result<Contents, StoreError> {
     let store = match wait_for_store(connect(&url.clone().patient().existing())).await {
-        Err(StoreError::Absent) => return Ok((Found::default(), false)),
+        Err(StoreError::Absent) => return Ok(Contents::default()),
         opened => opened?,
     };
+
+    let found = find(&*store).await?;
     let used = [Collection::Tokens, Collection::Namespaces, Collection::Records];
-    Ok((find(&*store).await?, lists_any(&*store, &used).await?))
+    Ok(Contents { found, is_in_use: lists_any(&*store, &used).await? })
 }
 
 /// The end of a sentence, with the command that moves `old` to `new` on a line of its own.
@@ -78,7 +88,7 @@ impl Former {
         // This waits for a server's next stamp, which a second address of the store gets, and a copy does not.
         let is_served = is_served(&*store).await?;
         let old = find(&*store).await?;
-        let (new, _) = look(target).await?;
+        let new = contents_of(target).await?.found;
         let is_included = new.includes(&old);
         let verdict = judge(&old, ours);
 

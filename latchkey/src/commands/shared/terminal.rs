@@ -16,7 +16,7 @@ const LINE_BYTES_MAX: u64 = 64 << 10;
 const STANDARD_INPUT: &str = "-";
 
 /// Whether questions can be asked here.
-pub(crate) fn is_there() -> bool {
+pub(crate) fn is_interactive() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
@@ -41,7 +41,7 @@ pub(crate) fn check(arguments: &ChangeArguments) -> Result<(), Failure> {
         (Some(_), false) => "--yes",
         (None, false) => "--reason and --yes",
     };
-    if is_there() {
+    if is_interactive() {
         return Ok(());
     }
     Err(Failure::Usage(format!("Not running in a terminal. Pass {missing}. Nothing was changed.")))
@@ -84,7 +84,7 @@ pub(crate) fn name_or_input(name: &str) -> Result<String, Failure> {
     if name != STANDARD_INPUT {
         return Ok(name.to_owned());
     }
-    if is_there() {
+    if is_interactive() {
         print_aside("Key: ");
     }
     line()

@@ -39,9 +39,9 @@ fn is_same_file(one: &Opened, other: &Opened) -> bool {
 }
 
 async fn sees_writes(reader: &Opened, writer: &Opened) -> Result<bool, Failure> {
-    let reading = reader.ask(drive(reader.store.clone())).await?;
-    let writing = writer.ask(drive(writer.store.clone())).await?;
-    writer.ask(is_same_store(&writing, &reading)).await
+    let reading = reader.name_in_error(drive(reader.store.clone())).await?;
+    let writing = writer.name_in_error(drive(writer.store.clone())).await?;
+    writer.name_in_error(is_same_store(&writing, &reading)).await
 }
 
 /// Looks up each key of `own` in `other`.
@@ -50,8 +50,8 @@ pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failu
     let written_at_us = found.stamp.as_ref().map_or(0, |stamp| stamp.written_at_us());
 
     // A restore would not bring these keys back either.
-    let driver = other.ask(drive(other.store.clone())).await?;
-    let removals = other.ask(removed_since(&driver, written_at_us)).await?;
+    let driver = other.name_in_error(drive(other.store.clone())).await?;
+    let removals = other.name_in_error(removed_since(&driver, written_at_us)).await?;
     let deleted: BTreeSet<_> = removals.into_iter().filter_map(|removal| removal.subject).collect();
 
     let mut keys = Keys::None;
@@ -85,11 +85,11 @@ pub(super) fn prepared_stores() -> Result<Vec<Prepared>, Failure> {
 }
 
 async fn has_own_audit_entry(own: &Opened, other: &Opened) -> Result<bool, Failure> {
-    let latest = own.ask(own.store.list(Collection::Audit, None, 1)).await?;
+    let latest = own.name_in_error(own.store.list(Collection::Audit, None, 1)).await?;
     let Some((name, _)) = latest.first() else { return Ok(false) };
 
     let mut answers = other.store.swap(Collection::Audit, vec![Write::read(*name, None)]).await;
-    let answer = other.ask(async { answers.remove(0) }).await?;
+    let answer = other.name_in_error(async { answers.remove(0) }).await?;
     Ok(!matches!(answer.result, Swapped::Changed(Some(_))))
 }
 
@@ -103,7 +103,7 @@ async fn look_up(
 
     let mut keys = Keys::None;
     for (entry, answer) in entries.iter().zip(answers) {
-        let answer = other.ask(async { answer }).await?;
+        let answer = other.name_in_error(async { answer }).await?;
         if record(entry).is_some_and(|own| own.has_expired(answer.now, false)) {
             continue;
         }

@@ -30,26 +30,26 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     // This names a file that is no store.
     from.file().map(Opened::file).transpose()?;
     let from = Opened::at(from.existing()).await?;
-    if from.ask(is_served(&*from.store)).await? {
+    if from.name_in_error(is_served(&*from.store)).await? {
         return Err(still_served(&from));
     }
     from.verify(false).await?;
-    let before = from.ask(whole_stamp(&*from.store)).await?;
+    let before = from.name_in_error(whole_stamp(&*from.store)).await?;
     let stamp = from.stamp().await?;
 
     let to = Opened::at(to).await?;
     let filling = prepare_target(&from, &stamp, &to, moves).await?;
     let is_copied = filling.is_some();
     let keys = if is_copied { fill(&from, &to).await? } else { total_keys(&to).await? };
-    if from.ask(whole_stamp(&*from.store)).await? != before {
+    if from.name_in_error(whole_stamp(&*from.store)).await? != before {
         return Err(still_served(&from));
     }
     if let Some(filling) = filling {
-        to.ask(filling.finish(&stamp)).await?;
+        to.name_in_error(filling.finish(&stamp)).await?;
     }
 
     if moves {
-        from.ask(mark_as_moved(&*from.store, &stamp, to.url.address())).await?;
+        from.name_in_error(mark_as_moved(&*from.store, &stamp, to.url.address())).await?;
         print_aside(&format!("From now on, servers and commands refuse {}.\n", from.url));
     } else {
         print_aside(
@@ -82,7 +82,8 @@ async fn prepare_target<'a>(
     }
 
     let moves_back = moves && is_successor(from, stamp, to).await?;
-    let filling = to.ask(Filling::begin_from(&*to.store, moves_back.then_some(&source))).await?;
+    let filling =
+        to.name_in_error(Filling::begin_from(&*to.store, moves_back.then_some(&source))).await?;
     if filling.is_some() {
         return Ok(filling);
     }
@@ -96,7 +97,7 @@ async fn prepare_target<'a>(
     match plan_move(&source, &target) {
         Ok(MovePlan::CloseSource) => Ok(None),
         Ok(MovePlan::RefillTarget) => {
-            let filling = to.ask(Filling::replace(&*to.store, &target.found)).await?;
+            let filling = to.name_in_error(Filling::replace(&*to.store, &target.found)).await?;
             let filling = filling.ok_or_else(|| still_served(to))?;
             print_aside(&format!("{} was an old copy, and is filled again.\n", to.url));
             Ok(Some(filling))
@@ -153,7 +154,7 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     let from = Opened::at(url).await?;
     from.verify(false).await?;
     let found = from.find().await?;
-    from.ask(async { crate::store::admit(&found, expected.as_ref(), false) }).await?;
+    from.name_in_error(async { crate::store::admit(&found, expected.as_ref(), false) }).await?;
     // Before the entries, so that the backup has everything until this time.
     let mut stamp = from.stamp().await?;
     // A server may start on this file one day. It cannot know which tokens were revoked until then.
@@ -162,9 +163,10 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
     let partial = PathBuf::from(format!("{name}.partial"));
     let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
-    let filling = to.ask(Filling::begin(&*to.store)).await?.ok_or_else(|| not_empty(&to))?;
+    let filling =
+        to.name_in_error(Filling::begin(&*to.store)).await?.ok_or_else(|| not_empty(&to))?;
     let keys = fill(&from, &to).await?;
-    to.ask(filling.finish(&stamp)).await?;
+    to.name_in_error(filling.finish(&stamp)).await?;
     drop(to);
     publish(&partial, file)
         .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
@@ -205,13 +207,13 @@ fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
 async fn fill(from: &Opened, to: &Opened) -> Result<usize, Failure> {
     let mut keys = 0;
     let write = async |page: Vec<Entry>| {
-        let written = to.ask(put(&*to.store, page, |_, _| true)).await?;
+        let written = to.name_in_error(put(&*to.store, page, |_, _| true)).await?;
         keys += count_keys(&written);
         Ok(())
     };
-    let block_number = from.ask(latest_block_number(&*from.store)).await?;
+    let block_number = from.name_in_error(latest_block_number(&*from.store)).await?;
     from.read("Copying", write).await?;
-    from.ask(copy_log_since(&*from.store, &*to.store, block_number)).await?;
+    from.name_in_error(copy_log_since(&*from.store, &*to.store, block_number)).await?;
     to.take_counts(from).await?;
     Ok(keys)
 }

@@ -21,7 +21,7 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let Located { url, expected, .. } = locate(arguments, Absent::Tell)?;
     let opened = Opened::to_read(url).await?;
     opened.verify(true).await?;
-    let stamp = opened.ask(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
+    let stamp = opened.name_in_error(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
     let Scan { entries, keys, open, unreadable } = scan(&opened).await?;
 
     let verdict = judge(&opened.find().await?, expected.as_ref());
@@ -138,7 +138,7 @@ pub(super) async fn size(arguments: &StoreArguments) -> Result<(), Failure> {
     };
     opened.read("Reading", add).await?;
 
-    let bytes = opened.ask(opened.store.space()).await?.used;
+    let bytes = opened.name_in_error(opened.store.space()).await?.used;
     let mut table = Table::new(&["KIND", "ENTRIES", "CONTENT"]);
     for (kind, size) in &kinds {
         table.add([(*kind).to_owned(), size.entries.to_string(), shown(size.bytes)]);

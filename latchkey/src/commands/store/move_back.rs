@@ -36,9 +36,8 @@ pub(super) async fn is_successor(
             return Ok(false);
         }
     }
-    // A backup distrusts all tokens up to its last write. A server's next write is later.
-    let is_backup = stamp.doubts_tokens_before_us >= stamp.written_at_us();
-    if is_backup || saved.iter().any(|(_, seen)| stamp.unrecorded_loss(seen, None).is_some()) {
+
+    if stamp.is_old_copy(saved.iter().map(|(_, seen)| seen)) {
         return Err(Failure::NotDone(format!(
             "{url} is a backup or an old copy, and may lack the latest keys. Nothing was changed. Move the live \
              store instead. If the live store is lost, first start a server on {url}. The server reports any lost keys.",

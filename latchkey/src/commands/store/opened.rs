@@ -49,7 +49,7 @@ impl Opened {
     }
 
     pub(super) async fn find(&self) -> Result<Found, Failure> {
-        self.ask(find(&*self.store)).await
+        self.name_in_error(find(&*self.store)).await
     }
 
     pub(super) fn file(file: &Path) -> Result<Self, Failure> {
@@ -60,7 +60,7 @@ impl Opened {
     }
 
     /// Names this store in the error of `work`.
-    pub(super) async fn ask<T>(
+    pub(super) async fn name_in_error<T>(
         &self,
         work: impl Future<Output = Result<T, StoreError>>,
     ) -> Result<T, Failure> {
@@ -69,12 +69,12 @@ impl Opened {
 
     pub(super) async fn verify(&self, thorough: bool) -> Result<(), Failure> {
         let progress = |seconds| print_aside(&format!("Checking {}: {seconds} s\n", self.url));
-        self.ask(crate::store::with_progress(self.store.verify(thorough), progress)).await
+        self.name_in_error(crate::store::with_progress(self.store.verify(thorough), progress)).await
     }
 
     /// The stamp for a copy. A store of an older version has everything until its latest key.
     pub(super) async fn stamp(&self) -> Result<StoreStamp, Failure> {
-        if let Some(stamp) = self.ask(whole_stamp(&*self.store)).await? {
+        if let Some(stamp) = self.name_in_error(whole_stamp(&*self.store)).await? {
             return Ok(stamp);
         }
 
@@ -100,7 +100,7 @@ impl Opened {
         let mut pages = Pages::of(&*self.store);
         let mut count = 0;
         let mut shown = Instant::now();
-        while let Some(page) = self.ask(pages.next()).await? {
+        while let Some(page) = self.name_in_error(pages.next()).await? {
             count += page.len();
             take(page).await?;
             if shown.elapsed() > PROGRESS_INTERVAL {
@@ -112,7 +112,11 @@ impl Opened {
     }
 
     pub(super) async fn take_counts(&self, from: &Self) -> Result<(), Failure> {
-        self.ask(raise_counts(&*self.store, from.ask(from.store.counts()).await?)).await
+        self.name_in_error(raise_counts(
+            &*self.store,
+            from.name_in_error(from.store.counts()).await?,
+        ))
+        .await
     }
 }
 

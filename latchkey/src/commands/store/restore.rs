@@ -93,33 +93,36 @@ pub(super) async fn restore(
 
     let to = Opened::at(url.clone()).await?;
     to.verify(false).await?;
-    let driver = to.ask(drive(to.store.clone())).await?;
+    let driver = to.name_in_error(drive(to.store.clone())).await?;
     let log = audit_log_to_append(&driver, arguments).await?;
 
-    let filling = to.ask(Filling::begin(&*to.store)).await?;
-    let is_own =
-        to.ask(driver.stamps()).await?.first().is_none_or(|present| present.follows(&stamp));
+    let filling = to.name_in_error(Filling::begin(&*to.store)).await?;
+    let is_own = to
+        .name_in_error(driver.stamps())
+        .await?
+        .first()
+        .is_none_or(|present| present.follows(&stamp));
     if filling.is_none() && is_named && !is_own && !merge {
         return Err(of_another_store());
     }
     if filling.is_none() && is_own {
-        to.ask(record_loss(&driver, &stamp)).await?;
+        to.name_in_error(record_loss(&driver, &stamp)).await?;
     }
 
     // Losses are measured in the stamp's own time, which stays ahead after the clock has gone back.
     let at_us = stamp.at_us;
     let written_at_us = stamp.written_at_us();
     let tokens_before = token::all(&driver).await?;
-    let removed = to.ask(removed_since(&driver, written_at_us)).await?;
+    let removed = to.name_in_error(removed_since(&driver, written_at_us)).await?;
     let mut report = add(&backup, &to, &driver, &removed).await?;
     match filling {
         Some(filling) => {
             let now = driver.moment().now;
             stamp.record_unwitnessed(Loss::new(stamp.id, Cause::Older, at_us, now.0), now);
-            to.ask(filling.finish(&stamp)).await?;
+            to.name_in_error(filling.finish(&stamp)).await?;
         }
         None if is_own => {
-            to.ask(driver.change_stamps(|present, _| present.restored(at_us))).await?
+            to.name_in_error(driver.change_stamps(|present, _| present.restored(at_us))).await?
         }
         None => {}
     }
@@ -131,9 +134,10 @@ pub(super) async fn restore(
         reason,
         ..audit_entry(&driver, &actor(), Action::Restore)
     };
-    to.ask(log.append(&[entry])).await?;
+    to.name_in_error(log.append(&[entry])).await?;
 
-    let losses = to.ask(driver.stamps()).await?.into_iter().filter_map(|stamp| stamp.loss);
+    let losses =
+        to.name_in_error(driver.stamps()).await?.into_iter().filter_map(|stamp| stamp.loss);
     let loss = losses
         .filter(|loss| loss.until_us > at_us || !loss.acknowledged)
         .min_by_key(|loss| loss.from_us);
@@ -214,7 +218,7 @@ async fn add_page(
 ) -> Result<(), Failure> {
     let mut conflicts = Conflicts::default();
     let decide = |entry: &mut Entry, present: &Value| conflicts.merge(entry, present, driver);
-    let written = to.ask(put(&*to.store, page, decide)).await?;
+    let written = to.name_in_error(put(&*to.store, page, decide)).await?;
 
     for entry in written {
         let Some(record) = record(&entry) else { continue };
@@ -226,11 +230,11 @@ async fn add_page(
 
     report.ran_twice.extend(conflicts.ran_twice.into_values());
     let duplicates = conflicts.duplicates.into_values().collect();
-    to.ask(driver.bookkeeping().duplicates.write(duplicates)).await?;
+    to.name_in_error(driver.bookkeeping().duplicates.write(duplicates)).await?;
 
     // Without them, the backup's part of the audit log would look as if someone had deleted blocks.
     for block in &conflicts.displaced_blocks {
-        to.ask(driver.side_data().audit_blocks().add_displaced(block)).await?;
+        to.name_in_error(driver.side_data().audit_blocks().add_displaced(block)).await?;
     }
     Ok(())
 }

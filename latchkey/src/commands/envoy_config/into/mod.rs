@@ -65,7 +65,7 @@ fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output
 
     let mut warnings = as_lines(&new.dropped);
     let replaces_rules = arguments.write && arguments.config.is_some();
-    if !warnings.is_empty() && replaces_rules && terminal::is_there() {
+    if !warnings.is_empty() && replaces_rules && terminal::is_interactive() {
         print_aside(&std::mem::take(&mut warnings));
         if !terminal::agrees().unwrap_or(false) {
             return Ok(refusal("Nothing was changed.\n".to_owned()));
