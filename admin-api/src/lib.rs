@@ -3,8 +3,9 @@
 //! REST under [`PREFIX`](latchkey_api::PREFIX), on a listener of its own. It reads and changes
 //! the same records as filters do, by the same transitions, and no claim ever waits for it.
 //!
-//! * **One middleware** runs before every handler (`guard`): it checks the host, the origin and the token.
-//!   A handler's first argument checks the role, and for changes also read-only mode and the rate.
+//! * **One middleware** runs before every handler (`guard`): it checks the host, the origin and the
+//!   token. A handler's first argument checks the role, and for changes also read-only mode and the
+//!   rate.
 //! * **Every change is a compare-and-set** on what the operator saw, has a reason, and two entries
 //!   in the audit log: an intent before it, and its outcome after it (`keys::operations`).
 //! * **Some requests work without the store**: tokens and gateways are in memory. All others get
@@ -230,8 +231,8 @@ impl AdminPlane {
         format!("{}/login?once={}", self.0.settings.base_path, self.0.access.new_sign_in_code())
     }
 
-    /// The worker that asks services about held keys. `None` if no rule has an address. A read-only server
-    /// leaves that work to others.
+    /// The worker that asks services about held keys. `None` if no rule has an address. A read-only
+    /// server leaves that work to others.
     #[must_use]
     pub fn asker(&self) -> Option<Asker> {
         let settings = &self.0.settings;
@@ -245,7 +246,8 @@ impl AdminPlane {
         self.0.question_counts.all()
     }
 
-    /// For each rule that has an address, whether this server has found that the address gives no valid answers.
+    /// For each rule that has an address, whether this server has found that the address gives no
+    /// valid answers.
     #[must_use]
     pub fn failing_addresses(&self) -> BTreeMap<String, bool> {
         let mut rules = BTreeMap::new();
@@ -274,8 +276,8 @@ impl AdminPlane {
         Notifier::new(&self.0)
     }
 
-    /// Signs tokens with the first of the gateways' secrets after a rotation. A read-only server leaves that
-    /// work to others.
+    /// Signs tokens with the first of the gateways' secrets after a rotation. A read-only server
+    /// leaves that work to others.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call does the rest.

@@ -1,4 +1,5 @@
-//! The manual's site at `/docs`. It is public, like the dashboard's files, and has the same security policy.
+//! The manual's site at `/docs`. It is public, like the dashboard's files, and has the same
+//! security policy.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use crate::Admin;
 
 const FIRST_PAGE: &str = "index.html";
 
-/// Their files are there to be read. As a page or a script, an example would run with the operator's session.
+/// Their files are there to be read. As a page or a script, an example would run with the
+/// operator's session.
 const TEXT_FOLDERS: [&str; 2] = ["examples/", "repository/"];
 
 const TEXT: &str = "text/plain; charset=utf-8";

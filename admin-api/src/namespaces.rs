@@ -1,5 +1,6 @@
-//! Stores the namespaces (such as staging and production) of all gateways, for operators who look for a completed key.
-//! A key's digest in the store includes its namespace, and the server that they ask may have no gateways.
+//! Stores the namespaces (such as staging and production) of all gateways, for operators who look
+//! for a completed key. A key's digest in the store includes its namespace, and the server that
+//! they ask may have no gateways.
 
 use std::collections::BTreeSet;
 

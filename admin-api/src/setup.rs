@@ -1,4 +1,5 @@
-//! The facts for `latchkey check --production`. Servers do not know each other, so each describes itself in the store.
+//! The facts for `latchkey check --production`. Servers do not know each other, so each describes
+//! itself in the store.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! The results of `latchkey check`. A `Finding` is one problem in a configuration, with its file, line and fix.
+//! The results of `latchkey check`. A `Finding` is one problem in a configuration, with its file,
+//! line and fix.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Reads the input of `latchkey check` and `envoy-config` from a file, standard input, or Envoy's admin endpoint.
+//! Reads the input of `latchkey check` and `envoy-config` from a file, standard input, or Envoy's
+//! admin endpoint.
 
 use std::io::Read;
 use std::path::Path;

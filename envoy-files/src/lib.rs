@@ -99,7 +99,8 @@ pub fn check(filter: Option<&Document>, envoy: Option<&Document>) -> Result<Find
 }
 
 /// Like [`check`], and finds what happens to the keys that were stored under `old`, which is a
-/// configuration of the filter or of Envoy. It also finds timeouts that are too short for `network`.
+/// configuration of the filter or of Envoy. It also finds timeouts that are too short for
+/// `network`.
 ///
 /// # Errors
 /// If one of them is invalid.
@@ -196,7 +197,8 @@ fn check_with(
         let versions = change::Version::all_in(&gateway, document, filter)?;
         coverage::check(&gateway, &versions, found);
 
-        // A rule without `execute` would call directly, but `--into` gives it the generated listener.
+        // A rule without `execute` would call directly, but `--into` gives it the generated
+        // listener.
         let mut all_rules = config.iter().flat_map(|config| &config.rules);
         let leaves_choice =
             all_rules.all(|rule| rule.has_default_execute || !rules::is_direct(rule));

@@ -1,4 +1,5 @@
-//! Each finding of `latchkey check`: its id, severity, reason and general fix. `docs/check.md` has a section for each.
+//! Each finding of `latchkey check`: its id, severity, reason and general fix. `docs/check.md` has
+//! a section for each.
 
 use serde::Serialize;
 
@@ -60,7 +61,8 @@ macro_rules! lints {
                 match self { $(Self::$lint => $id,)* }
             }
 
-            /// Its place in the manual. The path works in the repository, and after a packaged server's address.
+            /// Its place in the manual. The path works in the repository, and after a packaged
+            /// server's address.
             #[must_use]
             pub const fn docs(self) -> &'static str {
                 match self { $(Self::$lint => concat!("docs/check.md#", $id),)* }

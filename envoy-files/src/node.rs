@@ -1,7 +1,9 @@
-//! `Node` reads the fields of Envoy's configuration in snake case or camel case, and tracks their paths for messages.
+//! `Node` reads the fields of Envoy's configuration in snake case or camel case, and tracks their
+//! paths for messages.
 //!
 //! A reader gets `None` both for a missing value and for one that it cannot read, such as
-//! `timeout: ${PAY_TIMEOUT}`. The second kind is noted here, so that no reader can forget to report it.
+//! `timeout: ${PAY_TIMEOUT}`. The second kind is noted here, so that no reader can forget to report
+//! it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -100,7 +102,8 @@ impl<'a> Node<'a> {
         self.at(fields).map(|node| node.list()).unwrap_or_default()
     }
 
-    /// Like [`Self::items`], for a list that may stay unreadable, because no guarantee depends on it.
+    /// Like [`Self::items`], for a list that may stay unreadable, because no guarantee depends on
+    /// it.
     pub(crate) fn items_if_list(&self, fields: &str) -> Vec<Self> {
         self.at(fields).filter(|list| list.value.is_array()).iter().flat_map(Self::list).collect()
     }

@@ -1,4 +1,5 @@
-//! Formats the findings of `latchkey check` as text or JSON. `Output` is what a command prints, with its exit code.
+//! Formats the findings of `latchkey check` as text or JSON. `Output` is what a command prints,
+//! with its exit code.
 
 use std::fmt::{Display, Write as _};
 
@@ -55,7 +56,8 @@ pub fn report(findings: &Findings) -> String {
     findings.routes.to_string() + &human(findings)
 }
 
-/// [`report`] in fewer words of our own, for a terminal. `check --production` judges the store's room instead of a note.
+/// [`report`] in fewer words of our own, for a terminal. `check --production` judges the store's
+/// room instead of a note.
 #[must_use]
 pub fn report_for_people(findings: &Findings) -> String {
     let mut findings = findings.clone();
@@ -101,7 +103,8 @@ pub fn human(findings: &Findings) -> String {
     text + &counts.join(", ") + "\n"
 }
 
-/// The findings of a command that has more to say. A note gets one line, and `latchkey check` has the rest.
+/// The findings of a command that has more to say. A note gets one line, and `latchkey check` has
+/// the rest.
 #[must_use]
 pub fn brief(findings: &Findings) -> String {
     let mut text = String::new();

@@ -1,4 +1,5 @@
-//! Prints the route list of `latchkey check`, as text or JSON: Envoy's routes, each with the rules that cover it.
+//! Prints the route list of `latchkey check`, as text or JSON: Envoy's routes, each with the rules
+//! that cover it.
 
 use std::fmt;
 
@@ -80,7 +81,8 @@ impl RouteList {
         Self { routes_omitted: count - routes.len(), routes }
     }
 
-    /// Takes back that routes are guarded or observed, because the running Envoy does not do what it should.
+    /// Takes back that routes are guarded or observed, because the running Envoy does not do what
+    /// it should.
     pub(crate) fn doubt(&mut self) {
         for route in self.routes.iter_mut().filter(|route| route.coverage < Coverage::Unguarded) {
             route.coverage = Coverage::NotJudged;
@@ -97,8 +99,8 @@ fn most_important<T>(routes: Vec<T>, max: usize, coverage: fn(&T) -> Coverage) -
     routes.into_iter().map(|(_, route)| route).collect()
 }
 
-/// The alternate form is for people. A route for `/` with a rule for `/payments` is the usual setup, and no flaw, so
-/// that form says what is guarded in place of "partly".
+/// The alternate form is for people. A route for `/` with a rule for `/payments` is the usual
+/// setup, and no flaw, so that form says what is guarded in place of "partly".
 impl fmt::Display for RouteList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown =

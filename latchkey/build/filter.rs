@@ -1,8 +1,10 @@
-//! Changes the filter's WebAssembly so that Envoy compiles it sooner, and calls `plugin/src/shell/hold.rs`.
+//! Changes the filter's WebAssembly so that Envoy compiles it sooner, and calls
+//! `plugin/src/shell/hold.rs`.
 //!
-//! Envoy lets V8 optimise all code before the first request. V8 then inlines direct calls without knowing which
-//! ones are hot (`NoLiftoffBudget` in its sources), and compiles several times as much code. It does not inline
-//! indirect calls. So calls to all but the smallest functions become indirect.
+//! Envoy lets V8 optimise all code before the first request. V8 then inlines direct calls without
+//! knowing which ones are hot (`NoLiftoffBudget` in its sources), and compiles several times as
+//! much code. It does not inline indirect calls. So calls to all but the smallest functions become
+//! indirect.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Builds the filter and the dashboard, so that every `latchkey` has both in it.
 //!
-//! They are WebAssembly. Cargo's dependencies on other targets are not stable, so this runs Cargo again:
-//! <https://doc.rust-lang.org/cargo/reference/unstable.html#artifact-dependencies>
+//! They are WebAssembly. Cargo's dependencies on other targets are not stable, so this runs Cargo
+//! again: <https://doc.rust-lang.org/cargo/reference/unstable.html#artifact-dependencies>
 
 mod dashboard;
 mod filter;
@@ -41,7 +41,8 @@ fn embed() -> Result<()> {
     }
 
     let workspace = Path::new("..").canonicalize()?;
-    // `out` is TARGET/PROFILE/build/PACKAGE/out. Each profile has its own lock, so TARGET can be shared.
+    // `out` is TARGET/PROFILE/build/PACKAGE/out. Each profile has its own lock, so TARGET can be
+    // shared.
     let target = out.ancestors().nth(4).ok_or("OUT_DIR is not in a target folder")?;
     // The other flags are for this machine's processor and linker.
     let flags = env::var("CARGO_ENCODED_RUSTFLAGS")?;

@@ -1,4 +1,5 @@
-//! The commands that build the filter and the dashboard. `cargo xtask` uses them too, to start early.
+//! The commands that build the filter and the dashboard. `cargo xtask` uses them too, to start
+//! early.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -21,8 +22,9 @@ pub(crate) const FILTER: Module = Module {
     triple: "wasm32-wasip1",
     profile: "wasm",
     file: "latchkey_plugin.wasm",
-    // Not in the manifest. Next to an `rlib`, Cargo would drop the profile's LTO in silence (its issue 4611), and
-    // leave the hash out of the library's name, so that the profiles `dev` and `test` overwrite each other.
+    // Not in the manifest. Next to an `rlib`, Cargo would drop the profile's LTO in silence (its
+    // issue 4611), and leave the hash out of the library's name, so that the profiles `dev` and
+    // `test` overwrite each other.
     command: &["rustc", "--lib", "--crate-type", "cdylib"],
 };
 

@@ -1,4 +1,5 @@
-//! Embeds Envoy's Wasm filter and the dashboard's assets in the binary. The build script in `build/` makes them.
+//! Embeds Envoy's Wasm filter and the dashboard's assets in the binary. The build script in
+//! `build/` makes them.
 
 use latchkey_admin_api::Dashboard;
 

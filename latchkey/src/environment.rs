@@ -12,8 +12,8 @@ use crate::output::print_aside;
 
 pub(crate) const FILE: &str = "latchkey.env";
 
-/// The values of `names` in the file at `path`. Adds random ones for missing names, and never changes a value,
-/// because stored keys need their secret.
+/// The values of `names` in the file at `path`. Adds random ones for missing names, and never
+/// changes a value, because stored keys need their secret.
 pub(crate) fn keep(path: &Path, names: &[String]) -> io::Result<Vec<String>> {
     let mut file =
         OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
@@ -37,7 +37,8 @@ pub(crate) fn keep(path: &Path, names: &[String]) -> io::Result<Vec<String>> {
     Ok(names.iter().filter_map(|name| value(&text, name)).map(str::to_owned).collect())
 }
 
-/// Lists a file with secrets in the `.gitignore` next to it, because its folder may become a repository.
+/// Lists a file with secrets in the `.gitignore` next to it, because its folder may become a
+/// repository.
 pub(crate) fn hide_from_git(file: &Path) {
     let list = file.with_file_name(".gitignore");
     let entry = format!("/{}", file.file_name().unwrap_or_default().display());

@@ -1,7 +1,7 @@
 //! Logs to standard error.
 //!
-//! A separate thread writes them, and drops lines if standard error hangs. Logs never contain keys, names of
-//! clients, bodies or tokens.
+//! A separate thread writes them, and drops lines if standard error hangs. Logs never contain keys,
+//! names of clients, bodies or tokens.
 
 use std::fs::File;
 use std::io::IsTerminal as _;
@@ -16,8 +16,8 @@ use crate::config::Logs;
 /// The maximum number of lines in the queue.
 const LINES_MAX: usize = 4096;
 
-/// Starts the logs of this process. Only the first call has an effect. The guard writes the last lines
-/// when it is dropped.
+/// Starts the logs of this process. Only the first call has an effect. The guard writes the last
+/// lines when it is dropped.
 pub fn start(logs: &Logs) -> WorkerGuard {
     let queue = NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX);
     let (writer, last_lines) = queue.finish(std::io::stderr());
@@ -33,13 +33,14 @@ pub fn start(logs: &Logs) -> WorkerGuard {
     last_lines
 }
 
-/// Whether the lines on standard output are JSON. A script that reads them needs text. A collector of JSON
-/// logs that gets them too needs JSON.
+/// Whether the lines on standard output are JSON. A script that reads them needs text. A collector
+/// of JSON logs that gets them too needs JSON.
 pub fn is_output_json(logs: &Logs) -> bool {
     logs.json_output.unwrap_or_else(|| logs.json && output_joins_logs())
 }
 
-/// Whether standard output ends up in the logs, as in a terminal, with `2>&1`, under systemd or in a container.
+/// Whether standard output ends up in the logs, as in a terminal, with `2>&1`, under systemd or in
+/// a container.
 fn output_joins_logs() -> bool {
     // A container's runtime gives its first process two pipes, and writes both into one log.
     let is_container = std::process::id() == 1;

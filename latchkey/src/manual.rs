@@ -1,10 +1,10 @@
 //! The manual's site, which a packaged program has at the end of its own file.
 //!
-//! `cargo xtask dist` appends the site to the finished program. So no build needs mdBook, and a change of a page
-//! compiles nothing. Linux does not look at what follows a program.
+//! `cargo xtask dist` appends the site to the finished program. So no build needs mdBook, and a
+//! change of a page compiles nothing. Linux does not look at what follows a program.
 //!
-//! Each file is its name, a line break, its length, a line break, and its bytes. After the last file come the
-//! length of all that, and a mark.
+//! Each file is its name, a line break, its length, a line break, and its bytes. After the last
+//! file come the length of all that, and a mark.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};

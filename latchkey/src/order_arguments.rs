@@ -1,5 +1,6 @@
-//! The flags with which `latchkey up` and `envoy-config` set fields of the filter's rule without a JSON file.
-//! For example, `--once-per` says where a request names the customer's order, which may then be paid only once.
+//! The flags with which `latchkey up` and `envoy-config` set fields of the filter's rule without a
+//! JSON file. For example, `--once-per` says where a request names the customer's order, which may
+//! then be paid only once.
 
 use clap::Args;
 use latchkey_envoy_files::OrderFlags;

@@ -1,4 +1,5 @@
-//! Standard output and standard error. `println!` would panic if they are closed, or if the disk is full.
+//! Standard output and standard error. `println!` would panic if they are closed, or if the disk is
+//! full.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;

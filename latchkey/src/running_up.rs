@@ -1,7 +1,8 @@
-//! How other commands find the address and data of a running `latchkey up`, the local all-in-one gateway.
+//! How other commands find the address and data of a running `latchkey up`, the local all-in-one
+//! gateway.
 //!
-//! Each `up` writes a private file into the user's data directory, and keeps it locked. The lock ends
-//! with the process, so no command sends a token to a port that a stopped `up` once had.
+//! Each `up` writes a private file into the user's data directory, and keeps it locked. The lock
+//! ends with the process, so no command sends a token to a port that a stopped `up` once had.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _};

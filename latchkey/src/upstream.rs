@@ -1,4 +1,5 @@
-//! Parses `--upstream` of `latchkey up` and `envoy-config`, and finds the CAs that Envoy trusts for an `https://` one.
+//! Parses `--upstream` of `latchkey up` and `envoy-config`, and finds the CAs that Envoy trusts for
+//! an `https://` one.
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;

@@ -24,7 +24,8 @@ impl Call {
         Self { path, request, response, secrets }
     }
 
-    /// `mutation save pay` for `mutation Buy($id: ID!) { save { id } result: pay(id: $id) { state } }`.
+    /// `mutation save pay` for `mutation Buy($id: ID!) { save { id } result: pay(id: $id) { state }
+    /// }`.
     pub(crate) fn graphql(&self) -> Option<String> {
         let parts = ["body:query", "body:0.query", "query:query"];
         let document = parts.iter().find_map(|part| self.request.get(part))?;
@@ -113,8 +114,8 @@ fn is_fixed_segment(segment: &str, secrets: &Secrets) -> bool {
     (is_name || is_words(segment.as_bytes())) && !secrets.are_in(&decoded)
 }
 
-/// `/rates/{id}` for `/rates/York`, if the buyer has typed that name. A path like `/Checkout/Confirm` stays, although
-/// a form may have sent such a word as its button.
+/// `/rates/{id}` for `/rates/York`, if the buyer has typed that name. A path like
+/// `/Checkout/Confirm` stays, although a form may have sent such a word as its button.
 pub(crate) fn without_typed(path: &str, typed: &Typed) -> String {
     let has_lower_case = path.split('/').nth(1).is_some_and(is_identifier);
 
@@ -130,7 +131,8 @@ pub(crate) fn without_typed(path: &str, typed: &Typed) -> String {
     segments.join("/")
 }
 
-/// Such as `checkout/step2`, `CHARGE_FAILURE` or `Karte ungültig`, but no id, token or email address.
+/// Such as `checkout/step2`, `CHARGE_FAILURE` or `Karte ungültig`, but no id, token or email
+/// address.
 pub(crate) fn reads_like_words(text: &str) -> bool {
     (1..=80).contains(&text.len())
         && !text.contains('@')
@@ -149,7 +151,8 @@ fn reads_like_one_word(word: &str) -> bool {
     }
 }
 
-/// Whether a programmer may have chosen `text`, as `pay`, `PlaceOrder` or `Invoice.pay`. A buyer writes `York` or `Ann Lee`.
+/// Whether a programmer may have chosen `text`, as `pay`, `PlaceOrder` or `Invoice.pay`. A buyer
+/// writes `York` or `Ann Lee`.
 pub(crate) fn is_identifier(text: &str) -> bool {
     let is_proper_name = text.split(['-', '\'']).any(|word| {
         word.starts_with(char::is_uppercase) && word.chars().skip(1).all(char::is_lowercase)
@@ -157,7 +160,8 @@ pub(crate) fn is_identifier(text: &str) -> bool {
     reads_like_words(text) && text.bytes().all(|byte| byte.is_ascii_graphic()) && !is_proper_name
 }
 
-/// In lower case, a buyer's town looks like an identifier. Only the name of its part can then give it away.
+/// In lower case, a buyer's town looks like an identifier. Only the name of its part can then give
+/// it away.
 pub(crate) fn is_public(part: &str, value: &str) -> bool {
     is_identifier(value) && !has_any(part, "addr billing shipping city town street first last user")
 }

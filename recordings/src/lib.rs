@@ -1,7 +1,7 @@
 //! `latchkey check --requests`: what a rule does to a purchase that a browser has recorded.
 //!
-//! The filter's own code and the server's driver decide what each request gets. This crate only feeds them, and
-//! judges their results. It sends nothing.
+//! The filter's own code and the server's driver decide what each request gets. This crate only
+//! feeds them, and judges their results. It sends nothing.
 //!
 //! The modules form layers. No module imports from a later row, and a test checks that.
 //!

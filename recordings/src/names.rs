@@ -1,7 +1,9 @@
-//! Names a recording's requests, so that all requests for one purpose have one name: `POST /orders/{id}/pay`.
+//! Names a recording's requests, so that all requests for one purpose have one name:
+//! `POST /orders/{id}/pay`.
 //!
-//! Calls on one path are told apart by what differs in them: `POST /rpc (body:method=invoice.pay)`. A value can be a
-//! password or a buyer's name. So it gets a number, unless something shows that a programmer has chosen it.
+//! Calls on one path are told apart by what differs in them: `POST /rpc (body:method=invoice.pay)`.
+//! A value can be a password or a buyer's name. So it gets a number, unless something shows that a
+//! programmer has chosen it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,8 +27,8 @@ const SELECTORS: &str = "action soapaction act do op operation operationname met
 #[derive(Clone, Default)]
 pub(crate) struct Name {
     pub(crate) text: String,
-    /// The text without what may be only the buyer's choice, such as `body:pay_by=invoice`. Requests for one action
-    /// are compared with each other. It is never printed.
+    /// The text without what may be only the buyer's choice, such as `body:pay_by=invoice`.
+    /// Requests for one action are compared with each other. It is never printed.
     pub(crate) action: String,
 }
 
@@ -185,8 +187,8 @@ fn spelled_out(part: &str, value: &str) -> Option<String> {
     (is_chosen && is_text).then(|| format!("{part}={value}"))
 }
 
-/// Each request's value of the part that most likely chooses the action. Arguments and ids would fill the list, so
-/// they count less in a group without a decline.
+/// Each request's value of the part that most likely chooses the action. Arguments and ids would
+/// fill the list, so they count less in a group without a decline.
 fn own_values(group: &[&Request], is_first: bool) -> Vec<String> {
     let has_failure = group.iter().any(|request| request.has_failed);
 
@@ -244,7 +246,8 @@ impl Candidate<'_> {
     }
 }
 
-/// The steps of a checkout come again with the second purchase: A, B, A, B. Cards and orders go A, B, B or A, A, B.
+/// The steps of a checkout come again with the second purchase: A, B, A, B. Cards and orders go A,
+/// B, B or A, A, B.
 fn alternate(values: &[impl Ord]) -> bool {
     let changes = values.array_windows().filter(|[value, next]| value != next).count();
     changes > BTreeSet::from_iter(values).len()

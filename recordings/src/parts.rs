@@ -1,6 +1,8 @@
-//! Lists the parts of a request or a response, by their names in rules: `cookie:sessionid`, `body:order.id`.
+//! Lists the parts of a request or a response, by their names in rules: `cookie:sessionid`,
+//! `body:order.id`.
 //!
-//! The filter only looks for the parts that a rule names, so it has no such list. Nothing here decides a result.
+//! The filter only looks for the parts that a rule names, so it has no such list. Nothing here
+//! decides a result.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +96,8 @@ impl Parts {
         }
     }
 
-    /// No rule can read XML, but it tells calls apart. An element's value is its text or its first child: `xml:Body=<Pay>`.
+    /// No rule can read XML, but it tells calls apart. An element's value is its text or its first
+    /// child: `xml:Body=<Pay>`.
     fn add_xml(&mut self, xml: &str) {
         let mut parent = "root";
         for element in xml.split('<').filter(|tag| tag.starts_with(char::is_alphabetic)) {
@@ -114,7 +117,8 @@ impl Parts {
         }
     }
 
-    /// Rules call the field `metadata[order]` of a form `body:metadata.order`, and can look into a field with JSON.
+    /// Rules call the field `metadata[order]` of a form `body:metadata.order`, and can look into a
+    /// field with JSON.
     fn add_field(&mut self, name: &str, value: &str) {
         let path = if name.contains("[]") {
             name.to_owned()

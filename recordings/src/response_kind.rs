@@ -1,6 +1,8 @@
-//! Compares a shop's recorded responses, to tell a declined payment from a receipt without knowing which is which.
+//! Compares a shop's recorded responses, to tell a declined payment from a receipt without knowing
+//! which is which.
 //!
-//! Two receipts differ too, in their numbers and products. So only the parts that usually hold a result count.
+//! Two receipts differ too, in their numbers and products. So only the parts that usually hold a
+//! result count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +11,8 @@ use crate::har::Exchange;
 use crate::parts::{has_any, last_name};
 use crate::secrets::{Typed, is_secret_part};
 
-// These words only add evidence. Without them, a decline in any language still shows in its status, its redirect, or
-// its outermost fields.
+// These words only add evidence. Without them, a decline in any language still shows in its status,
+// its redirect, or its outermost fields.
 const RESULT_NAMES: &str =
     "status state result response outcome error success paid approved typename";
 pub(crate) const FAILURE_WORDS: &str = "declin refus reject fail denied error insufficient";
@@ -84,7 +86,8 @@ fn feature(part: &str, value: &str, call: &Call, typed: &Typed) -> Option<String
     }
 }
 
-/// Whether a field says that it is a result, such as `"state": "Declined"` or `"response_code": 20051`.
+/// Whether a field says that it is a result, such as `"state": "Declined"` or
+/// `"response_code": 20051`.
 pub(crate) fn is_result(part: &str, value: &str) -> bool {
     if is_secret_part(part) || has_any(part, "addr billing shipping") {
         return false;
@@ -104,7 +107,8 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
     }
 }
 
-/// An address without what differs between two orders. In capitals alone, a word can be an order's code.
+/// An address without what differs between two orders. In capitals alone, a word can be an order's
+/// code.
 fn page_of(address: &str, call: &Call) -> String {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let template = template(path, &call.secrets).path;

@@ -1,4 +1,5 @@
-//! Keeps cookies, credentials, cards and the buyer's details out of the output, which people paste into tickets.
+//! Keeps cookies, credentials, cards and the buyer's details out of the output, which people paste
+//! into tickets.
 
 use std::collections::BTreeSet;
 
@@ -49,7 +50,8 @@ impl Secrets {
     }
 }
 
-/// The words in the bodies of all requests. The buyer's details are among them, whatever their fields are called.
+/// The words in the bodies of all requests. The buyer's details are among them, whatever their
+/// fields are called.
 #[derive(Default)]
 pub(crate) struct Typed(BTreeSet<String>);
 

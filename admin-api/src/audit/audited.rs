@@ -1,4 +1,5 @@
-//! Audits changes to anything other than keys: logs the intent, makes the change, and logs the outcome.
+//! Audits changes to anything other than keys: logs the intent, makes the change, and logs the
+//! outcome.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 

@@ -1,5 +1,5 @@
-//! A stored block of the hash chain that makes the audit log tamper-evident: a signed list of entries' digests, with
-//! the digest of the block before.
+//! A stored block of the hash chain that makes the audit log tamper-evident: a signed list of
+//! entries' digests, with the digest of the block before.
 //!
 //! The manual, the command line and the server's log call a block a link.
 
@@ -20,16 +20,19 @@ pub(super) struct ChainBlock {
     /// The block before. The first block has none.
     pub(super) previous: Option<Digest>,
     pub(super) entries: Vec<Reference>,
-    /// The number of its row. The signature does not cover the row's name, so the block repeats the number.
+    /// The number of its row. The signature does not cover the row's name, so the block repeats the
+    /// number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) number: Option<u64>,
     /// Entries with lower numbers may be absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) trimmed_before: Option<u64>,
-    /// The store's time when a server deleted those entries, in µs. Absent if a person has accepted their absence.
+    /// The store's time when a server deleted those entries, in µs. Absent if a person has accepted
+    /// their absence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) trimmed_at: Option<u64>,
-    /// The last blocks of other branches that a person has accepted, each with its [`StoredBlock::next_number`].
+    /// The last blocks of other branches that a person has accepted, each with its
+    /// [`StoredBlock::next_number`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) joins: Vec<Reference>,
 }
@@ -74,7 +77,8 @@ impl StoredBlock {
             is_damaged: block.is_none(),
             block: block.unwrap_or_default(),
             has_signature: !signature.is_empty(),
-            // In capitals, the signature would still be valid, but the block would have another digest.
+            // In capitals, the signature would still be valid, but the block would have another
+            // digest.
             is_signed: is_valid && !signature.bytes().any(|byte| byte.is_ascii_uppercase()),
         }
     }

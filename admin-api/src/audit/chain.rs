@@ -1,7 +1,7 @@
 //! Appends to the audit log, and extends its hash chain.
 //!
-//! Each append adds a block with the digests of its entries and of the block before, signed with the gateways'
-//! secret. `docs/security.md` has the chain's ten rules.
+//! Each append adds a block with the digests of its entries and of the block before, signed with
+//! the gateways' secret. `docs/security.md` has the chain's ten rules.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ const ROUNDS_MAX: usize = 32;
 /// How many blocks are read at once. One can have 200 entries.
 pub(super) const BLOCKS_CHUNK: usize = 100;
 
-/// How many of the latest blocks show whether others sign the chain. A few commands may have lacked the secret too.
+/// How many of the latest blocks show whether others sign the chain. A few commands may have lacked
+/// the secret too.
 const RECENT_BLOCKS: usize = 10;
 
 /// The audit log of a store.
@@ -66,8 +67,8 @@ impl AuditLog {
         Ok(numbers)
     }
 
-    /// Whether others sign the chain, while this log has no secret. A verification reports what it appends
-    /// as not covered.
+    /// Whether others sign the chain, while this log has no secret. A verification reports what it
+    /// appends as not covered.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -82,7 +83,8 @@ impl AuditLog {
 
     /// Signs `block`, adds it after the latest block, and returns its digest.
     ///
-    /// Two servers that see the same latest block compute the same number, so only one of them succeeds.
+    /// Two servers that see the same latest block compute the same number, so only one of them
+    /// succeeds.
     pub(super) async fn add_block(&self, mut block: ChainBlock) -> Result<Digest, StoreError> {
         let signer = self.secrets.signer().await;
         let _turn = self.turn.lock().await;

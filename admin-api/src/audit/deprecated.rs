@@ -1,4 +1,5 @@
-//! Command lines up to 0.3.0 reject a whole page of the audit log if one of its actions is new to them.
+//! Command lines up to 0.3.0 reject a whole page of the audit log if one of its actions is new to
+//! them.
 
 use axum::http::HeaderMap;
 use axum::http::header::USER_AGENT;

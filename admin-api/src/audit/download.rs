@@ -1,6 +1,7 @@
 //! Sends a CSV file for auditors one part at a time, so that it needs no limit.
 //!
-//! If a part cannot be read, the response breaks off. So a file that arrives without an error is complete.
+//! If a part cannot be read, the response breaks off. So a file that arrives without an error is
+//! complete.
 
 use std::io;
 use std::sync::Arc;
@@ -36,15 +37,17 @@ pub(crate) trait Parts: Send + 'static {
     fn next(&mut self, admin: &Admin) -> impl Future<Output = ApiResult<Option<String>>> + Send;
 }
 
-/// One line, with its end. No cell becomes a formula or a second line, or moves a terminal's cursor.
+/// One line, with its end. No cell becomes a formula or a second line, or moves a terminal's
+/// cursor.
 pub(crate) fn line(cells: &[&str]) -> String {
     let escaped: Vec<String> = cells.iter().copied().map(as_text).collect();
     let cells: Vec<&str> = escaped.iter().map(String::as_str).collect();
     csv_line(&cells, ',') + "\n"
 }
 
-/// CSV cannot say that a cell is text, and a spreadsheet ignores quotes. So a text that a spreadsheet would
-/// change gets a leading `'`. A text that begins with `'` gets one too, so a program can always remove one.
+/// CSV cannot say that a cell is text, and a spreadsheet ignores quotes. So a text that a
+/// spreadsheet would change gets a leading `'`. A text that begins with `'` gets one too, so a
+/// program can always remove one.
 fn as_text(cell: &str) -> String {
     let text = shown(cell);
     let content = text.trim();

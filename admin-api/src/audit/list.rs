@@ -111,7 +111,8 @@ pub(crate) async fn list(
         let ended = part.len() < CHUNK;
 
         for entry in part {
-            // If a page ended between a bulk's outcomes and its intents, these would seem to have none.
+            // If a page ended between a bulk's outcomes and its intents, these would seem to have
+            // none.
             let is_inside = is_grouped
                 && entry.bulk
                 && (entry.phase, last_phase) != (Phase::Outcome, Phase::Intent);

@@ -1,7 +1,7 @@
 //! The audit log: an intent before each change, and its outcome after it.
 //!
-//! `list` has the handlers, and `chain` signs what is appended. Higher layers fill in their own entries,
-//! so this module reads no key's record and no settlement.
+//! `list` has the handlers, and `chain` signs what is appended. Higher layers fill in their own
+//! entries, so this module reads no key's record and no settlement.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::operations;

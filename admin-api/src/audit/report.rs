@@ -27,8 +27,8 @@ pub struct Verified {
     pub flaws: Vec<Flaw>,
     /// The latest entries that no signed block covers.
     pub uncovered: Vec<Uncovered>,
-    /// With [`Integrity::NotCovered`]: a digest of all that is not covered. With it, a person accepts exactly
-    /// what they have seen.
+    /// With [`Integrity::NotCovered`]: a digest of all that is not covered. With it, a person
+    /// accepts exactly what they have seen.
     pub accept_code: Option<String>,
     /// What a signed block has to say so that all is covered.
     #[serde(skip)]
@@ -108,7 +108,8 @@ impl Verified {
         self.result = self.result.max(result);
     }
 
-    /// Lists an entry that is earlier than all listed ones. `later_entry` is its neighbour in the log.
+    /// Lists an entry that is earlier than all listed ones. `later_entry` is its neighbour in the
+    /// log.
     pub(super) fn add_uncovered(&mut self, number: u64, later_entry: Option<u64>) {
         if let Some(range) = self.uncovered.last_mut()
             && Some(range.first) == later_entry

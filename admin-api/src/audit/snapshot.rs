@@ -1,8 +1,8 @@
 //! Reads the audit log and its chain for a verification, while servers append and trim.
 //!
-//! Servers write an entry before its block, and record a trimming before they delete. So the order here is:
-//! blocks, entries, and then the blocks that were added meanwhile. It reads only lists, as the API does.
-//! A row that can be read by its name but is not listed counts as absent.
+//! Servers write an entry before its block, and record a trimming before they delete. So the order
+//! here is: blocks, entries, and then the blocks that were added meanwhile. It reads only lists, as
+//! the API does. A row that can be read by its name but is not listed counts as absent.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -26,7 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(super) struct Snapshot {
-    /// The blocks that existed before the entries were read, the latest first. Then those that came later.
+    /// The blocks that existed before the entries were read, the latest first. Then those that came
+    /// later.
     pub(super) blocks: Vec<StoredBlock>,
     /// How many of the blocks existed before the entries were read.
     pub(super) early_blocks: usize,
@@ -46,7 +47,8 @@ pub(super) struct StoredEntry {
 }
 
 impl Snapshot {
-    /// Waits up to `block_wait` for the blocks of young entries. `progress` gets the number of rows so far.
+    /// Waits up to `block_wait` for the blocks of young entries. `progress` gets the number of rows
+    /// so far.
     pub(super) async fn read(
         driver: &Driver,
         signer: &Signer,

@@ -14,12 +14,13 @@ use crate::Signer;
 /// The pause between two steps. Payments must not wait long for the store.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A server without the secret cannot sign what it deletes. So it gives the others this time to be first, in µs.
+/// A server without the secret cannot sign what it deletes. So it gives the others this time to be
+/// first, in µs.
 const UNSIGNED_DELAY_US: u64 = MINUTE_US;
 
 impl AuditLog {
-    /// Deletes the entries that were written before `expired_before_us`, and their blocks. If there are no such
-    /// entries, it only reads.
+    /// Deletes the entries that were written before `expired_before_us`, and their blocks. If there
+    /// are no such entries, it only reads.
     ///
     /// # Errors
     /// If the store cannot be reached. What is left is still a valid log.
@@ -33,7 +34,8 @@ impl AuditLog {
             return Ok(());
         };
 
-        // Not the time itself. After a wrong clock, that time could excuse entries that are yet to be written.
+        // Not the time itself. After a wrong clock, that time could excuse entries that are yet to
+        // be written.
         let trimmed_before = latest_expired.saturating_add(1);
         self.record_trimming(trimmed_before, &signer).await?;
 
@@ -51,7 +53,8 @@ impl AuditLog {
         trimmed_before: u64,
         signer: &Signer,
     ) -> Result<(), StoreError> {
-        // An unsigned block proves nothing to those who check signatures, and they would have to accept it.
+        // An unsigned block proves nothing to those who check signatures, and they would have to
+        // accept it.
         if self.lacks_secret().await? {
             return Ok(());
         }
@@ -70,8 +73,9 @@ impl AuditLog {
         self.add_block(block).await.map(drop)
     }
 
-    /// Deletes the blocks that name only deleted entries. The latest of them stays: a block of 0.3.0 does not
-    /// sign its number, so it cannot show by itself that the blocks before it have expired.
+    /// Deletes the blocks that name only deleted entries. The latest of them stays: a block of
+    /// 0.3.0 does not sign its number, so it cannot show by itself that the blocks before it have
+    /// expired.
     async fn drop_blocks(&self, trimmed_before: u64, signer: &Signer) -> Result<(), StoreError> {
         let mut after = Log::name(trimmed_before);
         let mut has_kept_one = false;

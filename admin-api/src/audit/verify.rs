@@ -23,7 +23,8 @@ const CLOCK_TOLERANCE_US: u64 = HOUR_US;
 /// What a verification knows from outside the store.
 #[derive(Clone, Copy, Debug)]
 pub struct VerifyOptions<'a> {
-    /// The time, in µs. Not the store's time, because its administrator could let entries expire with that.
+    /// The time, in µs. Not the store's time, because its administrator could let entries expire
+    /// with that.
     pub now_us: u64,
     /// How long servers keep entries.
     pub retention: Duration,
@@ -90,8 +91,8 @@ struct Verification<'a> {
     expired_before_us: u64,
     /// Earlier entries were deleted, as a trusted block records.
     trimmed_before_us: u64,
-    /// The same by a trusted block that was written at a time that has not come yet. The store's clock was
-    /// wrong then, and its administrator can set that clock.
+    /// The same by a trusted block that was written at a time that has not come yet. The store's
+    /// clock was wrong then, and its administrator can set that clock.
     trimmed_too_early_before_us: u64,
     /// The same by any block. A secret that you have removed may have signed it.
     claimed_trimmed_before_us: u64,
@@ -146,8 +147,8 @@ impl<'a> Verification<'a> {
         this
     }
 
-    /// The block that you know makes no difference here. It may come from a server's log, so nobody may have
-    /// looked at the unsigned blocks before it.
+    /// The block that you know makes no difference here. It may come from a server's log, so nobody
+    /// may have looked at the unsigned blocks before it.
     const fn is_trusted(&self, stored: &StoredBlock) -> bool {
         stored.is_signed || !self.verified.checked_signatures
     }
@@ -222,7 +223,8 @@ impl<'a> Verification<'a> {
         }
     }
 
-    /// Checks that the blocks before `stored` exist, and that its row has the number that they give it.
+    /// Checks that the blocks before `stored` exist, and that its row has the number that they give
+    /// it.
     fn check_block(&mut self, stored: &StoredBlock) {
         let block = &stored.block;
         let shown_at_us = block.first_entry().unwrap_or(stored.row_number);
@@ -294,8 +296,8 @@ impl<'a> Verification<'a> {
         acceptable.trimmed_before = acceptable.trimmed_before.max(trimmed_before_us);
     }
 
-    /// Checks the blocks that no other block names. Nothing shows whether more blocks once followed them, so
-    /// there must be only one: the last block.
+    /// Checks the blocks that no other block names. Nothing shows whether more blocks once followed
+    /// them, so there must be only one: the last block.
     fn check_ends(&mut self) {
         let snapshot = self.snapshot;
         let mut continued = HashSet::new();

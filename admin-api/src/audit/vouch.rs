@@ -1,5 +1,6 @@
-//! Adds signed blocks to the audit log's hash chain for entries that exist already: after a rotation of the secret, or
-//! because a person has accepted entries that a verification found unsigned.
+//! Adds signed blocks to the audit log's hash chain for entries that exist already: after a
+//! rotation of the secret, or because a person has accepted entries that a verification found
+//! unsigned.
 
 use std::collections::HashSet;
 
@@ -23,9 +24,11 @@ impl AuditLog {
         self.vouch_for(verified.acceptable).await
     }
 
-    /// Signs with the first secret what only the other secrets have signed. Returns the number of such entries.
+    /// Signs with the first secret what only the other secrets have signed. Returns the number of
+    /// such entries.
     ///
-    /// It copies digests from signed blocks, and never reads an entry. So a changed entry stays changed.
+    /// It copies digests from signed blocks, and never reads an entry. So a changed entry stays
+    /// changed.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call does the rest.
@@ -49,7 +52,8 @@ impl AuditLog {
                 }
 
                 let is_signed_with_first_secret = StoredBlock::read(row, &first_secret).is_signed;
-                // The chain must end with a signed block, also if that block has nothing new to say.
+                // The chain must end with a signed block, also if that block has nothing new to
+                // say.
                 if is_latest && !is_signed_with_first_secret {
                     self.add_block(ChainBlock::default()).await?;
                 }
@@ -85,7 +89,8 @@ impl AuditLog {
     }
 }
 
-/// A walk from the latest block to the earliest, which collects what the first secret has not signed.
+/// A walk from the latest block to the earliest, which collects what the first secret has not
+/// signed.
 #[derive(Default)]
 struct Rotation {
     /// The blocks that later blocks name, and that the walk has not reached yet.
@@ -99,8 +104,8 @@ struct Rotation {
 }
 
 impl Rotation {
-    /// Whether `stored` belongs to the chain. A block that was copied from another store with the same secret
-    /// does not, and a new signature must not make it look as if it did.
+    /// Whether `stored` belongs to the chain. A block that was copied from another store with the
+    /// same secret does not, and a new signature must not make it look as if it did.
     fn follows(&mut self, stored: &StoredBlock, is_latest: bool) -> bool {
         if !is_latest && !self.expected_blocks.remove(&stored.digest) {
             return false;

@@ -1,9 +1,9 @@
 //! Authorises work that continues after its author's request has ended.
 //!
-//! Settlements (bulk changes of keys), changes that wait for approval, and links to reports outlast their request.
-//! Each stores its author's [`Proof`]: how they signed in, such as a token's id. It works only while that proof
-//! still gives the right. So they end with a token.
-//! They do not end with a session: you can sign out while your settlement runs.
+//! Settlements (bulk changes of keys), changes that wait for approval, and links to reports outlast
+//! their request. Each stores its author's [`Proof`]: how they signed in, such as a token's id. It
+//! works only while that proof still gives the right. So they end with a token. They do not end
+//! with a session: you can sign out while your settlement runs.
 
 use std::io;
 use std::time::Duration;
@@ -39,8 +39,9 @@ impl Access {
             return Ok(Some(actor));
         }
 
-        // The token may be newer than this server's copy, but only if the author's work is too. So a
-        // list with a thousand links of a revoked token does not read the tokens a thousand times.
+        // The token may be newer than this server's copy, but only if the author's work is too. So
+        // a list with a thousand links of a revoked token does not read the tokens a thousand
+        // times.
         let age_us = driver.moment().now.0.saturating_sub(author.since_us);
         if Duration::from_micros(age_us) > 2 * FRESH {
             return Ok(None);

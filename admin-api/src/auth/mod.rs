@@ -39,19 +39,23 @@ use crate::settings::{AdminSettings, Rights};
 /// How old the copy of the tokens may be.
 const FRESH: Duration = Duration::from_secs(2);
 
-/// How long the sign-in link that the server prints is valid. Standard output often ends up in a journal.
+/// How long the sign-in link that the server prints is valid. Standard output often ends up in a
+/// journal.
 const SIGN_IN_LINK_LIFE: Duration = Duration::from_secs(600);
 
-/// How the actor (the authenticated caller) signed in. It is stored, so that their rights can be checked again later.
+/// How the actor (the authenticated caller) signed in. It is stored, so that their rights can be
+/// checked again later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Proof {
     /// With the token that has this id.
     Token(String),
-    /// With the sign-in link that the server with this id printed. It ends with that server, or the first token.
+    /// With the sign-in link that the server with this id printed. It ends with that server, or the
+    /// first token.
     #[serde(rename = "Link")]
     SignInLink(String),
-    /// With single sign-on. The provider gave the user and their groups. Only older servers go by `rights`.
-    /// They know no namespaces, so a user with some has none, and these servers reject the session.
+    /// With single sign-on. The provider gave the user and their groups. Only older servers go by
+    /// `rights`. They know no namespaces, so a user with some has none, and these servers reject
+    /// the session.
     Sso {
         name: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -254,8 +258,8 @@ impl Access {
             .or_else(|error| cached.map(|(_, tokens)| tokens).ok_or(error))
     }
 
-    /// Replaces the copy of the tokens. A copy is as old as the start of its read, so a slow read cannot bring
-    /// back a token that was revoked meanwhile.
+    /// Replaces the copy of the tokens. A copy is as old as the start of its read, so a slow read
+    /// cannot bring back a token that was revoked meanwhile.
     pub(super) async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
         let began = Instant::now();
         let tokens = tokens::all(driver, &self.secrets.signer().await).await?;

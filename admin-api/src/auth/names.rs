@@ -1,5 +1,5 @@
-//! Whether two operators' names are one person, so that nobody approves their own change under a look-alike name. Also
-//! builds the names of services and of users of single sign-on.
+//! Whether two operators' names are one person, so that nobody approves their own change under a
+//! look-alike name. Also builds the names of services and of users of single sign-on.
 
 use latchkey_api::text::is_unseen;
 use unicode_normalization::UnicodeNormalization as _;

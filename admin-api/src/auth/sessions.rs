@@ -1,4 +1,5 @@
-//! Stores browsers' sessions, and sets their longest life. The idle timeout is in `state/src/collections.rs`.
+//! Stores browsers' sessions, and sets their longest life. The idle timeout is in
+//! `state/src/collections.rs`.
 //!
 //! Sessions are in the store, so they work on every server, and survive a restart.
 
@@ -29,8 +30,8 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(120);
 /// How many sessions are remembered for when the store is away.
 const REMEMBERED_MAX: usize = 1024;
 
-/// The sessions that this server has seen. It needs them only while the store is away, when operators
-/// have to see what is wrong.
+/// The sessions that this server has seen. It needs them only while the store is away, when
+/// operators have to see what is wrong.
 #[derive(Default)]
 pub(crate) struct Sessions(Mutex<HashMap<Name, Session>>);
 

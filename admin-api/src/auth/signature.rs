@@ -1,7 +1,7 @@
 //! Re-signs tokens when the gateways' secret is rotated.
 //!
-//! A token can live for longer than a secret. So while a server has both secrets, it signs the tokens of
-//! the older one with its first one.
+//! A token can live for longer than a secret. So while a server has both secrets, it signs the
+//! tokens of the older one with its first one.
 
 use latchkey_state::tables::RowChange;
 use latchkey_state::{Driver, Kept, StoreError};

@@ -27,8 +27,8 @@ const LIMITED: &str = "limited ";
 /// The most tokens that have not expired: every request is compared with each token.
 pub(crate) const TOKENS_MAX: usize = 256;
 
-/// How many expired tokens stay, so that their users learn why they are rejected. Servers read twice
-/// [`TOKENS_MAX`] entries, which must be enough for both kinds.
+/// How many expired tokens stay, so that their users learn why they are rejected. Servers read
+/// twice [`TOKENS_MAX`] entries, which must be enough for both kinds.
 pub(crate) const EXPIRED_MAX: usize = 128;
 
 /// How long an id is.
@@ -62,7 +62,8 @@ impl Token {
         Rights { role, may_see_bodies, namespaces }
     }
 
-    /// What lists show, with a warning if it needs one. `signer` is the one that has read the token.
+    /// What lists show, with a warning if it needs one. `signer` is the one that has read the
+    /// token.
     #[must_use]
     pub fn listed(self, signer: &Signer, now: StoreTime) -> TokenInfo {
         let needs_secret = self.info.role == Role::Operator || self.info.may_see_bodies;
@@ -192,7 +193,8 @@ pub fn parse(id: &str, text: &str, signer: &Signer) -> serde_json::Result<Token>
     Ok(token)
 }
 
-/// All tokens by their ids, as they are stored. A revoked one stays out, also if a backup has put it back.
+/// All tokens by their ids, as they are stored. A revoked one stays out, also if a backup has put
+/// it back.
 pub async fn texts(driver: &Driver) -> Result<Vec<(String, String)>, StoreError> {
     let table = table(driver);
     let revoked = RevokedTokens::new(driver.side_data());
@@ -209,7 +211,8 @@ pub async fn texts(driver: &Driver) -> Result<Vec<(String, String)>, StoreError>
     Ok(texts)
 }
 
-/// The rows are texts, because a signature covers the exact text, with fields that this version may not know.
+/// The rows are texts, because a signature covers the exact text, with fields that this version may
+/// not know.
 pub(super) fn table(driver: &Driver) -> Table<String, PlainText> {
     Table::with_encoding(driver.side_data(), Collection::Tokens, PlainText)
 }

@@ -47,8 +47,8 @@ impl std::fmt::Debug for PrivateAuthorities {
     }
 }
 
-/// A client that trusts `authorities` and the system's. It follows no redirects, uses no proxy, and sends nothing
-/// twice.
+/// A client that trusts `authorities` and the system's. It follows no redirects, uses no proxy, and
+/// sends nothing twice.
 pub(crate) async fn builder(authorities: &PrivateAuthorities) -> Result<ClientBuilder, String> {
     let authorities = authorities.clone();
     let read = tokio::task::spawn_blocking(move || authorities.and_the_systems()).await;
@@ -84,7 +84,8 @@ pub(crate) fn cause(error: reqwest::Error) -> String {
 
 type Lookup = BoxFuture<'static, Result<Vec<SocketAddr>, String>>;
 
-/// The running lookups, by host. The system's resolver takes a thread for each, so calls to one host share one.
+/// The running lookups, by host. The system's resolver takes a thread for each, so calls to one
+/// host share one.
 ///
 /// Hosts come from the settings, or from the provider of single sign-on.
 #[derive(Default)]

@@ -1,13 +1,15 @@
 //! Bounds the memory for parsing untrusted JSON.
 //!
-//! A tree takes over a hundred times the bytes of `[{"a":0},{"a":0},…]`, so a limit on bytes is not enough.
+//! A tree takes over a hundred times the bytes of `[{"a":0},{"a":0},…]`, so a limit on bytes is not
+//! enough.
 
 use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-/// At least as many as `json` has values. It needs no memory, and does not check that `json` is valid.
+/// At least as many as `json` has values. It needs no memory, and does not check that `json` is
+/// valid.
 pub(crate) fn count_values(json: &[u8]) -> usize {
     let mut values = 1;
     let mut is_in_text = false;

@@ -65,8 +65,8 @@ impl Visitor {
     }
 }
 
-/// `X-Forwarded-For` counts only if a trusted proxy sent it. Each proxy adds the address that called
-/// it at the end, and clients can write anything before that.
+/// `X-Forwarded-For` counts only if a trusted proxy sent it. Each proxy adds the address that
+/// called it at the end, and clients can write anything before that.
 fn client_address(peer: Option<IpAddr>, headers: &HeaderMap, trusted: &[IpNet]) -> Option<IpAddr> {
     let mut client = peer?.to_canonical();
     let lines = headers.get_all("x-forwarded-for").into_iter().rev();

@@ -7,7 +7,8 @@ use latchkey_core::record::attempts::{Attempt, Call, ClearedBy, Fate};
 use latchkey_core::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, Record, State};
 use latchkey_core::time::StoreTime;
 
-/// The timeline in the record itself. A fence identifies an attempt. It is the time of its claim, or a little later.
+/// The timeline in the record itself. A fence identifies an attempt. It is the time of its claim,
+/// or a little later.
 pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
     let mut all = Vec::new();
     for past in record.history.iter().filter(|past| past.execution != record.execution) {

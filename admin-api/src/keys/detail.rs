@@ -1,5 +1,5 @@
-//! The handler that shows one key: its timeline, its doubts (warnings against an operator's decision), and its proposal
-//! (a change that waits for a second operator).
+//! The handler that shows one key: its timeline, its doubts (warnings against an operator's
+//! decision), and its proposal (a change that waits for a second operator).
 
 use std::sync::Arc;
 

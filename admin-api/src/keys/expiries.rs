@@ -1,5 +1,5 @@
-//! Writes audit entries for keys that expired before anybody decided whether their request had an effect. Every server
-//! does that, also one without an admin API.
+//! Writes audit entries for keys that expired before anybody decided whether their request had an
+//! effect. Every server does that, also one without an admin API.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::retention::ExpiredKey;
@@ -13,8 +13,8 @@ use crate::{Actor, AuditLog, audit};
 /// How many entries are written at once: as many as of a bulk change.
 const CHUNK: usize = latchkey_api::keys::operations::BULK_MAX;
 
-/// A server for gateways only may lack the secret, and `audit verify` reports unsigned entries. So such a
-/// server gives the servers with the secret this time to write the entries, in µs.
+/// A server for gateways only may lack the secret, and `audit verify` reports unsigned entries. So
+/// such a server gives the servers with the secret this time to write the entries, in µs.
 const UNSIGNED_DELAY_US: u64 = HOUR_US;
 
 const REASON: &str =

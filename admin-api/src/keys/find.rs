@@ -1,4 +1,5 @@
-//! The handler for operators' searches. It finds a key by any of its names, such as an order number or a request id.
+//! The handler for operators' searches. It finds a key by any of its names, such as an order number
+//! or a request id.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -80,7 +81,8 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
     }
 
     if found.keys.is_empty() {
-        // This is never exact. Key B was rejected while key A held their order, and B's id must not release A.
+        // This is never exact. Key B was rejected while key A held their order, and B's id must not
+        // release A.
         let identities = reported::of_rejected_request(admin, &terms.scope, query).await?;
         let keys = summaries(admin, &terms, identities).await?;
         found.keys.extend(keys.into_iter().filter(|key| terms.allows(key)).take(FOUND_MAX));

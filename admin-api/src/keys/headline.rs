@@ -1,5 +1,6 @@
-//! Chooses a key's headline: the one word, such as "Succeeded" or "Unknown", that tells people whether it was paid. It
-//! follows from what [`latchkey_core::standing`] says about the key's record.
+//! Chooses a key's headline: the one word, such as "Succeeded" or "Unknown", that tells people
+//! whether it was paid. It follows from what [`latchkey_core::standing`] says about the key's
+//! record.
 
 use latchkey_api::keys::Headline;
 use latchkey_core::label::Standing;
@@ -26,7 +27,8 @@ pub(super) fn of_try(tried: &Record, moment: Moment) -> Headline {
         (Standing::Running, _) => Headline::Running,
         (Standing::Succeeded, _) if tried.is_pending() => Headline::Pending,
         (Standing::Succeeded, _) => Headline::Succeeded,
-        // Another key with its label may have paid, so "Declined" could make an operator ask for the money again.
+        // Another key with its label may have paid, so "Declined" could make an operator ask for
+        // the money again.
         (Standing::Declined, State::Completed { outcome, .. }) if outcome.yields_to_other_key => {
             Headline::Unknown
         }

@@ -1,6 +1,7 @@
 //! Keys: how operators list, find and read them, and every change to them.
 //!
-//! Only `operations` changes a key. This module knows neither settlements nor the pages of `monitoring`.
+//! Only `operations` changes a key. This module knows neither settlements nor the pages of
+//! `monitoring`.
 //!
 //! Lists read only open keys. The search index finds the completed ones.
 

@@ -1,4 +1,5 @@
-//! Parses how operators refer to a key: by its `Idempotency-Key` value, or by its identity (its digest in the store).
+//! Parses how operators refer to a key: by its `Idempotency-Key` value, or by its identity (its
+//! digest in the store).
 
 use latchkey_api::problem::Code;
 use latchkey_core::key::identity::Identity;

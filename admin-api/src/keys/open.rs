@@ -1,4 +1,5 @@
-//! Reads and caches the keys without a final result, for lists and counts. Concurrent requests share one read.
+//! Reads and caches the keys without a final result, for lists and counts. Concurrent requests
+//! share one read.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -32,7 +33,8 @@ const KEYS_MAX: usize = 50_000;
 /// The most keys of each kind that are read for that. Reading more would slow down the store.
 pub const OPEN_READ_MAX: usize = ReadLimits::STUCK.stuck_or_running;
 
-/// How many waiting keys of each kind are read if stuck keys matter more: the largest page of a list.
+/// How many waiting keys of each kind are read if stuck keys matter more: the largest page of a
+/// list.
 pub(crate) const SOME_WAITING: usize = latchkey_api::keys::list::PAGE_MAX;
 
 /// How many keys beyond [`KEYS_MAX`] are gathered before the least urgent ones make room.
@@ -51,7 +53,8 @@ pub(crate) enum WaitingKeys {
 /// The keys without a final result at one moment.
 pub(crate) struct OpenKeys {
     keys: Vec<KeySummary>,
-    /// The keys with a proposal that are not among `keys`, such as a completed one that is to be deleted.
+    /// The keys with a proposal that are not among `keys`, such as a completed one that is to be
+    /// deleted.
     other_proposed: Vec<KeySummary>,
     /// Whether the store has more.
     pub(crate) more: bool,
@@ -61,8 +64,8 @@ pub(crate) struct OpenKeys {
     counted: BTreeMap<String, Open>,
     /// Whether the store has keys that were not even counted.
     has_unread_keys: bool,
-    /// When reading began, and how long it took. Unlike the store's clock, this one never jumps back,
-    /// so a read that began after a request has seen all changes before that request.
+    /// When reading began, and how long it took. Unlike the store's clock, this one never jumps
+    /// back, so a read that began after a request has seen all changes before that request.
     began: Instant,
     took: Duration,
 }

@@ -12,8 +12,8 @@ const VALUES_MAX: usize = 20_000;
 /// What is shown instead of a hidden value.
 pub(super) const HIDDEN: &str = "(redacted)";
 
-/// `text` without the values that `names` names, in lower case. If its values have no names, none of it
-/// is shown.
+/// `text` without the values that `names` names, in lower case. If its values have no names, none
+/// of it is shown.
 pub(super) fn redacted(text: &str, content_type: &str, names: &[String]) -> String {
     // A card number alone is JSON, too.
     let json = start_of(text, VALUES_MAX).filter(|json| json.is_object() || json.is_array());

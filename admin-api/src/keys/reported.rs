@@ -1,4 +1,5 @@
-//! Finds keys through the reports of clients: by a client's name, or by the id of a rejected request.
+//! Finds keys through the reports of clients: by a client's name, or by the id of a rejected
+//! request.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -31,7 +32,8 @@ pub(super) async fn of_client(
 
 /// The keys for which a request with the wanted id was rejected.
 ///
-/// An index of these ids would grow with each retry. So this reads the reports of the clients that had rejections.
+/// An index of these ids would grow with each retry. So this reads the reports of the clients that
+/// had rejections.
 pub(super) async fn of_rejected_request(
     admin: &Admin,
     scope: &Scope,

@@ -1,5 +1,6 @@
-//! The tries of an order: how operators see them, and which of them a key belongs to. Under `once_per`, one record
-//! stands for an order, and each key sent for it is a try: a declined card and the card that then pays are two tries.
+//! The tries of an order: how operators see them, and which of them a key belongs to. Under
+//! `once_per`, one record stands for an order, and each key sent for it is a try: a declined card
+//! and the card that then pays are two tries.
 
 use latchkey_api::keys::orders::OrderTry;
 use latchkey_core::key::identity::Identity;
@@ -47,7 +48,8 @@ pub(super) fn first_used_at(record: &Record) -> StoreTime {
     record.tries().map(|tried| tried.created_at).min().unwrap_or(record.created_at)
 }
 
-/// The latest try that the service knows by `upstream_key`. Tries without a client's key can share one.
+/// The latest try that the service knows by `upstream_key`. Tries without a client's key can share
+/// one.
 pub(super) fn record_of_try<'r>(record: &'r Record, upstream_key: &str) -> Option<&'r Record> {
     // An observed try has its client's key, whose case counts.
     record.tries().rfind(|tried| {
@@ -56,15 +58,16 @@ pub(super) fn record_of_try<'r>(record: &'r Record, upstream_key: &str) -> Optio
     })
 }
 
-/// Whether the client has sent `key` for this try, or for this key's record. A completed record no longer has
-/// its key, but a name that is made of the key.
+/// Whether the client has sent `key` for this try, or for this key's record. A completed record no
+/// longer has its key, but a name that is made of the key.
 pub(super) fn has_clients_key(identity: Identity, tried: &Record, key: &str) -> bool {
     let name = if tried.is_order() { tried.try_key() } else { Some(identity) };
     let subject = Subject { key: key.to_owned(), ..tried.subject.clone() };
     name.is_some() && Identity::of_key(&subject) == name
 }
 
-/// The result that the key's retries get. An order has one even while it is held, if that result is unclear.
+/// The result that the key's retries get. An order has one even while it is held, if that result is
+/// unclear.
 pub(super) fn stored_result(record: &Record) -> Option<(&Sealed, CompletedBy)> {
     let State::Completed { outcome, by } = record.own_state() else { return None };
     Some((outcome, *by))

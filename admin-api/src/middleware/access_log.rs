@@ -17,8 +17,8 @@ const LINES: Limit = Limit { every: Duration::from_millis(200), at_once: 50 };
 /// How long lines are left out before the log says how many.
 const LEFT_OUT: Duration = Duration::from_secs(10);
 
-/// Signed-in users and anonymous visitors have limits of their own, so that a visitor cannot hide what a
-/// user does.
+/// Signed-in users and anonymous visitors have limits of their own, so that a visitor cannot hide
+/// what a user does.
 #[derive(Default)]
 pub(crate) struct AccessLog {
     anonymous: Arc<Lines>,

@@ -1,7 +1,8 @@
 //! Command lines up to 0.4.0 reject a whole response if one of its values is new to them.
 //!
-//! 0.5.0 added values to released fields, and its users rely on these values. So only older command lines get
-//! a translation. The table does not grow: a test in `latchkey/tests/compatibility` forbids further values.
+//! 0.5.0 added values to released fields, and its users rely on these values. So only older command
+//! lines get a translation. The table does not grow: a test in `latchkey/tests/compatibility`
+//! forbids further values.
 
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;

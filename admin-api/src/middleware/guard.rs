@@ -1,4 +1,5 @@
-//! Checks each request's host, origin and token or session, and adds the security headers to each response.
+//! Checks each request's host, origin and token or session, and adds the security headers to each
+//! response.
 //!
 //! Each request gets its id before these checks.
 //!

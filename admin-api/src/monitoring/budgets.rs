@@ -81,7 +81,8 @@ pub(super) async fn read(
     let now = admin.driver.moment().now;
     let view = |((id, limits), account): ((AccountId, Limits), Account)| {
         let (first_executions, spent) = account.sums(&limits, now);
-        // A retry stays in the window for longer than the first attempts, or the raise, that allowed it.
+        // A retry stays in the window for longer than the first attempts, or the raise, that
+        // allowed it.
         let quota = raises.applied(&id, limits, now).quota(first_executions).max(spent);
         BudgetView {
             shed_in_a_minute: rejected_by(&id),

@@ -1,4 +1,5 @@
-//! The handlers that show whether the store has lost data, and that let an operator acknowledge the loss.
+//! The handlers that show whether the store has lost data, and that let an operator acknowledge the
+//! loss.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! The gateways of all servers. Behind a load balancer each server hears only some workers, so servers share them in
-//! one entry of the store. The status then does not depend on which server answers.
+//! The gateways of all servers. Behind a load balancer each server hears only some workers, so
+//! servers share them in one entry of the store. The status then does not depend on which server
+//! answers.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,7 +22,8 @@ const FLEET: Name = Name([3; 32]);
 /// Gateways do not sign off. After this time, a silent one counts as removed.
 pub(super) const REMOVED_AFTER_S: u64 = 15 * MINUTE_S;
 
-/// Even an empty entry tells an admin-only server that there were gateways, and that they are missing.
+/// Even an empty entry tells an admin-only server that there were gateways, and that they are
+/// missing.
 const KEPT_US: u64 = 90 * DAY_US;
 
 const GROUPS_MAX: usize = 64;
@@ -60,7 +62,8 @@ pub(crate) async fn share(driver: &Driver, gateways: &Gateways) -> Result<(), St
     table(driver).update(FLEET, renew).await
 }
 
-/// The workers of all servers. `None` on an admin-only server until another server has shared a gateway.
+/// The workers of all servers. `None` on an admin-only server until another server has shared a
+/// gateway.
 pub(super) async fn read(
     admin: &Admin,
     scope: &Scope,

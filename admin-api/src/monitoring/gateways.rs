@@ -1,4 +1,5 @@
-//! The gateways that have called this server, which needs no store, and what a list of workers says about rollouts.
+//! The gateways that have called this server, which needs no store, and what a list of workers says
+//! about rollouts.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

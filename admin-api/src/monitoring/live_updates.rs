@@ -1,8 +1,8 @@
 //! Server-sent events: the current state, sent again whenever it changes.
 //!
-//! While there are listeners, a task looks once a second. Each event is a whole state, so slow readers
-//! and those that reconnect with `Last-Event-ID` get only the latest. Ids are the server's time, and
-//! increase over restarts too.
+//! While there are listeners, a task looks once a second. Each event is a whole state, so slow
+//! readers and those that reconnect with `Last-Event-ID` get only the latest. Ids are the server's
+//! time, and increase over restarts too.
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};

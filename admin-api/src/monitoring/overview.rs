@@ -1,4 +1,5 @@
-//! The dashboard's first page in one request. It stays open all day, and headers cost more than most bodies.
+//! The dashboard's first page in one request. It stays open all day, and headers cost more than
+//! most bodies.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Posts a notification to `notify_url` when an operator must act.
 //!
-//! Each problem (finding) on the status page becomes a message. A run reads what is open now (`situation`),
-//! compares that with what the last message of each kind covered (`sent`), and posts a `message` if something is new.
-//! Nothing is queued: after a failed call, the same things are still new a minute later, unless somebody has dealt
-//! with them.
+//! Each problem (finding) on the status page becomes a message. A run reads what is open now
+//! (`situation`), compares that with what the last message of each kind covered (`sent`), and posts
+//! a `message` if something is new. Nothing is queued: after a failed call, the same things are
+//! still new a minute later, unless somebody has dealt with them.
 
 mod message;
 mod sent;
@@ -28,7 +28,8 @@ use crate::webhooks::{Caller, WebhookSettings, WebhookUrl, host_of};
 use sent::{Turn, TurnResult};
 use situation::{Kind, Situation};
 
-/// After a start no gateway has called yet, and during a rollout they differ. People hear of that after this time.
+/// After a start no gateway has called yet, and during a rollout they differ. People hear of that
+/// after this time.
 const GATEWAYS_SETTLE_US: u64 = MINUTE_US;
 
 /// Sends the notifications of a whole fleet. Any number of servers can have one.

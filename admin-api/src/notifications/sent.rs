@@ -1,7 +1,8 @@
 //! Deduplicates notifications across servers, and rate-limits each kind of message.
 //!
-//! A server takes the minute's turn by compare and swap, posts, and only then notes what the message covered.
-//! So a message is repeated if its call fails or its server dies, and is never lost.
+//! A server takes the minute's turn by compare and swap, posts, and only then notes what the
+//! message covered. So a message is repeated if its call fails or its server dies, and is never
+//! lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,8 @@ use super::situation::{Kind, Situation};
 /// The shortest time between two calls of one kind.
 const PAUSE_US: u64 = MINUTE_US;
 
-/// A finding is news again once no server has had it for this long. Servers can differ, and trouble can flicker.
+/// A finding is news again once no server has had it for this long. Servers can differ, and trouble
+/// can flicker.
 const FINDING_KEPT_US: u64 = 5 * PAUSE_US;
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +84,8 @@ pub(super) async fn take_turn(
         .await
 }
 
-/// The digests of the duplicates that servers of 0.5.0 have announced, so that an upgrade repeats no message.
+/// The digests of the duplicates that servers of 0.5.0 have announced, so that an upgrade repeats
+/// no message.
 async fn announced_by_0_5(
     driver: &Driver,
     situation: &Situation,
@@ -99,7 +102,8 @@ fn decide_turn(
     situation: &Situation,
     now: StoreTime,
 ) -> (Option<RowChange<Sent>>, TurnResult) {
-    // Counting from `read_at` keeps a slow server from acting on what it read before another's message.
+    // Counting from `read_at` keeps a slow server from acting on what it read before another's
+    // message.
     let is_due = situation.read_at.0 >= sent.called_at_us.saturating_add(PAUSE_US);
     let has_clock_gone_back = sent.called_at_us > now.plus(PAUSE_US).0;
     if !is_due && !has_clock_gone_back {
@@ -203,7 +207,8 @@ fn put(sent: Sent) -> Option<RowChange<Sent>> {
 }
 
 fn name(kind: Kind) -> Name {
-    // Under the name of this kind, 0.4.0 counts all duplicates that there ever were, also checked ones.
+    // Under the name of this kind, 0.4.0 counts all duplicates that there ever were, also checked
+    // ones.
     if kind == Kind::SuspectedDuplicates {
         return row_name("latchkey.unchecked_duplicates");
     }

@@ -24,7 +24,8 @@ use crate::keys::view::View;
 use crate::monitoring::data_loss::status;
 use crate::monitoring::duplicates::unchecked_names;
 
-/// How many keys of one kind are told apart. The store then has an entry of 150 kB. More keys are only counted.
+/// How many keys of one kind are told apart. The store then has an entry of 150 kB. More keys are
+/// only counted.
 const ITEMS_MAX: usize = 10_000;
 
 /// A kind of message. Each has its own limit of one message a minute.
@@ -79,7 +80,8 @@ pub(super) enum Details {
     Duplicate,
 }
 
-/// What leaves the server about a key. The client's own key does not, because it opens the stored response.
+/// What leaves the server about a key. The client's own key does not, because it opens the stored
+/// response.
 #[derive(Serialize)]
 pub(super) struct NotifiedKey {
     pub(super) identity: String,
@@ -146,7 +148,8 @@ impl Situation {
     }
 }
 
-/// The loss that no operator has acknowledged. It is new again if it grows, but not if a backup shortens it.
+/// The loss that no operator has acknowledged. It is new again if it grows, but not if a backup
+/// shortens it.
 pub(super) async fn data_loss(admin: &Admin) -> Result<Situation, StoreError> {
     let mut situation = Situation::empty(Kind::DataLoss, admin.driver.moment().now);
     if let Some(loss) = status(&admin.driver).await?.loss {
@@ -165,8 +168,8 @@ pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, Sto
     Ok(situation)
 }
 
-/// One situation for each kind of finding that has none of its own above or below, also if `status` lacks it.
-/// A finding is new for each rule, and again if it becomes urgent.
+/// One situation for each kind of finding that has none of its own above or below, also if `status`
+/// lacks it. A finding is new for each rule, and again if it becomes urgent.
 pub(super) fn of_findings(status: &Status, read_at: StoreTime) -> Vec<Situation> {
     use FindingKind::{DataLoss, Other, Proposals, StuckKeys, SuspectedDuplicates};
     let has_own = |kind: &FindingKind| {

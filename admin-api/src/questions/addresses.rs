@@ -1,7 +1,8 @@
 //! Tracks the health of the service URLs at which the server asks whether a request took effect.
 //!
-//! One wrong secret makes every question fail while payments work. Each key would only show that after 30 minutes.
-//! So a server notes how its calls end, and shares that once a second in a row that all servers read.
+//! One wrong secret makes every question fail while payments work. Each key would only show that
+//! after 30 minutes. So a server notes how its calls end, and shares that once a second in a row
+//! that all servers read.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ use crate::webhooks::host_of;
 /// An address is failing once it has given no valid answer for this long, in µs.
 const FAILING_US: u64 = MINUTE_US;
 
-/// Without further questions, what is known of an address ends after this. Overdue keys get one a minute.
+/// Without further questions, what is known of an address ends after this. Overdue keys get one a
+/// minute.
 const KEPT_US: u64 = 3 * MINUTE_US;
 
 /// How the calls to one address have ended. Times are in µs, and 0 means never.
@@ -87,7 +89,8 @@ impl Addresses {
     }
 }
 
-/// Writes this server's latest calls into the rows, and logs when an address begins or ceases to fail.
+/// Writes this server's latest calls into the rows, and logs when an address begins or ceases to
+/// fail.
 pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
     let now = admin.driver.moment().now;
     let mut news = Vec::new();
@@ -132,7 +135,8 @@ pub(crate) async fn failing(admin: &Admin, url: &str) -> Result<Option<Calls>, S
     Ok(row.filter(|calls| calls.is_failing(admin.driver.moment().now)))
 }
 
-/// A URL can contain a password, and its digest would confirm a guess. So its host and its rules name the row.
+/// A URL can contain a password, and its digest would confirm a guess. So its host and its rules
+/// name the row.
 fn name(admin: &Admin, url: &str) -> Name {
     let mut parts = vec![host_of(url)];
     for (namespace, rule, asked) in admin.settings.webhooks.asked.rules() {

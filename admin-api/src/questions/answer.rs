@@ -1,8 +1,8 @@
-//! Parses the upstream service's response to the question "did this key's request take effect?". The question names the
-//! attempt by its fence, a number that rises with each attempt of a key.
+//! Parses the upstream service's response to the question "did this key's request take effect?".
+//! The question names the attempt by its fence, a number that rises with each attempt of a key.
 //!
-//! Only an explicit answer about this very key and fence counts. A 404 can come from a proxy, or from a
-//! service that has not committed the payment yet, so it never means "not done".
+//! Only an explicit answer about this very key and fence counts. A 404 can come from a proxy, or
+//! from a service that has not committed the payment yet, so it never means "not done".
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,7 +30,8 @@ const DETAIL_MAX: usize = 300;
 const HEADER_LINES_MAX: usize = 64;
 const HEADER_NAME_MAX: usize = 256;
 
-/// Far more than a valid `response` has. Other members are skipped, so they can have any number of values.
+/// Far more than a valid `response` has. Other members are skipped, so they can have any number of
+/// values.
 const RESPONSE_VALUES_MAX: usize = 1_000;
 
 const RESPONSE_MEMBERS: [&str; 4] = ["status", "headers", "body", "body_base64"];
@@ -45,7 +46,8 @@ pub struct ServiceReply {
 
 /// An [`Answer`] with its content.
 pub enum Statement {
-    /// With the result for retries, or with the reason why that is invalid. The request is done either way.
+    /// With the result for retries, or with the reason why that is invalid. The request is done
+    /// either way.
     Done(Result<DoneResult, InvalidResult>),
     /// No attempt up to the fence has taken effect, or ever will.
     NotDone,
@@ -107,8 +109,8 @@ pub struct Content {
 }
 
 impl Content {
-    /// For the checks of an operator's response, which take a text. A body that is none becomes a text with the
-    /// same length, and the same markup at its start.
+    /// For the checks of an operator's response, which take a text. A body that is none becomes a
+    /// text with the same length, and the same markup at its start.
     pub(crate) fn as_supplied(&self) -> SuppliedResponse {
         let as_text = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { ' ' };
         let body = String::from_utf8(self.body.clone());
@@ -117,7 +119,8 @@ impl Content {
     }
 }
 
-/// The members of an answer. One that appears twice is an error, so an answer cannot say two things.
+/// The members of an answer. One that appears twice is an error, so an answer cannot say two
+/// things.
 struct RawAnswer<'a> {
     key: String,
     fence: u64,
@@ -127,8 +130,9 @@ struct RawAnswer<'a> {
     others: OtherMembers,
 }
 
-/// What matters of an answer's other members. One of them may be a misspelt `response`, or a `status` in the
-/// wrong place. To ignore that member would tell the client of a declined card that it has paid.
+/// What matters of an answer's other members. One of them may be a misspelt `response`, or a
+/// `status` in the wrong place. To ignore that member would tell the client of a declined card that
+/// it has paid.
 #[derive(Default)]
 struct OtherMembers {
     first_name: Option<String>,
@@ -149,7 +153,8 @@ impl OtherMembers {
     }
 }
 
-/// Reads an answer in one pass. Serde's derived reader would skip the other members, and would accept a list.
+/// Reads an answer in one pass. Serde's derived reader would skip the other members, and would
+/// accept a list.
 struct AnswerVisitor;
 
 impl<'de> Visitor<'de> for AnswerVisitor {
@@ -216,7 +221,8 @@ enum RawHeader {
 }
 
 impl ServiceReply {
-    /// Reads the response to a question about the latest attempt of `record`, and passes its permit on.
+    /// Reads the response to a question about the latest attempt of `record`, and passes its permit
+    /// on.
     pub(crate) async fn read(
         response: CallResponse,
         record: &Record,
@@ -363,7 +369,8 @@ fn read_response(response: Value, subject: &Subject) -> Result<DoneResult, Strin
     if result.word.is_none() {
         add_word_of_rule(&mut result, subject)?;
     }
-    // With 503 or 429, the client would hear both that the request is done and that it should come back.
+    // With 503 or 429, the client would hear both that the request is done and that it should come
+    // back.
     if !is_final(result.status, result.word) {
         return Err(format!(
             "response.status: {} is not a final result. Use a status such as 201 or 402.",
@@ -373,7 +380,8 @@ fn read_response(response: Value, subject: &Subject) -> Result<DoneResult, Strin
     Ok(result)
 }
 
-/// From here on, the rule's word counts like the service's own header. So a second person sees it in the proposal.
+/// From here on, the rule's word counts like the service's own header. So a second person sees it
+/// in the proposal.
 fn add_word_of_rule(result: &mut DoneResult, subject: &Subject) -> Result<(), String> {
     let lines = result.content.iter().flat_map(|content| &content.headers);
     let headers: Vec<_> =

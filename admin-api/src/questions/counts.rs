@@ -1,4 +1,5 @@
-//! Counts, for metrics, how often this server has asked services whether a request took effect, by rule and answer.
+//! Counts, for metrics, how often this server has asked services whether a request took effect, by
+//! rule and answer.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! Servers ask the upstream service whether a request with an unknown outcome took effect. This file stores, for each
-//! key, which server asks, when the next question is due, and the answers.
+//! Servers ask the upstream service whether a request with an unknown outcome took effect. This
+//! file stores, for each key, which server asks, when the next question is due, and the answers.
 //!
-//! A server [begins](begin) a question by compare and swap before it calls the service, so several servers
-//! ask once. If that server dies, the key is due again after [`QUESTION_US`].
+//! A server [begins](begin) a question by compare and swap before it calls the service, so several
+//! servers ask once. If that server dies, the key is due again after [`QUESTION_US`].
 
 use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
 use latchkey_core::key::identity::{Identity, framed_digest};
@@ -33,7 +33,8 @@ pub(crate) struct StoredQuestions {
     asked_by: Option<String>,
     next_at_us: u64,
     stopped_because: Option<String>,
-    /// Whether an operator has asked again. That also counts if the record says that asking has ended.
+    /// Whether an operator has asked again. That also counts if the record says that asking has
+    /// ended.
     is_asked_again: bool,
     answers: Vec<AnsweredQuestion>,
 }
@@ -111,8 +112,8 @@ impl StoredQuestions {
         self.fence == attempt.record.fence.0 && self.is_trial == attempt.is_trial
     }
 
-    /// A key that was deleted or has expired can be used again, for another request. And the tries of an order
-    /// share its row.
+    /// A key that was deleted or has expired can be used again, for another request. And the tries
+    /// of an order share its row.
     fn keep_only_answers_about(&mut self, record: &Record) {
         let first_fence = record.created_at.0.min(record.fence.0);
         let is_own = |fence| std::ptr::eq(record.try_with_fence(Fence(fence)), record);
@@ -148,7 +149,8 @@ pub(crate) fn table(admin: &Admin) -> Table<StoredQuestions> {
     Table::new(admin.driver.side_data(), Collection::Questions)
 }
 
-/// The questions about the key with this `record`, also after it was decided. `None` if no server has asked.
+/// The questions about the key with this `record`, also after it was decided. `None` if no server
+/// has asked.
 pub(crate) async fn of_key(
     admin: &Admin,
     identity: Identity,
@@ -260,8 +262,8 @@ impl BegunQuestion<'_> {
     }
 }
 
-/// Up to a quarter less, so that the keys of one outage drift apart. A digest is as even as a random
-/// number, and lets the simulation repeat a run.
+/// Up to a quarter less, so that the keys of one outage drift apart. A digest is as even as a
+/// random number, and lets the simulation repeat a run.
 fn with_jitter(pause_us: u64, identity: Identity, count: u32) -> u64 {
     let digest = framed_digest([&identity.0[..], &count.to_be_bytes()]);
     let jitter = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());

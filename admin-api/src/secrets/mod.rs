@@ -26,8 +26,9 @@ pub enum GatewaySecrets {
     File(SecretFile),
 }
 
-/// A file with secrets. While it is missing or empty, as in the middle of a replacement, its last secrets stay in use.
-/// Otherwise the server would write unsigned entries and sessions, and reject signed tokens.
+/// A file with secrets. While it is missing or empty, as in the middle of a replacement, its last
+/// secrets stay in use. Otherwise the server would write unsigned entries and sessions, and reject
+/// signed tokens.
 #[derive(Clone)]
 pub struct SecretFile {
     path: PathBuf,
@@ -90,8 +91,8 @@ impl std::fmt::Debug for GatewaySecrets {
     }
 }
 
-/// Signs tokens and sessions. Administrators of the store cannot do that, so they cannot open or record
-/// responses with a token that they add.
+/// Signs tokens and sessions. Administrators of the store cannot do that, so they cannot open or
+/// record responses with a token that they add.
 #[derive(Clone, Default)]
 pub struct Signer(Vec<Secret>);
 

@@ -1,4 +1,5 @@
-//! Encrypts and decrypts stored responses for operators, with the gateways' secrets and the client's key.
+//! Encrypts and decrypts stored responses for operators, with the gateways' secrets and the
+//! client's key.
 
 use latchkey_api::problem::Code;
 use latchkey_core::fingerprint::{Secret, later_derived_key};
@@ -82,7 +83,8 @@ fn has_derived_key(secret: &Secret, identity: Identity, record: &Record) -> bool
         return true;
     }
 
-    // Without a client's key, the derived key also depends on how many declines came before the try.
+    // Without a client's key, the derived key also depends on how many declines came before the
+    // try.
     let Some(order) = record.of_order.as_ref().filter(|order| order.key.is_none()) else {
         return false;
     };

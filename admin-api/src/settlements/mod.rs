@@ -1,12 +1,13 @@
-//! The handlers that preview, start, stop and delete settlements. In a settlement, an operator uploads a payment
-//! provider's export (CSV or spreadsheet) to decide many stuck keys, whose outcome is unknown.
+//! The handlers that preview, start, stop and delete settlements. In a settlement, an operator
+//! uploads a payment provider's export (CSV or spreadsheet) to decide many stuck keys, whose
+//! outcome is unknown.
 //!
 //! A preview stores nothing. It returns a digest of each change, and a start makes only the changes
 //! with these digests. So any server can take either request.
 //!
-//! This file has the handlers. Its modules are in layers: `file` reads the cells, `upload` limits their
-//! memory, `plan` decides, and `run` stores the decisions and carries them out. `selection` makes
-//! such decisions from selected keys instead. Keys change only through `keys::operations`.
+//! This file has the handlers. Its modules are in layers: `file` reads the cells, `upload` limits
+//! their memory, `plan` decides, and `run` stores the decisions and carries them out. `selection`
+//! makes such decisions from selected keys instead. Keys change only through `keys::operations`.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Turns the keys that an operator has selected into the batches of a background job (a settlement), so that they
-//! change without the operator's browser.
+//! Turns the keys that an operator has selected into the batches of a background job (a
+//! settlement), so that they change without the operator's browser.
 
 use latchkey_api::keys::operations::{BULK_MAX, Selected};
 use latchkey_api::selections::{SELECTION_MAX, SelectionChange};

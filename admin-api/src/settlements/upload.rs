@@ -1,10 +1,12 @@
-//! Limits the concurrency and the memory for parsing the payment providers' exports that operators upload. A lane is a
-//! semaphore permit to process one file, with a budget of memory and processor time.
+//! Limits the concurrency and the memory for parsing the payment providers' exports that operators
+//! upload. A lane is a semaphore permit to process one file, with a budget of memory and processor
+//! time.
 //!
-//! Payments need the same server, which the chart limits to 512 MiB. So a file is read in
-//! [a process of its own](super::file::reader), and only in a lane. Every file begins in one of the small
-//! lanes. A file that needs more memory or time than these allow waits for the only large lane, and is
-//! read again. So a slow file holds a small lane for a second, and then delays only other large files.
+//! Payments need the same server, which the chart limits to 512 MiB. So a file is read in [a
+//! process of its own](super::file::reader), and only in a lane. Every file begins in one of the
+//! small lanes. A file that needs more memory or time than these allow waits for the only large
+//! lane, and is read again. So a slow file holds a small lane for a second, and then delays only
+//! other large files.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -71,8 +73,8 @@ pub(super) struct Lane {
     file_bytes: usize,
 }
 
-/// A response that keeps its operator's turn until it is sent. A preview can have the whole table, and
-/// previews that nobody reads must not pile up.
+/// A response that keeps its operator's turn until it is sent. A preview can have the whole table,
+/// and previews that nobody reads must not pile up.
 struct Unsent {
     json: Vec<u8>,
     _turn: OwnedSemaphorePermit,
@@ -99,7 +101,8 @@ impl Default for Uploads {
 }
 
 impl Uploads {
-    /// Reads a file in Base64. Returns the records for [`file::table`], and the lane to use them in.
+    /// Reads a file in Base64. Returns the records for [`file::table`], and the lane to use them
+    /// in.
     pub(super) async fn read(
         &self,
         base64: String,

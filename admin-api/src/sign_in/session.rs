@@ -1,4 +1,5 @@
-//! The handlers that sign a browser in and out, with a token or by the link that the server printed.
+//! The handlers that sign a browser in and out, with a token or by the link that the server
+//! printed.
 
 use std::sync::Arc;
 use std::time::Duration;

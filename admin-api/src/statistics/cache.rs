@@ -1,4 +1,5 @@
-//! Caches the sums of past periods. Pages ask for a whole day every few seconds, and only its end changes.
+//! Caches the sums of past periods. Pages ask for a whole day every few seconds, and only its end
+//! changes.
 //!
 //! What is missing is read as one range, so a longer window costs no more round trips to the store.
 
@@ -14,8 +15,8 @@ use tokio::sync::Semaphore;
 
 use crate::http::problem::ApiResult;
 
-/// A period is remembered once it has been over for this long. Servers write every second, and gateways report
-/// their results up to 90 s late.
+/// A period is remembered once it has been over for this long. Servers write every second, and
+/// gateways report their results up to 90 s late.
 const FINAL_AFTER_S: u64 = 120;
 
 /// It is read again after this, for what a server wrote after an outage of the store.
@@ -33,7 +34,8 @@ pub(crate) trait Summary {
     type Sums: Default;
     type Item;
 
-    /// The length of a period, in s. It must be whole minutes, because the store's entries are in that order.
+    /// The length of a period, in s. It must be whole minutes, because the store's entries are in
+    /// that order.
     fn period_s(&self) -> u64;
 
     /// `from_s` is where the period begins, or the window if that begins later.
@@ -111,7 +113,8 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
         (longest_range, longest)
     }
 
-    /// Only one period's sums are in memory at a time, so `take` can stop a window that is too large.
+    /// Only one period's sums are in memory at a time, so `take` can stop a window that is too
+    /// large.
     async fn read(
         &self,
         driver: &Driver,
@@ -172,7 +175,8 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
     }
 }
 
-/// `range`, cut where each period begins. The first and the last piece can be shorter than a period.
+/// `range`, cut where each period begins. The first and the last piece can be shorter than a
+/// period.
 fn periods(range: Range<u64>, period_s: u64) -> impl Iterator<Item = Range<u64>> {
     let piece = move |from_s: u64| from_s..(from_s - from_s % period_s + period_s).min(range.end);
     std::iter::successors(Some(piece(range.start)), move |last| Some(piece(last.end)))

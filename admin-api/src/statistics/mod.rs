@@ -114,7 +114,8 @@ impl StatisticsReader {
         Ok(wholes.list())
     }
 
-    /// Calls `visit` with the sums of all rules for each minute of the last day. Returns when that day begins, in s.
+    /// Calls `visit` with the sums of all rules for each minute of the last day. Returns when that
+    /// day begins, in s.
     pub(crate) async fn minutes_of_the_day(
         &self,
         scope: &Scope,

@@ -45,7 +45,8 @@ pub(crate) struct Caller {
     pub(crate) network: Option<Network>,
 }
 
-/// Takes the body of a call in place of a socket, and later sends the body of a response with status 200.
+/// Takes the body of a call in place of a socket, and later sends the body of a response with
+/// status 200.
 #[cfg(feature = "simulated")]
 pub type Network = Arc<dyn Fn(Vec<u8>) -> tokio::sync::oneshot::Receiver<Vec<u8>> + Send + Sync>;
 

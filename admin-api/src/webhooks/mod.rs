@@ -1,7 +1,7 @@
 //! Signed calls from the server to its users' addresses: questions and notifications.
 //!
-//! A caller takes its URL from [`WebhookSettings`], and never from a request, a record or a response.
-//! A URL can contain a secret, as Slack's do. So show it only as [`host_of`] returns it.
+//! A caller takes its URL from [`WebhookSettings`], and never from a request, a record or a
+//! response. A URL can contain a secret, as Slack's do. So show it only as [`host_of`] returns it.
 
 mod caller;
 mod secrets;

@@ -16,8 +16,8 @@ const HOW_TO_CREATE: &str = "Create one with `echo \"whsec_$(openssl rand -base6
 
 type Key = Hmac<Sha256>;
 
-/// Secrets of the form `whsec_BASE64`. Each of them signs every call, so a service can change its secret
-/// at any time while the server has both.
+/// Secrets of the form `whsec_BASE64`. Each of them signs every call, so a service can change its
+/// secret at any time while the server has both.
 #[derive(Clone, Default)]
 pub struct WebhookSecrets {
     file: Option<PathBuf>,
@@ -40,8 +40,8 @@ impl WebhookSecrets {
         Ok(Self { file: None, last: Arc::new(Mutex::new(last)) })
     }
 
-    /// Reads the secrets from a file, now and before each call. While the file is missing or invalid,
-    /// as in the middle of a replacement, its last secrets stay in use.
+    /// Reads the secrets from a file, now and before each call. While the file is missing or
+    /// invalid, as in the middle of a replacement, its last secrets stay in use.
     ///
     /// # Errors
     /// If the file is unreadable or invalid now.
@@ -55,7 +55,8 @@ impl WebhookSecrets {
         self.last.lock().keys.is_empty()
     }
 
-    /// The value of `webhook-signature`, or `None` without a secret. It blocks while it reads the file.
+    /// The value of `webhook-signature`, or `None` without a secret. It blocks while it reads the
+    /// file.
     pub(crate) fn sign(&self, id: &str, timestamp_s: u64, body: &[u8]) -> Option<String> {
         self.follow_file();
         let keys = self.last.lock().keys.clone();

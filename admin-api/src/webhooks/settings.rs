@@ -1,4 +1,5 @@
-//! The settings for outgoing calls: questions to services ("did this request take effect?"), and notifications.
+//! The settings for outgoing calls: questions to services ("did this request take effect?"), and
+//! notifications.
 
 use latchkey_core::questions::AskedRules;
 

@@ -40,7 +40,8 @@ impl std::fmt::Debug for WebhookUrl {
     }
 }
 
-/// The header `Authorization` for the user and password in `url`, which are percent-encoded (RFC 3986, 3.2.1).
+/// The header `Authorization` for the user and password in `url`, which are percent-encoded (RFC
+/// 3986, 3.2.1).
 pub(super) fn basic_credentials(url: &str) -> Option<String> {
     let uri: Uri = url.parse().ok()?;
     let (credentials, _) = uri.authority()?.as_str().rsplit_once('@')?;

@@ -1,4 +1,5 @@
-//! API types to list and raise retry budgets, which limit how many retries reach a service in a window of time.
+//! API types to list and raise retry budgets, which limit how many retries reach a service in a
+//! window of time.
 
 use serde::{Deserialize, Serialize};
 

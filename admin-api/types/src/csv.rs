@@ -1,4 +1,5 @@
-//! The one writer of CSV files. Clients choose what is in some cells, and people open the files in a spreadsheet.
+//! The one writer of CSV files. Clients choose what is in some cells, and people open the files in
+//! a spreadsheet.
 
 use std::fmt::Write as _;
 
@@ -29,8 +30,8 @@ fn is_formula(text: &str) -> bool {
     text.starts_with(['=', '@']) || (text.starts_with(FORMULA_STARTS) && !is_number)
 }
 
-/// A spreadsheet that splits at another separator than ours does not see our quotes. `x;=1+1` would then have a
-/// formula, and so would a line of a cell.
+/// A spreadsheet that splits at another separator than ours does not see our quotes. `x;=1+1` would
+/// then have a formula, and so would a line of a cell.
 fn without_inner_formulas(text: &str, separator: char) -> String {
     let mut safe = String::with_capacity(text.len());
     let mut rest = text;
@@ -39,7 +40,8 @@ fn without_inner_formulas(text: &str, separator: char) -> String {
         let begins_cell =
             char == '\n' || char == '\r' || (char != separator && SEPARATORS.contains(&char));
 
-        // Where such a cell ends depends on the spreadsheet, so even `-5` can be the start of `-5+A1`.
+        // Where such a cell ends depends on the spreadsheet, so even `-5` can be the start of
+        // `-5+A1`.
         let is_skipped = |next: char| next == '"' || (next.is_whitespace() && next != char);
         if begins_cell && rest.trim_start_matches(is_skipped).starts_with(FORMULA_STARTS) {
             let _infallible = write!(safe, "{}", char.escape_unicode());

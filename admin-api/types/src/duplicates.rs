@@ -1,5 +1,5 @@
-//! API types for the list that operators check for double payments: requests that may have run twice, and retries that
-//! ran after an operator had released (unblocked) their key.
+//! API types for the list that operators check for double payments: requests that may have run
+//! twice, and retries that ran after an operator had released (unblocked) their key.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

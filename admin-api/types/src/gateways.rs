@@ -1,4 +1,5 @@
-//! API types for the gateways (Envoys with our filter) that have called a server: their workers, rules and totals.
+//! API types for the gateways (Envoys with our filter) that have called a server: their workers,
+//! rules and totals.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Open enums: a value from a newer server is read as text, and does not make the whole response unreadable.
+//! Open enums: a value from a newer server is read as text, and does not make the whole response
+//! unreadable.
 //!
 //! Requests use the plain enums, so the server still rejects what it does not know.
 
@@ -82,7 +83,8 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Open<T> {
     }
 }
 
-/// Interning keeps [`Open`] `Copy`. Only plain words pass, so callers can print them without escaping.
+/// Interning keeps [`Open`] `Copy`. Only plain words pass, so callers can print them without
+/// escaping.
 fn intern(text: String) -> &'static str {
     // The dashboard links this crate, and `parking_lot` would add to its download.
     static TEXTS: Mutex<Vec<&str>> = Mutex::new(Vec::new());

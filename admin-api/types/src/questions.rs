@@ -1,5 +1,5 @@
-//! API types for questions: if a request's outcome is unknown, a server can ask the upstream service whether it took
-//! effect. Operators read the answers, and can have the server ask again.
+//! API types for questions: if a request's outcome is unknown, a server can ask the upstream
+//! service whether it took effect. Operators read the answers, and can have the server ask again.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

@@ -1,5 +1,6 @@
-//! API types for settlements: an operator uploads a payment provider's export ("the file") to decide many stuck keys at
-//! once. Has the requests, previews and progress, and the limits for a file's size and a preview's rows.
+//! API types for settlements: an operator uploads a payment provider's export ("the file") to
+//! decide many stuck keys at once. Has the requests, previews and progress, and the limits for a
+//! file's size and a preview's rows.
 
 use serde::{Deserialize, Serialize};
 

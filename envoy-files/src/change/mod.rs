@@ -1,5 +1,5 @@
-//! `latchkey check --against`: compares two configurations, and reports changes after which a retry no longer finds its
-//! stored idempotency key, so that it runs again or is rejected.
+//! `latchkey check --against`: compares two configurations, and reports changes after which a retry
+//! no longer finds its stored idempotency key, so that it runs again or is rejected.
 
 mod naming;
 mod orders;
@@ -95,7 +95,8 @@ pub(crate) fn compare(
         }
 
         for index in successors {
-            // If `filter` is given, all filters share that configuration, so one fix has to fit all of them.
+            // If `filter` is given, all filters share that configuration, so one fix has to fit all
+            // of them.
             let remedies = &mut remedies[if filter.is_some() { 0 } else { index }];
             compare_versions(&mut Report { old, new: &news[index], found, remedies });
         }
@@ -122,7 +123,8 @@ fn compare_versions(report: &mut Report<'_>) {
     }
 }
 
-/// Reads `document` as Envoy's configuration. `None` if it is the Latchkey filter's own configuration.
+/// Reads `document` as Envoy's configuration. `None` if it is the Latchkey filter's own
+/// configuration.
 fn as_envoy(document: &Document) -> Result<Option<Source>, InputError> {
     if document.config().is_ok() {
         return Ok(None);

@@ -1,6 +1,7 @@
-//! `latchkey check --against`: whether a new rule finds the keys that an old rule stored, and accepts their retries. A
-//! *naming* (`Previous`) is one set of the settings by which a key is stored and compared: namespace, client, key,
-//! `once_per` and fingerprints. A `Recipe` says which parts of a request go into its fingerprint.
+//! `latchkey check --against`: whether a new rule finds the keys that an old rule stored, and
+//! accepts their retries. A *naming* (`Previous`) is one set of the settings by which a key is
+//! stored and compared: namespace, client, key, `once_per` and fingerprints. A `Recipe` says which
+//! parts of a request go into its fingerprint.
 
 use std::collections::BTreeSet;
 
@@ -59,8 +60,9 @@ pub(super) fn before(config: &Config, moved: &Move) -> Vec<Previous> {
     namings
 }
 
-/// The worst result under the namings `new` for retries of keys stored under `old` with the fingerprint `recipe`.
-/// Running again is worse than being rejected. `None` if all retries are still recognised.
+/// The worst result under the namings `new` for retries of keys stored under `old` with the
+/// fingerprint `recipe`. Running again is worse than being rejected. `None` if all retries are
+/// still recognised.
 pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
     let longest = "k".repeat(old.key.length_max);
     let quoted = format!("\"{longest}\"");
@@ -110,8 +112,8 @@ impl Retry<'_> {
         if self.is_seen_by(rule) { key } else { None }
     }
 
-    /// The changed fields that make `new` look this key up under another name. If `new` cannot read a key from the
-    /// retry, it uses `fallback`, the key that another naming has read.
+    /// The changed fields that make `new` look this key up under another name. If `new` cannot read
+    /// a key from the retry, it uses `fallback`, the key that another naming has read.
     fn changes(&self, new: &Previous, fallback: Option<&Key>) -> Vec<&'static str> {
         let old = self.old;
         let key = self.key(&new.key).or(fallback.cloned());
@@ -209,8 +211,8 @@ fn has_same_source(old: &KeyRule, new: &KeyRule) -> bool {
     old.body == new.body && keeps_parts(old, new)
 }
 
-/// Whether `new` goes back to a naming in the old rule's `previous`. Under that naming, the old rule has stored marks:
-/// pointers to the names that hold the keys' records.
+/// Whether `new` goes back to a naming in the old rule's `previous`. Under that naming, the old
+/// rule has stored marks: pointers to the names that hold the keys' records.
 pub(super) fn finds_marks(previous: &[Previous], new: &[Previous]) -> bool {
     let is_found =
         |old, recipe| loss(old, recipe, new).is_none_or(|loss| loss.field == "fingerprint");

@@ -1,5 +1,6 @@
-//! `latchkey check --against`: whether a paid order can be paid again after a rule changes. An *order* is the record by
-//! which `once_per` allows one payment, whatever idempotency key the client sends.
+//! `latchkey check --against`: whether a paid order can be paid again after a rule changes. An
+//! *order* is the record by which `once_per` allows one payment, whatever idempotency key the
+//! client sends.
 
 use latchkey_core::config::{Config, Previous, Rule, RuleMode};
 
@@ -75,8 +76,8 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
     }
 }
 
-/// Whether the orders of `old` now belong to another rule than `new`. If `match.when` splits a rule `pay` without
-/// `orders` into `pay` and `refund`, the stored orders stay with `pay`.
+/// Whether the orders of `old` now belong to another rule than `new`. If `match.when` splits a rule
+/// `pay` without `orders` into `pay` and `refund`, the stored orders stay with `pay`.
 fn stays_with_namesake(moved: &Move, old: &Rule, new: &Rule, config: &Config) -> bool {
     // An example begins like "`POST host/path`".
     let target = moved.example.split('`').nth(1).and_then(|target| target.split_once(' '));
@@ -134,7 +135,8 @@ fn changes(old: &Previous, new: &Previous) -> Vec<&'static str> {
             if old.parts != new.parts {
                 fields.push("once_per");
             }
-            // A rule that gets a name in `orders` still finds the orders that it stored without one.
+            // A rule that gets a name in `orders` still finds the orders that it stored without
+            // one.
             if old.orders.is_some() && old.orders != new.orders {
                 fields.push("orders");
             }

@@ -1,5 +1,5 @@
-//! `latchkey check --against`: builds example values for the request parts that `match.when` reads, such as headers,
-//! and finds renamed path parameters (*pieces*), such as `{cart}`.
+//! `latchkey check --against`: builds example values for the request parts that `match.when` reads,
+//! such as headers, and finds renamed path parameters (*pieces*), such as `{cart}`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,10 +16,12 @@ const OTHER: &str = "…";
 /// The parts that an example request has, with their values.
 pub(super) type Values<'a> = Vec<(&'a Part, String)>;
 
-/// Maps the old name of each renamed path parameter to its new name, or to "" if the new rule does not capture it.
+/// Maps the old name of each renamed path parameter to its new name, or to "" if the new rule does
+/// not capture it.
 pub(super) type Renamed = BTreeMap<String, String>;
 
-/// An example for each kind of request that the conditions tell apart. `None` if there are too many.
+/// An example for each kind of request that the conditions tell apart. `None` if there are too
+/// many.
 pub(super) fn examples<'a>(conditions: &[&'a Condition]) -> Option<Vec<Values<'a>>> {
     let mut parts = BTreeMap::new();
     for (part, choices) in conditions.iter().flat_map(|condition| &condition.parts) {
@@ -59,8 +61,8 @@ pub(super) fn fit(values: &Values<'_>, condition: &Condition) -> bool {
     })
 }
 
-/// Finds renamed path parameters. Keys and orders are stored by a parameter's value, so `/carts/{cart}` can safely
-/// become `/carts/{id}`.
+/// Finds renamed path parameters. Keys and orders are stored by a parameter's value, so
+/// `/carts/{cart}` can safely become `/carts/{id}`.
 pub(super) fn renamed(old: &Match, new: &Match, path: &str) -> Renamed {
     let mut renamed = Renamed::new();
     if old.paths != new.paths

@@ -1,5 +1,5 @@
-//! `latchkey check --against`: finds the settings that a new rule weakens. `envoy-config --into` warns about the same
-//! findings, and asks first at a terminal.
+//! `latchkey check --against`: finds the settings that a new rule weakens. `envoy-config --into`
+//! warns about the same findings, and asks first at a terminal.
 
 use latchkey_core::config::{Execute, MissingClient, OnStateFailure, OnUnmatched, Rule, RuleMode};
 use serde_json::{Value, json};
@@ -8,7 +8,8 @@ use super::{Lint, Report};
 use crate::finding::Finding;
 use crate::rules::passes_without_key;
 
-/// Whether the change drops a protection that a user may give up. The other errors of a change are always mistakes.
+/// Whether the change drops a protection that a user may give up. The other errors of a change are
+/// always mistakes.
 pub(crate) fn drops_protection(finding: &Finding) -> bool {
     const LINTS: [Lint; 4] = [
         Lint::OrdersUnguarded,

@@ -1,4 +1,5 @@
-//! `latchkey check --against`: suggests the `previous` setting with which a changed rule still finds its stored keys.
+//! `latchkey check --against`: suggests the `previous` setting with which a changed rule still
+//! finds its stored keys.
 
 use latchkey_core::config::Config;
 use serde_json::{Map, Value};
@@ -13,12 +14,14 @@ const FIELDS: [&str; 5] = ["profile", "source", "key", "client", "fingerprint"];
 /// An entry needs these too if both rules have `once_per`.
 const ORDER_FIELDS: [&str; 2] = ["once_per", "orders"];
 
-/// Findings wait here until all fixes are known: a rule that replaces several needs an entry for each.
+/// Findings wait here until all fixes are known: a rule that replaces several needs an entry for
+/// each.
 pub(super) struct Remedies {
     written: Value,
     /// The new configuration with all fixes so far.
     fixed: Value,
-    /// Each finding with the index of the rule whose `previous` fixes it, or `None` if `previous_namespace` does.
+    /// Each finding with the index of the rule whose `previous` fixes it, or `None` if
+    /// `previous_namespace` does.
     findings: Vec<(Finding, Option<usize>)>,
     /// Findings that no entry in `previous` can fix.
     without_fix: Vec<Finding>,
@@ -34,10 +37,11 @@ impl Remedies {
         }
     }
 
-    /// Makes the new rule `to` find the keys of the old rule of `moved`. The fix goes in front of the
-    /// finding's `instead`.
+    /// Makes the new rule `to` find the keys of the old rule of `moved`. The fix goes in front of
+    /// the finding's `instead`.
     pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, moved: &Move, to: usize) {
-        // An entry of `previous` has no paths of its own, so it cannot read a path parameter by its old name.
+        // An entry of `previous` has no paths of its own, so it cannot read a path parameter by its
+        // old name.
         let old_text = old.written["rules"][moved.from].to_string();
         if let Some(name) =
             moved.renamed.keys().find(|old_name| old_text.contains(&format!("\"path:{old_name}\"")))
@@ -57,7 +61,8 @@ impl Remedies {
         let namespace = &old.written["namespace"];
         let earlier = &self.fixed["previous_namespace"];
 
-        // The filter also accepts a rule that is written as a JSON array, where we cannot add the field `previous`.
+        // The filter also accepts a rule that is written as a JSON array, where we cannot add the
+        // field `previous`.
         if !after.is_object() {
             return self.findings.push((finding, Some(to)));
         }

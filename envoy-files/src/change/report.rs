@@ -1,4 +1,5 @@
-//! `latchkey check --against`: collects the findings about one old Latchkey filter and a filter that replaces it.
+//! `latchkey check --against`: collects the findings about one old Latchkey filter and a filter
+//! that replaces it.
 
 use latchkey_core::config::Rule;
 

@@ -1,5 +1,5 @@
-//! `latchkey check --against`: matches example requests against the old and the new configuration, to learn which new
-//! rule, if any, gets the requests of each old rule. Each such pair is a `Move`.
+//! `latchkey check --against`: matches example requests against the old and the new configuration,
+//! to learn which new rule, if any, gets the requests of each old rule. Each such pair is a `Move`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,7 +22,8 @@ struct Request<'a> {
     condition: Option<&'a str>,
 }
 
-/// A group of requests that had the old rule at index `from`, and that all get the handling `to` now.
+/// A group of requests that had the old rule at index `from`, and that all get the handling `to`
+/// now.
 pub(super) struct Move {
     pub(super) from: usize,
     pub(super) to: Handling,
@@ -46,7 +47,8 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let new = report.new;
     let configs = [&old.config, &new.config];
 
-    // If only one of the two configurations includes Envoy's routes, assume that the routes have not changed.
+    // If only one of the two configurations includes Envoy's routes, assume that the routes have
+    // not changed.
     let before = old.routing.as_ref();
     let after = new.routing.as_ref();
     let mut routings = [before.or(after), after.or(before)];
@@ -89,7 +91,8 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     moves
 }
 
-/// Removes duplicate methods and puts `POST` first, because findings show the first method that matches.
+/// Removes duplicate methods and puts `POST` first, because findings show the first method that
+/// matches.
 fn post_first<'a>(methods: impl IntoIterator<Item = &'a String>) -> Vec<&'a String> {
     let mut methods = Vec::from_iter(BTreeSet::from_iter(methods));
     methods.sort_by_key(|method| *method != "POST");
@@ -112,7 +115,8 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
     let of_routes = choices().filter_map(|route| Some(route.path.as_ref()?.to_string()));
     let paths = examples::of(&matches().flat_map(examples::patterns).chain(of_routes).collect())?;
     let methods = post_first(matches().flat_map(|of_rule| &of_rule.methods));
-    // `*.example.com` can serve as an example host for that wildcard, because no exact host contains `*`.
+    // `*.example.com` can serve as an example host for that wildcard, because no exact host
+    // contains `*`.
     let hosts = matches().flat_map(|of_rule| &of_rule.hosts).map(|host| match host {
         Host::Exact(name) => name.clone(),
         Host::Below(end) => format!("*{end}"),
@@ -148,7 +152,8 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
 }
 
 impl Request<'_> {
-    /// Adds this request to `examples`, trying all values that `match.when` tells apart. `None` if there are too many.
+    /// Adds this request to `examples`, trying all values that `match.when` tells apart. `None` if
+    /// there are too many.
     fn add_to(
         &self,
         examples: &mut Examples,

@@ -1,5 +1,5 @@
-//! `latchkey check --against`: reports what happens to retries of stored keys when their requests move from an old rule
-//! to a new rule, or to no rule.
+//! `latchkey check --against`: reports what happens to retries of stored keys when their requests
+//! move from an old rule to a new rule, or to no rule.
 
 use latchkey_core::config::{Config, MissingClient, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
@@ -68,7 +68,8 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     }
 }
 
-/// Notes the first rule that older servers refuse, unless the old rules needed such new servers too.
+/// Notes the first rule that older servers refuse, unless the old rules needed such new servers
+/// too.
 pub(super) fn servers_first(report: &mut Report<'_>) {
     let newest = |config: &Config| config.rules.iter().filter_map(last_refusing_release).max();
     let before = newest(&report.old.config);
@@ -152,7 +153,8 @@ impl RuleChange<'_, '_> {
                     "keep `anonymous` until all clients have names",
                 );
             }
-            // No `previous` helps anonymous clients, so compare only the keys of clients that have a name.
+            // No `previous` helps anonymous clients, so compare only the keys of clients that have
+            // a name.
             for old in &mut olds {
                 old.client.missing = MissingClient::Reject;
             }

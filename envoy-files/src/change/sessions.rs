@@ -1,5 +1,6 @@
-//! `latchkey check --against`: checks changes from or to `one_at_a_time`, which lets only one request of a user's
-//! session run at a time. Such a rule stores nothing that a later request needs.
+//! `latchkey check --against`: checks changes from or to `one_at_a_time`, which lets only one
+//! request of a user's session run at a time. Such a rule stores nothing that a later request
+//! needs.
 
 use latchkey_core::config::RuleMode;
 

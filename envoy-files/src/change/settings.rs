@@ -1,5 +1,5 @@
-//! `latchkey check --against`: reports changes that affect the stored keys of all rules: a removed filter, other
-//! secrets, another `state.cluster`, or other path normalisation.
+//! `latchkey check --against`: reports changes that affect the stored keys of all rules: a removed
+//! filter, other secrets, another `state.cluster`, or other path normalisation.
 
 use latchkey_core::config::{RuleMode, SecretRef};
 
@@ -70,7 +70,8 @@ pub(super) fn check(report: &mut Report<'_>) {
     }
 }
 
-/// Reports when path normalisation is turned on or off. A fingerprint has the path after Envoy has normalised it.
+/// Reports when path normalisation is turned on or off. A fingerprint has the path after Envoy has
+/// normalised it.
 fn spelling_of_paths(lifetime: &str, report: &mut Report<'_>) {
     let changes_paths = |version: &Version<'_>| {
         let manager = &version.guard.as_ref()?.manager.node;

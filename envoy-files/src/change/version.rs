@@ -1,5 +1,5 @@
-//! Loads one Latchkey filter's configuration with its listener's routes, as a `Version`. `latchkey check --against`
-//! pairs each old version with the new versions that get its requests.
+//! Loads one Latchkey filter's configuration with its listener's routes, as a `Version`.
+//! `latchkey check --against` pairs each old version with the new versions that get its requests.
 
 use latchkey_core::config::{ClientName, Config};
 use serde_json::Value;
@@ -61,7 +61,8 @@ impl<'a> Version<'a> {
             return (0..news.len()).collect();
         };
 
-        // Search all connection managers, because the most similar one may have lost its Latchkey filter.
+        // Search all connection managers, because the most similar one may have lost its Latchkey
+        // filter.
         let best = gateway.managers.iter().map(|manager| manager.similarity(old.manager)).max();
         let guards = news
             .iter()
@@ -75,7 +76,8 @@ impl<'a> Version<'a> {
     }
 }
 
-/// Writes out the default namespace and fixed client. Keys are stored under them, so a fix in `previous` needs them.
+/// Writes out the default namespace and fixed client. Keys are stored under them, so a fix in
+/// `previous` needs them.
 fn write_defaults(config: &Config, written: &mut Value) {
     let Some(fields) = written.as_object_mut() else { return };
     fields.insert("namespace".to_owned(), config.namespace.as_str().into());

@@ -1,4 +1,5 @@
-//! `latchkey check`: whether Envoy's buffer limits and stream windows fit the largest bodies that the rules allow.
+//! `latchkey check`: whether Envoy's buffer limits and stream windows fit the largest bodies that
+//! the rules allow.
 
 use latchkey_core::config::{Execute, Part, Rule, RuleMode};
 use latchkey_core::request::find_key::BEGINNING_BYTES;

@@ -1,4 +1,5 @@
-//! `latchkey check`: whether a listener requires a trusted client certificate, for rules that identify clients by it.
+//! `latchkey check`: whether a listener requires a trusted client certificate, for rules that
+//! identify clients by it.
 
 use super::{Case, Findings, Lint};
 use crate::node::Node;

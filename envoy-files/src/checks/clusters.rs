@@ -1,5 +1,6 @@
-//! `latchkey check`: whether the clusters and internal listeners that the filter calls exist. Also checks TLS, token,
-//! protocol and health checks of the *state* cluster, which leads to `latchkey serve`.
+//! `latchkey check`: whether the clusters and internal listeners that the filter calls exist. Also
+//! checks TLS, token, protocol and health checks of the *state* cluster, which leads to
+//! `latchkey serve`.
 
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;

@@ -1,4 +1,5 @@
-//! `latchkey check`: whether CORS policies let browsers send the idempotency key and read Latchkey's response headers.
+//! `latchkey check`: whether CORS policies let browsers send the idempotency key and read
+//! Latchkey's response headers.
 
 use latchkey_core::config::Rule;
 use latchkey_core::request::headers::EXPOSE;

@@ -1,5 +1,5 @@
-//! `latchkey check`: whether `x-envoy-internal`, `x-forwarded-client-cert` or `traceparent` changes when a request is
-//! *detached*, that is, sent upstream by the filter's own HTTP call.
+//! `latchkey check`: whether `x-envoy-internal`, `x-forwarded-client-cert` or `traceparent` changes
+//! when a request is *detached*, that is, sent upstream by the filter's own HTTP call.
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 

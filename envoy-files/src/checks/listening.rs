@@ -1,8 +1,9 @@
-//! `latchkey check`: whether *listening* calls, which the filter keeps open after their timeout to get a late response,
-//! leave enough circuit breaker capacity for new payments.
+//! `latchkey check`: whether *listening* calls, which the filter keeps open after their timeout to
+//! get a late response, leave enough circuit breaker capacity for new payments.
 //!
-//! They may take half of each limit that an open call counts towards. `max_pending_requests` is no such
-//! limit: a call is only pending until it gets a connection, and half of the connections stay available.
+//! They may take half of each limit that an open call counts towards. `max_pending_requests` is no
+//! such limit: a call is only pending until it gets a connection, and half of the connections stay
+//! available.
 
 use latchkey_core::config::{Execute, ExecuteTo};
 
@@ -11,7 +12,8 @@ use crate::input::{Document, InputError};
 use crate::node::Node;
 use crate::read::{Gateway, Route, http_options, protocol};
 
-/// Envoy's default for `max_connections` and `max_requests` of each priority. Hosts have no default limit.
+/// Envoy's default for `max_connections` and `max_requests` of each priority. Hosts have no default
+/// limit.
 const LIMIT_DEFAULT: u64 = 1_024;
 
 /// Each priority has its own circuit breakers.
@@ -77,7 +79,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// The highest `limits.listening_max` that fits all clusters which listening could fill, if there are any.
+/// The highest `limits.listening_max` that fits all clusters which listening could fill, if there
+/// are any.
 pub(crate) fn listening_max_that_fits(
     gateway: &Gateway<'_>,
     document: &Document,
@@ -98,7 +101,8 @@ pub(crate) fn listening_room(case: &Case<'_>) -> Option<u64> {
     limits.map(|limit| limit.room()).min()
 }
 
-/// The clusters in which calls stay open after their timeout, each with the priority of these calls.
+/// The clusters in which calls stay open after their timeout, each with the priority of these
+/// calls.
 fn clusters<'a>(case: &Case<'a>) -> Vec<(&'a Node<'a>, Priority)> {
     let mut clusters = Vec::new();
     let mut add = |name: &str, priority: Priority| {

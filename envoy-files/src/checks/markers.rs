@@ -1,5 +1,5 @@
-//! `latchkey check`: whether internal listeners add the two response headers (*markers*) that tell the filter whether
-//! Envoy or the upstream responded, and whether Envoy tried to send the request.
+//! `latchkey check`: whether internal listeners add the two response headers (*markers*) that tell
+//! the filter whether Envoy or the upstream responded, and whether Envoy tried to send the request.
 
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 

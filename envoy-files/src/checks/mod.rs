@@ -1,5 +1,6 @@
-//! `latchkey check`: runs the checks of Envoy's configuration for each Latchkey filter (a `Guard`). If a rule only
-//! observes, problems that need an enforced rule are reported as applying after the switch to enforce.
+//! `latchkey check`: runs the checks of Envoy's configuration for each Latchkey filter (a `Guard`).
+//! If a rule only observes, problems that need an enforced rule are reported as applying after the
+//! switch to enforce.
 
 mod access;
 mod buffers;

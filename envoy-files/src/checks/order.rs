@@ -1,5 +1,6 @@
-//! `latchkey check`: checks the order of HTTP filters, and finds the filters and route settings that a request skips
-//! when the filter sends it itself (*detached*), through an internal listener or straight to the cluster (*direct*).
+//! `latchkey check`: checks the order of HTTP filters, and finds the filters and route settings
+//! that a request skips when the filter sends it itself (*detached*), through an internal listener
+//! or straight to the cluster (*direct*).
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 use latchkey_core::request::headers::SENT_ONCE;
@@ -161,8 +162,8 @@ fn is_for_the_filter(header: &Value) -> bool {
     name.starts_with("x-latchkey-") || name == SENT_ONCE.0
 }
 
-/// Whether a direct execution would do the same as one through the listener `inner`, which then only
-/// sends requests to the cluster of the client's route.
+/// Whether a direct execution would do the same as one through the listener `inner`, which then
+/// only sends requests to the cluster of the client's route.
 fn is_like_direct<'a>(case: &Case<'a>, rule: &Rule, inner: &Manager<'a>) -> bool {
     let is_plain = |filter: &Filter<'a>| {
         let more = filter.config().and_then(|config| config.get("upstream_http_filters"));
@@ -215,7 +216,8 @@ fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             let name = filter.name();
             let listener = inner.listener_name();
             let what = format!("the listener `{listener}` has no filter like `{name}`");
-            // A copy in the internal listener would lack the client's metadata, and change responses again.
+            // A copy in the internal listener would lack the client's metadata, and change
+            // responses again.
             let place = case.place(filter.node.path());
             found.add(Lint::ClusterSkipsFilters, place, what, FIRST);
         }

@@ -1,5 +1,5 @@
-//! `latchkey check`: checks the Wasm plugin's settings, such as `failure_policy` and environment variables, and finds
-//! routes that disable the filter or name an unknown rule.
+//! `latchkey check`: checks the Wasm plugin's settings, such as `failure_policy` and environment
+//! variables, and finds routes that disable the filter or name an unknown rule.
 
 use latchkey_core::config::NO_RULE;
 

@@ -1,5 +1,5 @@
-//! `latchkey check`: finds protocol settings that break or bypass a rule: `100 Continue`, upgrades, and gRPC bridges
-//! and transcoders.
+//! `latchkey check`: finds protocol settings that break or bypass a rule: `100 Continue`, upgrades,
+//! and gRPC bridges and transcoders.
 
 use latchkey_core::config::{Execute, Match, OnUnmatched, PathMatch, Rule, Target};
 
@@ -44,7 +44,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// Finds upgrades whose own filters lack this Latchkey filter. Envoy upgrades requests of any method.
+/// Finds upgrades whose own filters lack this Latchkey filter. Envoy upgrades requests of any
+/// method.
 fn check_upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let rules = case.guard.plugin.get("configuration").map(|rules| rules.value());
     for upgrade in &case.guard.manager.upgrades {
@@ -175,7 +176,8 @@ fn check_grpc_before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             );
             found.add(Lint::BridgeBefore, place, what, MOVE);
         } else if rule.execute == Execute::Attached && case.gateway.control_plane().is_none() {
-            // Control planes add this filter to every listener. In a file, somebody has such clients.
+            // Control planes add this filter to every listener. In a file, somebody has such
+            // clients.
             let what = format!(
                 "`{name}` comes before the rule `{}`, which answers each call that it translates \
                  with 400",

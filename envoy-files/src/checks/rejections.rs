@@ -1,5 +1,5 @@
-//! `latchkey check`: finds rules that would reject every request, for example because Envoy removes the idempotency
-//! key's header before the filter sees it.
+//! `latchkey check`: finds rules that would reject every request, for example because Envoy removes
+//! the idempotency key's header before the filter sees it.
 
 use latchkey_core::config::Rule;
 
@@ -45,7 +45,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// The condition with which a route takes nothing but gRPC. A prefix also takes `application/grpc-web`.
+/// The condition with which a route takes nothing but gRPC. A prefix also takes
+/// `application/grpc-web`.
 fn grpc_condition<'a>(route: &Route<'a>) -> Option<Node<'a>> {
     let asks_for_grpc = |header: &Node<'_>| {
         let exact = header.text("string_match.exact").or_else(|| header.text("exact_match"));

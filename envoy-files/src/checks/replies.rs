@@ -1,4 +1,5 @@
-//! `latchkey check`: whether `local_reply_config` rewrites the filter's responses, which are local replies to Envoy.
+//! `latchkey check`: whether `local_reply_config` rewrites the filter's responses, which are local
+//! replies to Envoy.
 
 use super::{Case, Findings, Lint};
 use crate::node::Node;

@@ -1,8 +1,10 @@
-//! `latchkey check`: whether the Latchkey filter can move a request to another route by clearing the route cache.
+//! `latchkey check`: whether the Latchkey filter can move a request to another route by clearing
+//! the route cache.
 //!
-//! Envoy chooses the route again whenever a Wasm filter changes a request header, and any client can
-//! cause that by sending `idempotency-attempt`. Suppose that a route for `x-preview` needs no token,
-//! and a filter then removes `x-preview`. The request goes on to the usual route, without a token.
+//! Envoy chooses the route again whenever a Wasm filter changes a request header, and any client
+//! can cause that by sending `idempotency-attempt`. Suppose that a route for `x-preview` needs no
+//! token, and a filter then removes `x-preview`. The request goes on to the usual route, without a
+//! token.
 
 use latchkey_core::config::{ClientName, Execute, Rule};
 use latchkey_core::request::headers::{NOT_ENCODED, RETRY_CONTROLS, SENT_ONCE, is_forged, ours};
@@ -34,8 +36,9 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// Whether `node` requires the client header to be absent, on a route that names a rule. A webhook sender's route keeps
-/// out forged client names this way. Filters add that header only to requests that have passed authentication.
+/// Whether `node` requires the client header to be absent, on a route that names a rule. A webhook
+/// sender's route keeps out forged client names this way. Filters add that header only to requests
+/// that have passed authentication.
 fn keeps_out_clients(case: &Case<'_>, route: &Route<'_>, input: &Input, node: &Node<'_>) -> bool {
     let Input::Header(name) = input else { return false };
     let mut clients = case.config.rules.iter().flat_map(Rule::clients);
@@ -60,7 +63,8 @@ fn by_filter<'a>(
         return;
     }
 
-    // If a later filter clears the route cache anyway, these requests may change their route without Latchkey too.
+    // If a later filter clears the route cache anyway, these requests may change their route
+    // without Latchkey too.
     let is_chosen_again = later.iter().any(|later| {
         later.clears_route() && routes.iter().all(|route| route.per_filter(later.name()).is_none())
     });
@@ -130,7 +134,8 @@ fn by_latchkey(
     }
 }
 
-/// Whether a header matcher compares the value. A matcher with only a name tests whether the header exists.
+/// Whether a header matcher compares the value. A matcher with only a name tests whether the header
+/// exists.
 fn has_value(condition: &Node<'_>) -> bool {
     let mut fields = condition.value().as_object().into_iter().flatten();
     fields.any(|(name, _)| name != "name" && !name.starts_with("invert"))

@@ -1,5 +1,5 @@
-//! `latchkey check`: finds cluster settings that can lose an upstream's response: limits on response headers, and
-//! HTTP/1 connections without an idle timeout.
+//! `latchkey check`: finds cluster settings that can lose an upstream's response: limits on
+//! response headers, and HTTP/1 connections without an idle timeout.
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 

@@ -1,4 +1,5 @@
-//! `latchkey check`: whether Envoy's route and stream timeouts fit the time that each rule gives the upstream.
+//! `latchkey check`: whether Envoy's route and stream timeouts fit the time that each rule gives
+//! the upstream.
 
 use latchkey_core::config::{EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 
@@ -38,7 +39,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// `--into` cannot tell its own `timeout_ms` from the user's, so it keeps both when a route changes.
+/// `--into` cannot tell its own `timeout_ms` from the user's, so it keeps both when a route
+/// changes.
 fn check_replaced_timeout(case: &Case<'_>, rule: &Rule, timeout_ms: u64, found: &mut Findings) {
     for route in case.routes(rule) {
         let Some(limit) = Limit::of(&route.node, "route.timeout", None) else { continue };

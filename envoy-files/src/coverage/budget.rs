@@ -1,4 +1,5 @@
-//! Limits the time and memory that `latchkey check` spends on matching example requests in a huge configuration.
+//! Limits the time and memory that `latchkey check` spends on matching example requests in a huge
+//! configuration.
 
 use std::cell::Cell;
 

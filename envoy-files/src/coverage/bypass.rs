@@ -1,5 +1,6 @@
-//! `latchkey check`: finds routes by which a request that no rule covers (*unguarded*) reaches the same upstream and
-//! path as a guarded request. For example, a rule has `/payments`, and a route rewrites `/old/payments` to that path.
+//! `latchkey check`: finds routes by which a request that no rule covers (*unguarded*) reaches the
+//! same upstream and path as a guarded request. For example, a rule has `/payments`, and a route
+//! rewrites `/old/payments` to that path.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use crate::lint::Lint;
 use crate::node::Node;
 use crate::read::{Gateway, RULE, lb_endpoints};
 
-/// A route that forwards requests upstream, with its path rewrite and the services that it leads to.
+/// A route that forwards requests upstream, with its path rewrite and the services that it leads
+/// to.
 struct Forwarding<'r> {
     listener: &'r Listener<'r>,
     host: &'r VirtualHost<'r>,
@@ -23,7 +25,8 @@ struct Forwarding<'r> {
     rewrite: Rewrite<'r>,
     /// The names of its clusters, and their addresses.
     services: BTreeSet<String>,
-    /// Whether the path alone chooses the rule: the route has no rewrite and names no rule, and no rule lists hosts.
+    /// Whether the path alone chooses the rule: the route has no rewrite and names no rule, and no
+    /// rule lists hosts.
     is_by_path: bool,
 }
 
@@ -140,7 +143,8 @@ fn forwardings<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<
     forwardings
 }
 
-/// A cluster's first endpoint address in sort order. It shows when two clusters lead to the same service.
+/// A cluster's first endpoint address in sort order. It shows when two clusters lead to the same
+/// service.
 fn address(cluster: &Node<'_>) -> Option<String> {
     let sockets =
         lb_endpoints(cluster).filter_map(|host| host.at("endpoint.address.socket_address"));
@@ -208,7 +212,8 @@ fn bypass<'r>(
 }
 
 impl<'r> Forwarding<'r> {
-    /// Whether both routes choose among the same rules by the path alone, so that neither can bypass the other.
+    /// Whether both routes choose among the same rules by the path alone, so that neither can
+    /// bypass the other.
     fn decides_like(&self, other: &Self) -> bool {
         self.is_by_path && other.is_by_path && std::ptr::eq(self.listener, other.listener)
     }

@@ -1,7 +1,9 @@
-//! The table of what Latchkey changes for guarded requests, compared with the same Envoy without it.
+//! The table of what Latchkey changes for guarded requests, compared with the same Envoy without
+//! it.
 //!
-//! `envoy-config` prints the rows that concern a file, and `docs/modes.md` has all with their reasons. The twin
-//! test in `tests/tests/gateway/twin/` fails on a difference for which the command has printed no row.
+//! `envoy-config` prints the rows that concern a file, and `docs/modes.md` has all with their
+//! reasons. The twin test in `tests/tests/gateway/twin/` fails on a difference for which the
+//! command has printed no row.
 
 use latchkey_core::config::{ADVICE_ON_503, Config, Execute, OnStateFailure, Rule};
 use latchkey_core::record::OnAmbiguous;
@@ -125,7 +127,8 @@ pub const DIFFERENCES: &[Difference] = &[
 /// A rule, and what we know of the Envoy around it.
 struct Guarded<'a> {
     rule: &'a Rule,
-    /// The connection manager, virtual hosts, route actions, clusters and HTTP options that its requests pass.
+    /// The connection manager, virtual hosts, route actions, clusters and HTTP options that its
+    /// requests pass.
     settings: Vec<Node<'a>>,
     /// Whether its internal listener has an access log.
     logs_calls: bool,

@@ -1,4 +1,5 @@
-//! Gives `latchkey check --requests` and `--production` the Latchkey filters of an Envoy, with their rules and routes.
+//! Gives `latchkey check --requests` and `--production` the Latchkey filters of an Envoy, with
+//! their rules and routes.
 
 use std::path::{Path, PathBuf};
 
@@ -25,12 +26,13 @@ pub struct Filter<'a> {
 pub struct NamedRule<'a> {
     /// `None` if the route leaves the choice to the rules' paths.
     pub rule: Option<&'a str>,
-    /// Whether the request has no route, or a header can send it to a route that names another rule.
+    /// Whether the request has no route, or a header can send it to a route that names another
+    /// rule.
     pub is_uncertain: bool,
 }
 
-/// Gives the filters in `envoy` and their findings to `read`. The file `filter` replaces their configurations, or
-/// stands alone.
+/// Gives the filters in `envoy` and their findings to `read`. The file `filter` replaces their
+/// configurations, or stands alone.
 ///
 /// # Errors
 /// If a file is invalid, or has no filter.

@@ -1,4 +1,5 @@
-//! `latchkey check`: simulates which route of a listener and which Latchkey rule each example request gets.
+//! `latchkey check`: simulates which route of a listener and which Latchkey rule each example
+//! request gets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,8 @@ use crate::read::{
 /// Examples of the methods that neither rules nor routes name.
 const OTHER_METHODS: [&str; 3] = ["HEAD", "OPTIONS", "PURGE"];
 
-/// The list leaves out paths that differ only in case, so `/Pay` must not be the example for `/payments`.
+/// The list leaves out paths that differ only in case, so `/Pay` must not be the example for
+/// `/payments`.
 const LOWER_CASE: &str = "[^A-Z]*";
 
 /// A connection manager that clients reach.
@@ -87,7 +89,8 @@ impl<'a> RouteVerdict<'a> {
 }
 
 impl<'a> Listener<'a> {
-    /// `None` for an internal listener without Latchkey, which only gets requests from other listeners.
+    /// `None` for an internal listener without Latchkey, which only gets requests from other
+    /// listeners.
     pub(super) fn new(
         gateway: &'a Gateway<'a>,
         manager: &'a Manager<'a>,
@@ -229,8 +232,8 @@ impl<'a> Listener<'a> {
         route.taken.push((request, verdict));
     }
 
-    /// Rules ignore case and routes do not. So the route `/` after the route `/payments` takes the guarded
-    /// `/PAYMENTS`. That is no reason to list `/` as partly guarded.
+    /// Rules ignore case and routes do not. So the route `/` after the route `/payments` takes the
+    /// guarded `/PAYMENTS`. That is no reason to list `/` as partly guarded.
     fn differs_only_in_case(
         &self,
         route: &Probed<'a>,
@@ -282,7 +285,8 @@ impl VirtualHost<'_> {
         (0..self.routes.len()).filter(|index| self.routes[*index].has_path(path)).collect()
     }
 
-    /// Those of `with_path` that a request may take: all with a condition, up to the first without one.
+    /// Those of `with_path` that a request may take: all with a condition, up to the first without
+    /// one.
     fn takers(&self, with_path: &[usize], method: &str) -> Vec<usize> {
         let mut takers = Vec::new();
         for &index in with_path {
@@ -395,7 +399,8 @@ pub(super) fn starts_alike(one: &str, other: &str) -> bool {
     one.bytes().zip(other.bytes()).all(|(one, other)| one.eq_ignore_ascii_case(&other))
 }
 
-/// Whether a path has only one spelling. Rules also guard the others, on whichever route they arrive.
+/// Whether a path has only one spelling. Rules also guard the others, on whichever route they
+/// arrive.
 fn is_plain(path: &str) -> bool {
     !path.contains([';', '%', '\\'])
         && !path.contains("//")

@@ -1,4 +1,5 @@
-//! Builds the route list of `latchkey check`: which rules cover each route, judged by the example requests it matched.
+//! Builds the route list of `latchkey check`: which rules cover each route, judged by the example
+//! requests it matched.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,8 @@
-//! `latchkey check`: finds which routes have a rule, which rules have no route, and which routes bypass a rule.
+//! `latchkey check`: finds which routes have a rule, which rules have no route, and which routes
+//! bypass a rule.
 //!
-//! The answers come from examples: one request for each kind that routes and rules can tell apart. The
-//! filter's own code chooses the rule of each.
+//! The answers come from examples: one request for each kind that routes and rules can tell apart.
+//! The filter's own code chooses the rule of each.
 
 mod budget;
 mod bypass;

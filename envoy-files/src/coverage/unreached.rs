@@ -1,4 +1,5 @@
-//! `latchkey check`: finds rules, and paths of rules, that no request reaches through Envoy's routes.
+//! `latchkey check`: finds rules, and paths of rules, that no request reaches through Envoy's
+//! routes.
 
 use latchkey_core::config::{PathMatch, Rule};
 
@@ -197,8 +198,8 @@ fn rewritten<'r>(
     None
 }
 
-/// A route such as `/` reaches every rule. So the rule `/payments` has requests although the route for
-/// payments is `/v1/payments`, which rewrites its path to `/payments`.
+/// A route such as `/` reaches every rule. So the rule `/payments` has requests although the route
+/// for payments is `/v1/payments`, which rewrites its path to `/payments`.
 fn reached_by_chance(
     gateway: &Gateway<'_>,
     listeners: &[&Listener<'_>],
@@ -218,7 +219,8 @@ fn reached_by_chance(
         .iter()
         .filter(|path| !own.iter().any(|request| has_path(rule, path, request)))
     {
-        // A wider route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to another service.
+        // A wider route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to
+        // another service.
         let is_whole = |rewritten: &Rewritten<'_>| {
             rewritten.route.passed().next().is_some_and(|first| first.path == rewritten.from)
         };

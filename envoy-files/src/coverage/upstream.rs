@@ -1,4 +1,5 @@
-//! Applies and reverses a route's path rewrite, so that `latchkey check` can compare the paths that upstreams get.
+//! Applies and reverses a route's path rewrite, so that `latchkey check` can compare the paths that
+//! upstreams get.
 
 use std::cell::OnceCell;
 

@@ -1,12 +1,14 @@
-//! One edit of a YAML or JSON document, as `envoy-config --into` plans it: set, insert or remove a value at a path.
+//! One edit of a YAML or JSON document, as `envoy-config --into` plans it: set, insert or remove a
+//! value at a path.
 
 use serde_json::Value;
 
 /// One change.
 ///
 /// A path is what `Node::path` or `Node::path_of` returns, such as `listeners[0].name`. Its indexes
-/// count the items of the document **before any change**, so changes do not shift each other. A name
-/// in snake case also finds a field in camel case. For a new name with dots, see `path_of_name`.
+/// count the items of the document **before any change**, so changes do not shift each other. A
+/// name in snake case also finds a field in camel case. For a new name with dots, see
+/// `path_of_name`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Change {
     pub(crate) path: String,

@@ -1,5 +1,5 @@
-//! Applies edits to a parsed YAML or JSON document. The result is a `Draft`, in which list items remember their old
-//! index, so that the editor can keep their text.
+//! Applies edits to a parsed YAML or JSON document. The result is a `Draft`, in which list items
+//! remember their old index, so that the editor can keep their text.
 
 use serde_json::Value;
 

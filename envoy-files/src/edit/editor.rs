@@ -1,5 +1,5 @@
-//! Compares a YAML or JSON text with the value that it should get (a `Draft`), and decides which values to keep,
-//! change, remove or add. `Splices` does the writing.
+//! Compares a YAML or JSON text with the value that it should get (a `Draft`), and decides which
+//! values to keep, change, remove or add. `Splices` does the writing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

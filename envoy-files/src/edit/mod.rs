@@ -1,11 +1,12 @@
-//! Edits YAML or JSON for `envoy-config --into`, and keeps the rest of the text: comments, order, anchors and layout.
+//! Edits YAML or JSON for `envoy-config --into`, and keeps the rest of the text: comments, order,
+//! anchors and layout.
 //!
 //! The changes turn the document's value into a `Draft`. The `Editor` compares the draft with the
 //! `Syntax` of the text, and replaces only the bytes that differ. The result is read again, so a
 //! mistake here is an error and never a damaged file.
 //!
-//! Serialising with serde would lose comments and anchors. We have not tried `yamlpatch` or `yaml-edit`. A
-//! replacement must pass this folder's tests, including those with anchors and JSON.
+//! Serialising with serde would lose comments and anchors. We have not tried `yamlpatch` or
+//! `yaml-edit`. A replacement must pass this folder's tests, including those with anchors and JSON.
 
 mod change;
 mod draft;

@@ -1,4 +1,5 @@
-//! Parses and prints the paths by which edits address a value in YAML or JSON, such as `listeners[0].name`.
+//! Parses and prints the paths by which edits address a value in YAML or JSON, such as
+//! `listeners[0].name`.
 
 use serde_json::Value;
 

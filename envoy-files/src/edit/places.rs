@@ -1,5 +1,5 @@
-//! Finds values in a YAML text, and compares how two texts write the same value (its *spelling*, such as an alias). So
-//! `envoy-config --remove` can restore what the user wrote.
+//! Finds values in a YAML text, and compares how two texts write the same value (its *spelling*,
+//! such as an alias). So `envoy-config --remove` can restore what the user wrote.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! Computes the byte replacements (*splices*) that change, add or remove a value in a YAML or JSON text.
+//! Computes the byte replacements (*splices*) that change, add or remove a value in a YAML or JSON
+//! text.
 
 use std::ops::Range;
 

@@ -1,5 +1,5 @@
-//! Finds the byte range of each value in a YAML or JSON text, for the editor. The parser reports values, and this
-//! module finds the punctuation between them.
+//! Finds the byte range of each value in a YAML or JSON text, for the editor. The parser reports
+//! values, and this module finds the punctuation between them.
 
 use std::ops::Range;
 

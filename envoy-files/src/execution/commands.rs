@@ -1,5 +1,6 @@
-//! Parses Envoy's command operators, such as `%REQ(x-user)%`, and says which listener can evaluate each: the client's
-//! (the *first*), or the internal listener through which the filter sends the request upstream.
+//! Parses Envoy's command operators, such as `%REQ(x-user)%`, and says which listener can evaluate
+//! each: the client's (the *first*), or the internal listener through which the filter sends the
+//! request upstream.
 
 use serde_json::Value;
 

@@ -1,5 +1,6 @@
-//! Classifies the fields of Envoy's routes (`route_components.proto`), so that `latchkey check` and `envoy-config` know
-//! what a request would miss when the filter sends it upstream itself (an *execution*).
+//! Classifies the fields of Envoy's routes (`route_components.proto`), so that `latchkey check` and
+//! `envoy-config` know what a request would miss when the filter sends it upstream itself (an
+//! *execution*).
 
 use crate::node::Node;
 use crate::read::Route;

@@ -1,4 +1,5 @@
-//! Which routes can report a timeout to outlier detection, and still wait for the response. Only hedging does that.
+//! Which routes can report a timeout to outlier detection, and still wait for the response. Only
+//! hedging does that.
 
 use crate::node::Node;
 use crate::read::{Gateway, NOT_INTERNAL, Route, http_options};
@@ -6,8 +7,9 @@ use crate::read::{Gateway, NOT_INTERNAL, Route, http_options};
 /// This request header makes the router go on waiting after a per-try timeout.
 pub(crate) const HEDGE: &str = "x-envoy-hedge-on-per-try-timeout";
 
-/// Whether we know that no cluster of the route has a retry policy, or can get one while Envoy runs. A cluster must
-/// also have no upstream filters, which would replace our guard against a second try.
+/// Whether we know that no cluster of the route has a retry policy, or can get one while Envoy
+/// runs. A cluster must also have no upstream filters, which would replace our guard against a
+/// second try.
 pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     let mut choices = route.node.items("route.weighted_clusters.clusters");
     choices.extend(route.node.get("route"));
@@ -26,8 +28,9 @@ pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
         && !gateway.clusters_of(route).into_iter().any(is_unsafe)
 }
 
-/// Whether [`HEDGE`] is unsafe for this cluster. If a policy's `retriable_request_headers` exclude a request, Envoy
-/// hedges it in spite of `x-envoy-max-retries: 0`. We search the text, so that no wrapper can hide a policy.
+/// Whether [`HEDGE`] is unsafe for this cluster. If a policy's `retriable_request_headers` exclude
+/// a request, Envoy hedges it in spite of `x-envoy-max-retries: 0`. We search the text, so that no
+/// wrapper can hide a policy.
 pub(crate) fn has_retry_policy(cluster: &Node<'_>) -> bool {
     let options = cluster.get("typed_extension_protocol_options");
     let text = options.map(|options| options.value().to_string()).unwrap_or_default();

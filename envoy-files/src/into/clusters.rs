@@ -1,5 +1,5 @@
-//! `envoy-config --into`: gives HTTP/1 upstream clusters an idle timeout, delays the first health checks, and removes
-//! `x-envoy-internal` in the clusters that the filter calls directly.
+//! `envoy-config --into`: gives HTTP/1 upstream clusters an idle timeout, delays the first health
+//! checks, and removes `x-envoy-internal` in the clusters that the filter calls directly.
 
 use serde_json::{Value, json};
 
@@ -64,7 +64,8 @@ fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
     plan.adjusted.insert(IDLE_SETTING);
 }
 
-/// Shortens the idle timeouts that an earlier release wrote. The user's own are those that a removal leaves.
+/// Shortens the idle timeouts that an earlier release wrote. The user's own are those that a
+/// removal leaves.
 pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan: &mut Plan) {
     let earlier = |cluster: &Node<'_>| {
         let timeout = http_options(cluster).unwrap_or_else(|| cluster.clone()).at(IDLE_TIMEOUT)?;
@@ -89,8 +90,8 @@ pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan:
     }
 }
 
-/// Envoy starts the first health checks before it compiles the filter, and they time out meanwhile. With any jitter
-/// they wait for a timer, and timers run only after the compilation.
+/// Envoy starts the first health checks before it compiles the filter, and they time out meanwhile.
+/// With any jitter they wait for a timer, and timers run only after the compilation.
 pub(super) fn delay_health_checks(gateway: &Gateway<'_>, plan: &mut Plan) {
     const JITTER: &str = "initial_jitter";
     for check in
@@ -158,7 +159,8 @@ pub(super) fn remove_unused_filters(gateway: &Gateway<'_>, plan: &mut Plan) {
     }
 }
 
-/// Sets an HTTP option of a cluster that has none in the file. The plan may already have given it some.
+/// Sets an HTTP option of a cluster that has none in the file. The plan may already have given it
+/// some.
 fn set_new_option(cluster: &Node<'_>, field: &str, value: Value, plan: &mut Plan) {
     let path = path_of_name(&cluster.path_of("typed_extension_protocol_options"), OPTIONS);
     let mut options = plan.take(&path).unwrap_or_else(|| {
@@ -169,7 +171,8 @@ fn set_new_option(cluster: &Node<'_>, field: &str, value: Value, plan: &mut Plan
     });
     options[field] = value;
 
-    // Envoy demands both for this type of cluster, but supplies them only while the cluster has no options.
+    // Envoy demands both for this type of cluster, but supplies them only while the cluster has no
+    // options.
     let kind =
         cluster.text("cluster_type.typed_config.@type").or(cluster.text("cluster_type.name"));
     if kind.is_some_and(|kind| kind.contains("dynamic_forward_proxy")) {

@@ -1,4 +1,5 @@
-//! `envoy-config --into`: extends CORS policies, so that browsers can send idempotency keys and recognise replays.
+//! `envoy-config --into`: extends CORS policies, so that browsers can send idempotency keys and
+//! recognise replays.
 
 use latchkey_core::config::Rule;
 use latchkey_core::request::headers::EXPOSE;

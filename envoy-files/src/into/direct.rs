@@ -1,5 +1,6 @@
-//! `envoy-config --into`: decides whether the filter can call a route's cluster itself (*direct*) without changing what
-//! the upstream gets. Otherwise the call needs an internal listener with a copy of the route.
+//! `envoy-config --into`: decides whether the filter can call a route's cluster itself (*direct*)
+//! without changing what the upstream gets. Otherwise the call needs an internal listener with a
+//! copy of the route.
 
 use latchkey_core::config::Rule;
 
@@ -61,7 +62,8 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
     }
 
     // Envoy marks a direct call with `x-envoy-internal`. Only its cluster can remove that mark, and
-    // then removes it from all requests: also those of internal clients, and the calls of other filters.
+    // then removes it from all requests: also those of internal clients, and the calls of other
+    // filters.
     let needs_mark = target.gateway.managers.iter().any(|manager| {
         manager.node.get("internal_address_config").is_some()
             || filters::of_user(manager)
@@ -77,7 +79,8 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
     needs_mark || skips_other_route
 }
 
-/// Whether the user has asked for direct calls. In Envoy's file, `direct` without `mode` may be an earlier run's choice.
+/// Whether the user has asked for direct calls. In Envoy's file, `direct` without `mode` may be an
+/// earlier run's choice.
 pub(super) fn is_chosen(target: &Target<'_>, rule: &Rule, request: &IntoRequest) -> bool {
     let index = target.config.rules.iter().position(|other| other.name == rule.name);
     let execute = &target.rules.json()["rules"][index.unwrap_or_default()]["execute"];
@@ -103,7 +106,8 @@ fn has_cluster_setting(cluster: &Node<'_>) -> bool {
     // The filter's call has a hash of its own, which would send all requests to one host.
     let hashes = matches!(cluster.text("lb_policy"), Some("RING_HASH" | "MAGLEV"));
     let options = http_options(cluster);
-    // With these, we could not add the filter that removes `x-envoy-internal` without changing more.
+    // With these, we could not add the filter that removes `x-envoy-internal` without changing
+    // more.
     let filters = options.as_ref().and_then(|options| options.get("http_filters"));
     hashes
         || filters.is_some_and(|list| !list.value().to_string().contains("x-envoy-internal"))

@@ -1,5 +1,6 @@
-//! `envoy-config --into`: builds the Latchkey filter, and puts it before the router. Its *carriers* are the
-//! `header_mutation` filters on both sides of it, by which values reach an internal listener.
+//! `envoy-config --into`: builds the Latchkey filter, and puts it before the router. Its *carriers*
+//! are the `header_mutation` filters on both sides of it, by which values reach an internal
+//! listener.
 
 use std::collections::BTreeSet;
 
@@ -89,11 +90,12 @@ fn indexes_of(all: &[Filter<'_>], names: &[&str]) -> Vec<usize> {
     (0..all.len()).filter(|index| names.contains(&all[*index].name())).collect()
 }
 
-/// A filter that only makes Envoy choose the route again, if one of the user's may have discarded it.
+/// A filter that only makes Envoy choose the route again, if one of the user's may have discarded
+/// it.
 ///
-/// Envoy does so when a filter asks for its route's configuration. Latchkey cannot ask, and would read
-/// the old route and call the old cluster. `header_mutation` asks after it has set its headers, so the
-/// carrier cannot do this for itself.
+/// Envoy does so when a filter asks for its route's configuration. Latchkey cannot ask, and would
+/// read the old route and call the old cluster. `header_mutation` asks after it has set its
+/// headers, so the carrier cannot do this for itself.
 fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
     let kind =
         "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation";

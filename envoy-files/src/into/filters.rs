@@ -1,4 +1,5 @@
-//! `envoy-config --into`: judges from their configuration what the user's HTTP filters may change in a request.
+//! `envoy-config --into`: judges from their configuration what the user's HTTP filters may change
+//! in a request.
 
 use crate::checks::is_authentication;
 use crate::node::Node;
@@ -80,7 +81,8 @@ pub(super) fn is_known(filter: &Filter<'_>) -> bool {
     is_passive(filter) || is_declarative(filter) || PROGRAMS.contains(&filter.kind)
 }
 
-/// Whether a filter may change the header, or write the namespace of metadata, with this name in lower case.
+/// Whether a filter may change the header, or write the namespace of metadata, with this name in
+/// lower case.
 pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
     of_user(manager).filter(|filter| !is_passive(filter)).any(|filter| {
         !is_declarative(filter)
@@ -89,7 +91,8 @@ pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
     })
 }
 
-/// Whether a filter may make Envoy forget the route that it has chosen. Lua does so with every change of a header.
+/// Whether a filter may make Envoy forget the route that it has chosen. Lua does so with every
+/// change of a header.
 pub(super) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
     let settings = manager.settings(filter).replace('_', "").to_ascii_lowercase();
     let only_if_configured =
@@ -114,8 +117,9 @@ fn translates(filter: &Filter<'_>) -> bool {
     ["grpc_json_transcoder", "aws_request_signing", "aws_lambda"].contains(&package(filter))
 }
 
-/// The index before which an attached Latchkey goes: that of the first filter that translates requests. A bridge to
-/// gRPC does not count if authentication follows it, because Latchkey has to come after that.
+/// The index before which an attached Latchkey goes: that of the first filter that translates
+/// requests. A bridge to gRPC does not count if authentication follows it, because Latchkey has to
+/// come after that.
 pub(super) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
     let all = &manager.filters;
     let is_authenticated = |index: usize| !all[index..].iter().any(is_authentication);

@@ -74,7 +74,8 @@ pub(crate) fn has_exact_copy(source: &Source, config: &Config) -> bool {
 
 /// Whether `--into` has brought `rules` into the file. `None` if it refuses the file.
 pub(crate) fn has_rules(source: &Source, rules: &Document) -> Option<bool> {
-    // Both sides pass `--into`, so a field that an earlier release did not fill in is no difference.
+    // Both sides pass `--into`, so a field that an earlier release did not fill in is no
+    // difference.
     let configs_with = |rules: Option<Document>| {
         let copy = source.clone();
         let (_, new) = fit(&copy, &copy, &IntoRequest { rules, ..IntoRequest::default() }).ok()?;

@@ -1,4 +1,5 @@
-//! Runs `envoy-config --into`: applies the planned edits to the user's files, and runs `latchkey check` on the result.
+//! Runs `envoy-config --into`: applies the planned edits to the user's files, and runs
+//! `latchkey check` on the result.
 
 use super::listeners;
 use super::request::{Fitted, IntoError, IntoRequest};
@@ -50,7 +51,8 @@ fn identity(finding: &Finding) -> (Severity, &str, &str) {
     (finding.severity(), &finding.what, &finding.place.path)
 }
 
-/// `old` is what the user has passed, and `source` is the same, or lacks one of its Latchkey filters.
+/// `old` is what the user has passed, and `source` is the same, or lacks one of its Latchkey
+/// filters.
 pub(super) fn fit(
     old: &Source,
     source: &Source,
@@ -144,7 +146,8 @@ fn check_result(old: &Source, new: &Source) -> Result<Findings, IntoError> {
     Ok(findings)
 }
 
-/// Turns the findings that the user may accept into warnings. Leaving requests without a rule also needs a flag.
+/// Turns the findings that the user may accept into warnings. Leaving requests without a rule also
+/// needs a flag.
 fn take_dropped(findings: &mut Findings, request: &IntoRequest) -> Vec<String> {
     let is_accepted = |finding: &Finding| {
         change::drops_protection(finding)

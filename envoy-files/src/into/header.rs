@@ -1,5 +1,5 @@
-//! `envoy-config --into`: prevents spoofing of the header that identifies clients. Envoy removes the incoming header,
-//! or the file declares a proxy that overwrites it.
+//! `envoy-config --into`: prevents spoofing of the header that identifies clients. Envoy removes
+//! the incoming header, or the file declares a proxy that overwrites it.
 
 use serde_json::{Map, json};
 
@@ -18,8 +18,8 @@ pub(super) fn plan(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) 
     declare_proxy(target, request.client_header_set_by.as_deref(), plan);
 }
 
-/// Notes in the file which headers a `proxy` overwrites, so that `check` and later runs know it too.
-/// The trust in a header ends with the last rule that reads it.
+/// Notes in the file which headers a `proxy` overwrites, so that `check` and later runs know it
+/// too. The trust in a header ends with the last rule that reads it.
 fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let chain = &target.manager.chain;
     let mut headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();

@@ -1,4 +1,5 @@
-//! `envoy-config --into`: sets `payload_in_metadata` in `jwt_authn`, for rules that identify clients by a JWT claim.
+//! `envoy-config --into`: sets `payload_in_metadata` in `jwt_authn`, for rules that identify
+//! clients by a JWT claim.
 
 use latchkey_core::config::{ClientName, Rule};
 use serde_json::Value;

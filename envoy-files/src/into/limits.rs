@@ -1,5 +1,6 @@
-//! `envoy-config --into`: raises the buffer limits and timeouts that would end a request while the filter holds it.
-//! Also keeps the calls that wait for a late response (*listening*) within the clusters' circuit breakers.
+//! `envoy-config --into`: raises the buffer limits and timeouts that would end a request while the
+//! filter holds it. Also keeps the calls that wait for a late response (*listening*) within the
+//! clusters' circuit breakers.
 
 use latchkey_core::config::{Config, Execute, Rule};
 
@@ -40,7 +41,8 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
         }
     }
 
-    // If the filter fails, only this timeout ends the requests that it holds. So we write the default down.
+    // If the filter fails, only this timeout ends the requests that it holds. So we write the
+    // default down.
     let is_bounded = manager.node.milliseconds("request_timeout").is_some_and(|ms| ms != 0);
     if manager.node.get(STREAM_IDLE).is_none() && (!is_bounded || wait_ms >= STREAM_IDLE_DEFAULT_MS)
     {

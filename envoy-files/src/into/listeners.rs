@@ -1,4 +1,5 @@
-//! `envoy-config --into`: chooses the listeners that get the Latchkey filter, and plans the edits for the whole file.
+//! `envoy-config --into`: chooses the listeners that get the Latchkey filter, and plans the edits
+//! for the whole file.
 
 use super::plan::{Plan, Target};
 use super::reach::Reach;
@@ -196,7 +197,8 @@ fn candidates<'a>(
     Ok(if outer.is_empty() { internal } else { outer })
 }
 
-/// Whether the manager may send a rule's requests to a service. One that only redirects needs no filter.
+/// Whether the manager may send a rule's requests to a service. One that only redirects needs no
+/// filter.
 fn is_reached(target: &Target<'_>) -> bool {
     let manager = target.manager;
     if filters::has_unknown_routes(manager) || filters::changes_paths(manager) {

@@ -1,5 +1,6 @@
-//! `envoy-config --into`: plans the edits to one HTTP connection manager (the `Target`). A rule's requests go upstream
-//! on the client's stream (*attached*), or by the filter's own call to the cluster (*direct*) or an internal listener.
+//! `envoy-config --into`: plans the edits to one HTTP connection manager (the `Target`). A rule's
+//! requests go upstream on the client's stream (*attached*), or by the filter's own call to the
+//! cluster (*direct*) or an internal listener.
 
 use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 use serde_json::{Value, json};
@@ -251,8 +252,8 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     if request.attached || rule.execute == Execute::Attached {
         return Mode::Attached;
     }
-    // Envoy cuts a direct call when CDS replaces its cluster.
-    // A change of mode needs a restart, so a filter that calls directly goes on until its rule asks for more.
+    // Envoy cuts a direct call when CDS replaces its cluster. A change of mode needs a restart, so
+    // a filter that calls directly goes on until its rule asks for more.
     let mut clusters = reach.routes.iter().flat_map(Route::clusters);
     let may_be_cut =
         clusters.any(|name| target.gateway.can_replace(name)) && !target.was_direct(rule);
@@ -266,8 +267,8 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     }
 }
 
-/// The manager's internal listener, if a rule needs one. Managers with the same routes share one, so
-/// that they can also go on sharing their filters through an anchor.
+/// The manager's internal listener, if a rule needs one. Managers with the same routes share one,
+/// so that they can also go on sharing their filters through an anchor.
 fn listener(
     target: &Target<'_>,
     modes: &[Mode],

@@ -1,15 +1,17 @@
 //! `latchkey envoy-config --into`: adds Latchkey to the Envoy configuration of a user.
 //!
-//! Latchkey becomes the last filter before the router. So each of the user's filters sees the request
-//! and the response once, on the client's own stream, and none is copied. What is left is the work of
-//! the router. If a route changes nothing, the filter calls its cluster (`direct`). Otherwise it calls
-//! an internal listener, which is generated from the user's routes (`inner/`).
+//! Latchkey becomes the last filter before the router. So each of the user's filters sees the
+//! request and the response once, on the client's own stream, and none is copied. What is left is
+//! the work of the router. If a route changes nothing, the filter calls its cluster (`direct`).
+//! Otherwise it calls an internal listener, which is generated from the user's routes (`inner/`).
 //!
 //! A module here imports only from earlier lines of this list:
 //!
 //! 1. `request`, `filters` and `plan`: what is asked, where, and the list of changes.
-//! 2. `rules/` and `reach`, then `obstacles`, `direct` and `inner/`: the rules, their routes, and their mode.
-//! 3. `clusters`, `cors`, `filter`, `header`, `jwt`, `limits`, `replies` and `resources` each plan one part.
+//! 2. `rules/` and `reach`, then `obstacles`, `direct` and `inner/`: the rules, their routes, and
+//!    their mode.
+//! 3. `clusters`, `cors`, `filter`, `header`, `jwt`, `limits`, `replies` and `resources` each plan
+//!    one part.
 //! 4. `manager` plans a connection manager, and `listeners` the whole file.
 //! 5. `fit` makes the changes and judges the result. `remove` and `findings` build on it.
 

@@ -1,5 +1,6 @@
-//! Finds the settings for which `envoy-config --into` refuses a file (*obstacles*). Most are route settings that cannot
-//! be reproduced when the filter sends the request upstream itself (*detached*).
+//! Finds the settings for which `envoy-config --into` refuses a file (*obstacles*). Most are route
+//! settings that cannot be reproduced when the filter sends the request upstream itself
+//! (*detached*).
 
 use latchkey_core::config::Rule;
 use serde_json::Value;

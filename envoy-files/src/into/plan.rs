@@ -1,5 +1,6 @@
-//! `envoy-config --into`: a `Plan` collects the edits with their explanations, or the reasons to refuse. A `Target` is
-//! an HTTP connection manager that gets the Latchkey filter, or already has it.
+//! `envoy-config --into`: a `Plan` collects the edits with their explanations, or the reasons to
+//! refuse. A `Target` is an HTTP connection manager that gets the Latchkey filter, or already has
+//! it.
 
 use std::collections::BTreeSet;
 
@@ -27,9 +28,11 @@ pub(super) struct InternalListener {
 pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
     pub(super) reasons: Vec<String>,
-    /// The fields of the user's own listeners and clusters that change. `docs/envoy-files.md` has the reasons.
+    /// The fields of the user's own listeners and clusters that change. `docs/envoy-files.md` has
+    /// the reasons.
     pub(super) adjusted: BTreeSet<&'static str>,
-    /// What the changes improve in a file that already has Latchkey, each as a noun. `latchkey check` lists them.
+    /// What the changes improve in a file that already has Latchkey, each as a noun.
+    /// `latchkey check` lists them.
     pub(super) gains: BTreeSet<&'static str>,
     pub(super) refusals: Findings,
     /// The configuration and the WebAssembly file of the first Latchkey filter.
@@ -69,7 +72,8 @@ impl Target<'_> {
         is_direct(rule) && rules.iter().any(|old| old.name == rule.name && is_direct(old))
     }
 
-    /// Whether a running Envoy can load this direct rule by LDS. It would not load a new internal listener with it.
+    /// Whether a running Envoy can load this direct rule by LDS. It would not load a new internal
+    /// listener with it.
     pub(super) fn reloads_direct(&self, rule: &Rule) -> bool {
         self.manager.listener.path().starts_with(FILES) && self.was_direct(rule)
     }
@@ -96,7 +100,8 @@ impl Target<'_> {
 }
 
 impl Plan {
-    /// Adds a change, unless the same field is already set. Rules and listeners share clusters and routes.
+    /// Adds a change, unless the same field is already set. Rules and listeners share clusters and
+    /// routes.
     pub(super) fn change(&mut self, change: Change) {
         let is_same = |planned: &Change| {
             planned.path == change.path && matches!(planned.action, Action::Set(_))

@@ -1,4 +1,5 @@
-//! `envoy-config --into`: finds a rule's *reach*, the routes that its requests can take with any spelling of the path.
+//! `envoy-config --into`: finds a rule's *reach*, the routes that its requests can take with any
+//! spelling of the path.
 
 use latchkey_core::config::Rule;
 
@@ -10,9 +11,11 @@ use crate::read::{ANY_METHOD, Overlap, RULE, Route, Traffic, overlap};
 pub(super) struct Reach<'a> {
     /// For requests that spell the path as the rule does.
     pub(super) routes: Vec<Route<'a>>,
-    /// For other spellings. The filter guards `/V1/Payments` too, and Envoy may give it a later route.
+    /// For other spellings. The filter guards `/V1/Payments` too, and Envoy may give it a later
+    /// route.
     pub(super) fallbacks: Vec<Route<'a>>,
-    /// The other routes of the same virtual hosts. `/public/../v1/payments` takes that of `/public`.
+    /// The other routes of the same virtual hosts. `/public/../v1/payments` takes that of
+    /// `/public`.
     pub(super) others: Vec<Route<'a>>,
 }
 

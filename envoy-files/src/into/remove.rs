@@ -1,4 +1,5 @@
-//! Runs `envoy-config --remove`: takes Latchkey out of one listener or all, and tells the user what is left to do.
+//! Runs `envoy-config --remove`: takes Latchkey out of one listener or all, and tells the user what
+//! is left to do.
 
 use super::fit::fit;
 use super::listeners::ensure_bootstrap;
@@ -99,7 +100,8 @@ fn consequences(old: &Source, new: &Source) -> Vec<String> {
     reasons
 }
 
-/// Says where a file still names Latchkey, such as in an access log or a listener that the user wrote.
+/// Says where a file still names Latchkey, such as in an access log or a listener that the user
+/// wrote.
 fn leftovers(file: &Document) -> Option<String> {
     let names_latchkey = |line: &str| {
         !line.trim_start().starts_with('#') && line.to_ascii_lowercase().contains("latchkey")

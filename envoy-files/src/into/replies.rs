@@ -1,4 +1,5 @@
-//! `envoy-config --into`: keeps the mappers in the user's `local_reply_config` from rewriting Latchkey's responses.
+//! `envoy-config --into`: keeps the mappers in the user's `local_reply_config` from rewriting
+//! Latchkey's responses.
 
 use serde_json::json;
 

@@ -1,4 +1,5 @@
-//! The options, result and error types of `envoy-config --into`, which adds Latchkey to a user's Envoy configuration.
+//! The options, result and error types of `envoy-config --into`, which adds Latchkey to a user's
+//! Envoy configuration.
 
 use crate::endpoint::Endpoint;
 use crate::finding::Findings;
@@ -17,7 +18,8 @@ pub struct IntoRequest {
     pub order: OrderFlags,
     /// Whether all rules only observe.
     pub observe: bool,
-    /// Whether all rules enforce. Without this and `observe`, each rule has the mode that it is written with.
+    /// Whether all rules enforce. Without this and `observe`, each rule has the mode that it is
+    /// written with.
     pub enforce: bool,
     /// Whether all rules execute attached.
     pub attached: bool,

@@ -1,5 +1,6 @@
-//! `envoy-config --into`: adds what a file's Latchkey filters share: the cluster for `latchkey serve` (the *state*
-//! cluster), and the internal listeners with their clusters and bootstrap extension.
+//! `envoy-config --into`: adds what a file's Latchkey filters share: the cluster for
+//! `latchkey serve` (the *state* cluster), and the internal listeners with their clusters and
+//! bootstrap extension.
 
 use serde_json::Value;
 

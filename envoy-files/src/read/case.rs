@@ -1,5 +1,5 @@
-//! A `Case` is the input of most checks of `latchkey check`: one Latchkey filter, its rules, and the Envoy
-//! configuration around it. It finds the routes and filters that a rule's requests pass.
+//! A `Case` is the input of most checks of `latchkey check`: one Latchkey filter, its rules, and
+//! the Envoy configuration around it. It finds the routes and filters that a rule's requests pass.
 
 use latchkey_core::config::{Config, PathMatch, Rule};
 
@@ -41,8 +41,8 @@ impl<'a> Case<'a> {
             .filter(move |filter| runs(filter))
     }
 
-    /// Whether the rule seems to guard calls of gRPC methods: by its paths, by those of its routes, or
-    /// because it guards everything of a service that speaks HTTP/2.
+    /// Whether the rule seems to guard calls of gRPC methods: by its paths, by those of its routes,
+    /// or because it guards everything of a service that speaks HTTP/2.
     pub(crate) fn is_for_grpc(&self, rule: &Rule) -> bool {
         let paths = rule.matches.paths.iter().filter_map(|path| match path {
             PathMatch::Prefix(path) | PathMatch::Exact(path) => Some(path.as_str()),
@@ -71,7 +71,8 @@ impl<'a> Case<'a> {
         clusters.any(|cluster| protocol(cluster, 2).is_some())
     }
 
-    /// Whether a service of the rule may speak gRPC: its cluster can use HTTP/2, or is not in this document.
+    /// Whether a service of the rule may speak gRPC: its cluster can use HTTP/2, or is not in this
+    /// document.
     pub(crate) fn may_lead_to_grpc(&self, rule: &Rule) -> bool {
         let routes = self.routes(rule);
         let mut clusters =
@@ -111,7 +112,8 @@ impl<'a> Case<'a> {
 /// Whether a path ends like `/package.v1.Service/Method`, or starts like `/package.Service`.
 /// `/v1.0/payments` and `/index.php` do not.
 fn names_grpc_service(path: &str) -> bool {
-    // A gateway can serve gRPC below a prefix. Only a version tells that from `/shops/acme.example/pay`.
+    // A gateway can serve gRPC below a prefix. Only a version tells that from
+    // `/shops/acme.example/pay`.
     let has_version = |segment: &&str| segment.matches('.').count() > 1 && segment.contains(".v");
     let first = path.split('/').nth(1);
     let before_method = path.rsplit('/').nth(1).filter(has_version);

@@ -1,4 +1,5 @@
-//! The inputs of route matching, and the filters that change them without clearing Envoy's route cache.
+//! The inputs of route matching, and the filters that change them without clearing Envoy's route
+//! cache.
 
 use super::{Filter, Route};
 use crate::node::Node;
@@ -209,7 +210,8 @@ fn by_authorization_service(config: &Node<'_>, input: &Input) -> Changes {
     patterns.map(|pattern| input.is_selected(&pattern)).max().unwrap_or(Changes::No)
 }
 
-/// A gRPC service can change any header. We trust it to leave the method, the host and the path alone.
+/// A gRPC service can change any header. We trust it to leave the method, the host and the path
+/// alone.
 fn by_service(input: &Input) -> Changes {
     match input {
         Input::Header(name) if !name.starts_with(':') => Changes::Maybe,
@@ -251,7 +253,8 @@ fn by_script(config: &Node<'_>, is_quiet: bool, input: &Input) -> bool {
     }
 }
 
-/// `header_to_metadata`, `set_metadata` and `set_filter_state`, whose types are all called `Config`.
+/// `header_to_metadata`, `set_metadata` and `set_filter_state`, whose types are all called
+/// `Config`.
 fn by_metadata_filter(config: &Node<'_>, input: &Input) -> bool {
     let writes = |settings: &Node<'_>| input.is_metadata(settings.text("metadata_namespace"));
     let by_rule = |rule: &Node<'_>| {

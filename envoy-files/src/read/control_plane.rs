@@ -1,11 +1,13 @@
-//! Detects whether Istio or Envoy Gateway has configured an Envoy, and reads the metadata that they add.
+//! Detects whether Istio or Envoy Gateway has configured an Envoy, and reads the metadata that they
+//! add.
 
 use super::{Gateway, Manager, Node, Route};
 
 /// A sidecar of Istio has this listener for all ports of its pod.
 pub(crate) const SIDECAR_LISTENER: &str = "virtualInbound";
 
-/// Where Envoy Gateway names the Kubernetes resources from which it has made a virtual host or a route.
+/// Where Envoy Gateway names the Kubernetes resources from which it has made a virtual host or a
+/// route.
 const SOURCES: &str = "metadata.filter_metadata.envoy-gateway.resources";
 
 /// A control plane for which `latchkey envoy-config --for` prints manifests.
@@ -24,8 +26,8 @@ impl<'a> Gateway<'a> {
         hosts.any(|host| host.at(SOURCES).is_some()).then_some(ControlPlane::EnvoyGateway)
     }
 
-    /// The managers for clients that get their routes from the control plane. The others are the platform's
-    /// own, for probes and statistics, or our internal listener.
+    /// The managers for clients that get their routes from the control plane. The others are the
+    /// platform's own, for probes and statistics, or our internal listener.
     pub(crate) fn managers_of_control_plane(&'a self) -> Vec<&'a Manager<'a>> {
         let outer = self
             .managers
@@ -46,8 +48,8 @@ impl<'a> Route<'a> {
         self.node.items(SOURCES).into_iter().next()
     }
 
-    /// Its resource as `namespace/name`, if Envoy Gateway has rejected one of its policies or backends. Such a
-    /// route returns 500 to every request.
+    /// Its resource as `namespace/name`, if Envoy Gateway has rejected one of its policies or
+    /// backends. Such a route returns 500 to every request.
     pub(crate) fn rejected_resource(&self) -> Option<String> {
         let source = self.source()?;
         if self.node.number("direct_response.status") != Some(500) {

@@ -1,6 +1,8 @@
-//! Generates an example for each kind of path that rules and routes can tell apart, for `latchkey check` to match.
+//! Generates an example for each kind of path that rules and routes can tell apart, for
+//! `latchkey check` to match.
 //!
-//! All patterns run as one automaton. A search of its states finds every combination that can match.
+//! All patterns run as one automaton. A search of its states finds every combination that can
+//! match.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
@@ -38,7 +40,8 @@ pub(crate) fn literal(text: &str) -> String {
     text.bytes().map(|byte| format!(r"\x{byte:02x}")).collect()
 }
 
-/// Whether `pattern` can match `text`, or with `is_prefix` anything that begins with it. `None` if we cannot tell.
+/// Whether `pattern` can match `text`, or with `is_prefix` anything that begins with it. `None` if
+/// we cannot tell.
 pub(super) fn can_match(
     pattern: &str,
     text: &str,

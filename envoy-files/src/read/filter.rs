@@ -1,5 +1,5 @@
-//! Reads Envoy's HTTP filters, and recognises Latchkey's Wasm filter and its *carriers*: the filters on both sides of
-//! it by which values reach an internal listener.
+//! Reads Envoy's HTTP filters, and recognises Latchkey's Wasm filter and its *carriers*: the
+//! filters on both sides of it by which values reach an internal listener.
 
 use latchkey_core::config::Config;
 use serde_json::Value;
@@ -9,7 +9,8 @@ use crate::node::Node;
 /// The name of a Latchkey filter, its plugin, its VM or its file contains this.
 const OURS: &str = "latchkey";
 
-/// The filters that `--into` puts on both sides of Latchkey, to carry values to an internal listener.
+/// The filters that `--into` puts on both sides of Latchkey, to carry values to an internal
+/// listener.
 pub(crate) const CARRIER_BEFORE: &str = "latchkey_carry";
 pub(crate) const CARRIER_AFTER: &str = "latchkey_carry_end";
 
@@ -89,7 +90,8 @@ impl<'a> Filter<'a> {
         self.kind == "HeaderMutation"
     }
 
-    /// Whether it is one of our filters that only prepare a request for Latchkey, or clean up after it.
+    /// Whether it is one of our filters that only prepare a request for Latchkey, or clean up after
+    /// it.
     pub(crate) fn is_carrier(&self) -> bool {
         [CARRIER_BEFORE, CARRIER_AFTER, ROUTE_REFRESHER].contains(&self.name())
             || CARRIERS_OF_MANIFESTS.contains(&self.name())
@@ -124,7 +126,8 @@ impl<'a> Filter<'a> {
         Config::from_json(text.as_bytes()).is_ok().then_some(plugin)
     }
 
-    /// The embedded configuration as it is written, if this is a Latchkey filter. It may be invalid.
+    /// The embedded configuration as it is written, if this is a Latchkey filter. It may be
+    /// invalid.
     pub(crate) fn our_rules(&self) -> Option<Value> {
         let text = embedded(&self.our_plugin()?).map(|(_, text)| text).unwrap_or_default();
         Some(serde_json::from_str(&text).unwrap_or_default())

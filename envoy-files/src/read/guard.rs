@@ -1,5 +1,5 @@
-//! A `Guard` is one Latchkey Wasm filter in an HTTP connection manager. It gives access to the filter's embedded
-//! configuration, and to the filters before and after it.
+//! A `Guard` is one Latchkey Wasm filter in an HTTP connection manager. It gives access to the
+//! filter's embedded configuration, and to the filters before and after it.
 
 use latchkey_core::config::Config;
 

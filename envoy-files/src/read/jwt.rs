@@ -1,4 +1,5 @@
-//! Finds the `jwt_authn` providers that can verify the tokens of the requests that a Latchkey rule matches.
+//! Finds the `jwt_authn` providers that can verify the tokens of the requests that a Latchkey rule
+//! matches.
 
 use latchkey_core::config::Rule;
 use serde_json::Value;

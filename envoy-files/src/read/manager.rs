@@ -1,4 +1,5 @@
-//! Reads a listener's HTTP connection managers, each as a `Manager` with its filter chain, HTTP filters and upgrades.
+//! Reads a listener's HTTP connection managers, each as a `Manager` with its filter chain, HTTP
+//! filters and upgrades.
 
 use super::{Filter, Node};
 
@@ -70,7 +71,8 @@ impl<'a> Manager<'a> {
         ]
     }
 
-    /// Whether it has the port and the filter chain's match of `other`, whatever its listener's name is.
+    /// Whether it has the port and the filter chain's match of `other`, whatever its listener's
+    /// name is.
     pub(crate) fn takes_connections_of(&self, other: &Self) -> bool {
         let [has_same_port, _, has_same_match] = self.similarity(other);
         has_same_port && has_same_match

@@ -1,9 +1,9 @@
 //! Reads a route's `match` as Envoy does (`RouteEntryImplBase::matchRoute` and its subclasses in
 //! `source/common/router/config_impl.cc`).
 //!
-//! We decide the path and the method. Every other field is a condition that a request may or may not
-//! meet, also a field that Envoy adds one day. So a route hides a later one only if it surely takes
-//! the request.
+//! We decide the path and the method. Every other field is a condition that a request may or may
+//! not meet, also a field that Envoy adds one day. So a route hides a later one only if it surely
+//! takes the request.
 
 use latchkey_core::config::{PathMatch, Rule};
 use regex_lite::Regex;
@@ -241,7 +241,8 @@ impl<'a> Matcher<'a> {
         Overlap::new(!is_prefix && regex.is_match(path), can_match.unwrap_or(true))
     }
 
-    /// Rules also match other spellings of a path, so only the plain start of the route can rule out a `pattern`.
+    /// Rules also match other spellings of a path, so only the plain start of the route can rule
+    /// out a `pattern`.
     fn by_regex_of_rule(&self, pattern: &str) -> Overlap {
         let start = self.start().split(['.', ';', '%', '?']).next().unwrap_or_default();
         let can_match = examples::can_match(

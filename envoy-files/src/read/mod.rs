@@ -1,4 +1,5 @@
-//! Reads one Envoy's listeners, filters, routes and clusters into a `Gateway`, for `latchkey check` and `envoy-config`.
+//! Reads one Envoy's listeners, filters, routes and clusters into a `Gateway`, for `latchkey check`
+//! and `envoy-config`.
 
 mod case;
 mod conditions;
@@ -103,7 +104,8 @@ impl<'a> Gateway<'a> {
         Place { path: format!("{path}: {field}"), line: line.or(whole.line), ..whole }
     }
 
-    /// The configuration of each Latchkey filter from `config_discovery`, also if no request can reach that filter.
+    /// The configuration of each Latchkey filter from `config_discovery`, also if no request can
+    /// reach that filter.
     pub(crate) fn discovered_configurations(&self) -> Vec<String> {
         let plugins = self
             .extensions
@@ -178,7 +180,8 @@ impl<'a> Gateway<'a> {
         all
     }
 
-    /// Whether CDS can replace this cluster while Envoy runs. Envoy then ends the filter's calls to it.
+    /// Whether CDS can replace this cluster while Envoy runs. Envoy then ends the filter's calls to
+    /// it.
     pub(crate) fn can_replace(&self, cluster: &str) -> bool {
         let is_static = |cluster: &Node<'_>| cluster.path().to_ascii_lowercase().contains("static");
         let has_cds = self
@@ -219,8 +222,8 @@ impl<'a> Gateway<'a> {
     }
 }
 
-/// A cluster's HTTP options. If it has them, Envoy ignores the older ones on the cluster itself (`createOptions` in
-/// its `upstream_impl.cc`).
+/// A cluster's HTTP options. If it has them, Envoy ignores the older ones on the cluster itself
+/// (`createOptions` in its `upstream_impl.cc`).
 pub(crate) fn http_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     let options = cluster.entries("typed_extension_protocol_options").into_iter();
     options.map(|(_, config)| config).find(|config| config.kind() == Some("HttpProtocolOptions"))

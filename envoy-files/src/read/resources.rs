@@ -3,7 +3,8 @@
 use super::{Gateway, Manager, Node};
 use crate::yaml::{FILES, Yaml};
 
-/// The listener in our manifests for Istio that only keeps the filter's VM alive. No request can reach it.
+/// The listener in our manifests for Istio that only keeps the filter's VM alive. No request can
+/// reach it.
 const VM_LISTENER: &str = "latchkey_vm";
 
 impl<'a> Gateway<'a> {

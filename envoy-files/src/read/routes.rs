@@ -1,4 +1,5 @@
-//! Finds the Envoy routes that the requests of a Latchkey rule (its `Traffic`) can take, and reads their settings.
+//! Finds the Envoy routes that the requests of a Latchkey rule (its `Traffic`) can take, and reads
+//! their settings.
 
 use latchkey_core::config::{NO_RULE, PathMatch, Rule};
 
@@ -159,7 +160,8 @@ impl<'a> Route<'a> {
         self.node.text("route.cluster").into_iter().chain(weighted).collect()
     }
 
-    /// Whether it leads to an upstream for the clients of `manager`. Its host may send these to HTTPS instead.
+    /// Whether it leads to an upstream for the clients of `manager`. Its host may send these to
+    /// HTTPS instead.
     pub(crate) fn forwards_in(&self, manager: &Manager<'_>) -> bool {
         let is_plain = manager.chain.get("transport_socket").is_none();
         self.forwards() && !(is_plain && self.host.text("require_tls") == Some("ALL"))

@@ -1,4 +1,5 @@
-//! Predicts for `latchkey check` which Latchkey rule a request gets. A route can name the rule in its metadata.
+//! Predicts for `latchkey check` which Latchkey rule a request gets. A route can name the rule in
+//! its metadata.
 
 use latchkey_core::config::{Config, NO_RULE, OnUnmatched, Rule, Target};
 use latchkey_core::http::condition::Condition;
@@ -87,8 +88,8 @@ impl Handling {
     }
 }
 
-/// The filter's choices in their order. A request gets the first one whose `match.when` it fits, and the
-/// last one has no condition.
+/// The filter's choices in their order. A request gets the first one whose `match.when` it fits,
+/// and the last one has no condition.
 pub(crate) fn handlings(
     config: &Config,
     named: Option<&str>,

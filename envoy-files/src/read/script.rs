@@ -11,7 +11,8 @@ impl Manager<'_> {
         })
     }
 
-    /// Whether a script may write `:path` unseen: it computes a header's name, or has code in another file.
+    /// Whether a script may write `:path` unseen: it computes a header's name, or has code in
+    /// another file.
     pub(crate) fn may_rewrite_path(&self, filter: &Filter<'_>) -> bool {
         let is_computed = |arguments: &String| {
             let Some((start, rest)) =
@@ -37,7 +38,8 @@ impl Manager<'_> {
             && !self.written_headers(filter).iter().any(|arguments| arguments.starts_with(&quoted))
     }
 
-    /// The settings and scripts of a user's Lua filter: in lower case, without white space, and with `"` for each quote.
+    /// The settings and scripts of a user's Lua filter: in lower case, without white space, and
+    /// with `"` for each quote.
     fn code(&self, filter: &Filter<'_>) -> String {
         if filter.kind != "Lua" || filter.is_carrier() {
             return String::new();

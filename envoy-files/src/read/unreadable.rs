@@ -1,4 +1,5 @@
-//! Reports values in Envoy's configuration that are needed but cannot be parsed, such as `timeout: ${PAY_TIMEOUT}`.
+//! Reports values in Envoy's configuration that are needed but cannot be parsed, such as
+//! `timeout: ${PAY_TIMEOUT}`.
 
 use super::Gateway;
 use crate::finding::Findings;
@@ -24,8 +25,8 @@ impl Gateway<'_> {
     }
 
     /// # Errors
-    /// If a reader has so far needed a value that it could not read. A text with a placeholder is no such
-    /// value, because it can be compared and copied as it is.
+    /// If a reader has so far needed a value that it could not read. A text with a placeholder is
+    /// no such value, because it can be compared and copied as it is.
     pub(crate) fn ensure_readable(&self) -> Result<(), InputError> {
         let unreadable = self.yaml.unreadable.borrow();
         let needed = unreadable.iter().filter(|(path, expected)| {

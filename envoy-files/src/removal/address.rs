@@ -1,5 +1,5 @@
-//! Addresses a value in Envoy's configuration by names where possible, so that `envoy-config --remove` still finds it
-//! after the user has added a listener or a route.
+//! Addresses a value in Envoy's configuration by names where possible, so that
+//! `envoy-config --remove` still finds it after the user has added a listener or a route.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,9 +1,10 @@
-//! `envoy-config --remove`: takes Latchkey out of a user's Envoy configuration, and restores what `--into` replaced.
+//! `envoy-config --remove`: takes Latchkey out of a user's Envoy configuration, and restores what
+//! `--into` replaced.
 //!
-//! Latchkey's own filters, clusters and listeners have names that give them away (`parts`). A raised
-//! timeout does not, and its old value is gone. So `--into` tries a removal at once, compares the result
-//! with the user's file, and writes the differences into the file (`record`). No other code has to know
-//! how to undo its changes.
+//! Latchkey's own filters, clusters and listeners have names that give them away (`parts`). A
+//! raised timeout does not, and its old value is gone. So `--into` tries a removal at once,
+//! compares the result with the user's file, and writes the differences into the file (`record`).
+//! No other code has to know how to undo its changes.
 
 mod address;
 mod parts;
@@ -20,7 +21,8 @@ pub(crate) struct Removal {
     pub(crate) source: Source,
     /// Whether the file said what `--into` had replaced.
     pub(crate) has_record: bool,
-    /// The names of the fields that `--into` had set, and that stay because of the user's later edits.
+    /// The names of the fields that `--into` had set, and that stay because of the user's later
+    /// edits.
     pub(crate) left: Vec<String>,
 }
 

@@ -1,4 +1,5 @@
-//! `envoy-config --remove`: finds the filters, clusters, listeners and other parts that Latchkey has added.
+//! `envoy-config --remove`: finds the filters, clusters, listeners and other parts that Latchkey
+//! has added.
 
 use serde_json::Value;
 

@@ -1,7 +1,8 @@
-//! The undo record for `envoy-config --remove`: what `--into` has replaced in a user's file, such as a timeout.
+//! The undo record for `envoy-config --remove`: what `--into` has replaced in a user's file, such
+//! as a timeout.
 //!
-//! The record is a text in the metadata of the state's cluster, with one JSON object on each line. So it
-//! stays with the file, also in JSON and after a formatter has dropped the comments.
+//! The record is a text in the metadata of the state's cluster, with one JSON object on each line.
+//! So it stays with the file, also in JSON and after a formatter has dropped the comments.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -57,7 +58,8 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, 
     Value::deserialize(deserializer).map(Some)
 }
 
-/// The names of the clusters in which the filters keep their keys. Their other settings may be invalid.
+/// The names of the clusters in which the filters keep their keys. Their other settings may be
+/// invalid.
 pub(super) fn state_clusters(gateway: &Gateway<'_>) -> Vec<String> {
     let filters = gateway.managers.iter().flat_map(|manager| &manager.filters);
     let of_filters = filters.filter_map(|filter| {
@@ -156,8 +158,8 @@ impl Record {
         }
     }
 
-    /// Gives the user's values and spellings back, in one `listener` or everywhere. Also returns the
-    /// names of the fields that stay.
+    /// Gives the user's values and spellings back, in one `listener` or everywhere. Also returns
+    /// the names of the fields that stay.
     pub(super) fn restore(
         &self,
         stripped: &Source,

@@ -1,5 +1,5 @@
-//! `latchkey check`: finds settings of a rule that have no effect. The filter accepts them, so that a running gateway
-//! can be upgraded.
+//! `latchkey check`: finds settings of a rule that have no effect. The filter accepts them, so that
+//! a running gateway can be upgraded.
 
 use latchkey_core::config::{Config, MissingClient, Rule, UnkeyedRetries};
 use latchkey_core::fingerprint::BodyMode;

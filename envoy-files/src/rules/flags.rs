@@ -1,5 +1,5 @@
-//! Writes flags of `latchkey envoy-config` and `latchkey up` into a rule. An example is `--once-per`, which says where
-//! a request has the number of an order that may be paid only once.
+//! Writes flags of `latchkey envoy-config` and `latchkey up` into a rule. An example is
+//! `--once-per`, which says where a request has the number of an order that may be paid only once.
 
 use latchkey_core::config::{ClientName, Part, Rule};
 use serde_json::{Value, json};
@@ -83,7 +83,8 @@ impl OrderFlags {
             {
                 return Err(InputError::whole(&rules.name, UNCLEAR_ORDERS.to_owned()));
             }
-            // The filter demands this field. The finding `order-numbers-guessable` then warns the user.
+            // The filter demands this field. The finding `order-numbers-guessable` then warns the
+            // user.
             let is_shared = has_shared_client(rule) || !self.credentials.is_empty();
             if is_shared && rule.open_to_strangers.is_none() {
                 fields.push(("open_to_strangers", false.into()));
@@ -176,7 +177,8 @@ impl OrderFlags {
     }
 }
 
-/// A regular expression for a whole path. It has no names, because two paths can have the same `{name}`.
+/// A regular expression for a whole path. It has no names, because two paths can have the same
+/// `{name}`.
 fn pattern(path: &str) -> String {
     let texts: Vec<_> = path.split(['{', '}']).step_by(2).map(regex_lite::escape).collect();
     // As for an entry of `paths`.

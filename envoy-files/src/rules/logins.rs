@@ -1,5 +1,5 @@
-//! `latchkey check`: recognises rules that need no authentication filter in Envoy, because the upstream checks logins
-//! and the rule still keeps callers' stored responses apart.
+//! `latchkey check`: recognises rules that need no authentication filter in Envoy, because the
+//! upstream checks logins and the rule still keeps callers' stored responses apart.
 
 use latchkey_core::config::{ClientName, Rule};
 use latchkey_core::fingerprint::BodyMode;

@@ -1,4 +1,5 @@
-//! `latchkey check`: finds rules under which replaying a stored response silently drops a webhook event or a cookie.
+//! `latchkey check`: finds rules under which replaying a stored response silently drops a webhook
+//! event or a cookie.
 
 use latchkey_core::config::{Part, Rule};
 use latchkey_core::fingerprint::{BodyMode, Format};

@@ -1,5 +1,6 @@
-//! `latchkey check`: checks the Latchkey filter's own configuration. Finds mistakes in how a rule identifies clients,
-//! reads keys and compares retries (its *fingerprint*), and rules that an earlier rule shadows.
+//! `latchkey check`: checks the Latchkey filter's own configuration. Finds mistakes in how a rule
+//! identifies clients, reads keys and compares retries (its *fingerprint*), and rules that an
+//! earlier rule shadows.
 
 mod clients;
 mod covering;

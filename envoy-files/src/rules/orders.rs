@@ -1,5 +1,6 @@
-//! `latchkey check`: checks rules with `once_per`, which allows one payment for each order. Reports if callers can
-//! block each other's orders by guessing their numbers, and how long orders are stored by default.
+//! `latchkey check`: checks rules with `once_per`, which allows one payment for each order. Reports
+//! if callers can block each other's orders by guessing their numbers, and how long orders are
+//! stored by default.
 
 use latchkey_core::config::{ClientName, MissingClient, Rule};
 use latchkey_core::time::DAY_US;

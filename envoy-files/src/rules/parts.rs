@@ -1,5 +1,5 @@
-//! `latchkey check`: finds likely mistakes in the request *parts* that a rule reads, such as headers and body fields,
-//! and in its `outcomes`, which say what each response means.
+//! `latchkey check`: finds likely mistakes in the request *parts* that a rule reads, such as
+//! headers and body fields, and in its `outcomes`, which say what each response means.
 
 use std::ops::RangeInclusive;
 

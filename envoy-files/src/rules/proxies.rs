@@ -1,4 +1,5 @@
-//! `latchkey check`: finds rules that add `Idempotency-Key` to a request, which lets a Go proxy behind Envoy retry it.
+//! `latchkey check`: finds rules that add `Idempotency-Key` to a request, which lets a Go proxy
+//! behind Envoy retry it.
 
 use latchkey_core::config::{KeyRule, Part, Rule, UpstreamKey};
 use latchkey_core::request::headers::REPEATED_BY_GO;

@@ -1,5 +1,5 @@
-//! `latchkey check`: whether `on_ambiguous: ask` fits the rest of a rule. With that setting, Latchkey asks the service
-//! whether a request with an unknown outcome took effect.
+//! `latchkey check`: whether `on_ambiguous: ask` fits the rest of a rule. With that setting,
+//! Latchkey asks the service whether a request with an unknown outcome took effect.
 
 use latchkey_core::config::Rule;
 use latchkey_core::record::OnAmbiguous;

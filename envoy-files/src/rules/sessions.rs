@@ -1,5 +1,6 @@
-//! `latchkey check`: checks rules with `one_at_a_time`, which lets only one request of a user's session run at a time.
-//! Finds rules that protect less than it seems, or that reject legitimate requests.
+//! `latchkey check`: checks rules with `one_at_a_time`, which lets only one request of a user's
+//! session run at a time. Finds rules that protect less than it seems, or that reject legitimate
+//! requests.
 
 use latchkey_core::config::{Execute, Match, Part, PathMatch, Rule, RuleMode};
 use latchkey_core::http::classify::Word;
@@ -63,7 +64,8 @@ pub(super) fn check(
     }
 }
 
-/// A webhook has a fixed path and no login session. It posts the payment's id in its body or its query.
+/// A webhook has a fixed path and no login session. It posts the payment's id in its body or its
+/// query.
 fn may_get_webhooks(rule: &Rule, session: &Part) -> bool {
     matches!(session, Part::Field(_) | Part::Query(_))
         && !session.is_credential()
@@ -103,8 +105,8 @@ fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findin
     }
 }
 
-/// Rails names its cookie `_APP_session`, and Laravel `APP_session` or `APP-session`. The others are those of Rack,
-/// Play, Auth.js, Laravel's CSRF token, and AWS's load balancer.
+/// Rails names its cookie `_APP_session`, and Laravel `APP_session` or `APP-session`. The others
+/// are those of Rack, Play, Auth.js, Laravel's CSRF token, and AWS's load balancer.
 fn changes_with_each_response(cookie: &str) -> bool {
     let cookie = cookie.to_ascii_lowercase();
     let ends = ["_session", "-session", "rack.session", ".session-token", "xsrf-token", "awsalb"];
@@ -112,7 +114,8 @@ fn changes_with_each_response(cookie: &str) -> bool {
     ends.iter().any(|end| cookie.ends_with(end)) && cookie != "ci_session"
 }
 
-/// The first of the `later` rules that can get a request of `rule` without a session, and needs a key or an order.
+/// The first of the `later` rules that can get a request of `rule` without a session, and needs a
+/// key or an order.
 fn refusing_rule<'a>(rule: &Rule, later: &'a [Rule]) -> Option<&'a Rule> {
     for next in later.iter().filter(|next| overlap(&rule.matches, &next.matches)) {
         if next.mode == RuleMode::Enforce && !passes_without_key(next) {

@@ -9,9 +9,11 @@ use crate::input::{Document, InputError};
 /// The time to store a response, and for a duplicate on another gateway to find it.
 const MARGIN_MS: u64 = 5_000;
 
-/// The new `on_conflict.wait.timeout_ms` of a rule that was `before`, and that a command has now `written`.
+/// The new `on_conflict.wait.timeout_ms` of a rule that was `before`, and that a command has now
+/// `written`.
 ///
-/// `"wait": {}` gets a time. A time that covered the old timeout rises with that timeout. A shorter one stays.
+/// `"wait": {}` gets a time. A time that covered the old timeout rises with that timeout. A shorter
+/// one stays.
 pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
     let wait = &written["on_conflict"]["wait"];
     let has_time = !wait["timeout_ms"].is_null();
@@ -32,7 +34,8 @@ pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
     (rises || (wait.is_object() && !has_time)).then_some(wait_ms)
 }
 
-/// Returns `rules` with [`new_wait_ms`] for each rule. `before` has the same rules before the command's changes.
+/// Returns `rules` with [`new_wait_ms`] for each rule. `before` has the same rules before the
+/// command's changes.
 pub(crate) fn with_waits(before: &Config, rules: &Document) -> Result<Document, InputError> {
     let written: Value = serde_json::from_str(&rules.text).unwrap_or_default();
     let mut changes = Vec::new();

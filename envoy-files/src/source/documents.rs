@@ -1,4 +1,5 @@
-//! Finds Envoy's configuration in a file: the whole file, some of its documents, or entries of a ConfigMap.
+//! Finds Envoy's configuration in a file: the whole file, some of its documents, or entries of a
+//! ConfigMap.
 
 use std::ops::Range;
 
@@ -162,7 +163,8 @@ fn each_filled_line(text: &str, change: impl Fn(&str) -> String) -> String {
     text.split_inclusive('\n').map(changed).collect()
 }
 
-/// The documents that have a value. YAML allows `---` and `...` at the start of a line only as markers.
+/// The documents that have a value. YAML allows `---` and `...` at the start of a line only as
+/// markers.
 fn documents(text: &str) -> Vec<Range<usize>> {
     let is_marker = |line: &str, marker: &str| {
         let rest = line.strip_prefix(marker);

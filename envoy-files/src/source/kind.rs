@@ -1,4 +1,5 @@
-//! Tells a bootstrap, an xDS file and a `/config_dump` apart, and builds the error for any other input.
+//! Tells a bootstrap, an xDS file and a `/config_dump` apart, and builds the error for any other
+//! input.
 
 use serde_json::Value;
 

@@ -1,8 +1,9 @@
-//! Joins the configuration files of one Envoy into one value, a `Source`, for `latchkey check` and `envoy-config`.
+//! Joins the configuration files of one Envoy into one value, a `Source`, for `latchkey check` and
+//! `envoy-config`.
 //!
-//! Users keep a bootstrap alone, among other documents, or in a ConfigMap, and its listeners can have a
-//! file of their own. Everything above this module sees the bootstrap, with the other parts in the
-//! field `files`. Changes to that value go back into the right place of the right file.
+//! Users keep a bootstrap alone, among other documents, or in a ConfigMap, and its listeners can
+//! have a file of their own. Everything above this module sees the bootstrap, with the other parts
+//! in the field `files`. Changes to that value go back into the right place of the right file.
 
 mod documents;
 mod kind;
@@ -129,7 +130,8 @@ impl Source {
         self.with_texts(&texts)
     }
 
-    /// The pieces of `wanted` that this configuration spells in another way. Both have the same value.
+    /// The pieces of `wanted` that this configuration spells in another way. Both have the same
+    /// value.
     pub(crate) fn spellings(&self, wanted: &Self) -> Vec<Spelling> {
         let mut all = Vec::new();
         for (index, ((_, own), (_, wanted))) in self.parts.iter().zip(&wanted.parts).enumerate() {

@@ -9,11 +9,11 @@ use crate::node::Node;
 const LISTENERS: &str = "dynamic_resources.lds_config";
 const CLUSTERS: &str = "dynamic_resources.cds_config";
 
-/// Reads the files of resources for the configuration `envoy`, which came from `file`. These are the
-/// `named` ones, and those that it loads if they are in its folder.
+/// Reads the files of resources for the configuration `envoy`, which came from `file`. These are
+/// the `named` ones, and those that it loads if they are in its folder.
 ///
-/// We follow no path out of that folder. A user who tries a command on a copy of the bootstrap would
-/// otherwise change the files of the running Envoy.
+/// We follow no path out of that folder. A user who tries a command on a copy of the bootstrap
+/// would otherwise change the files of the running Envoy.
 ///
 /// # Errors
 /// If a file is unreadable, or if the one with all listeners is missing.

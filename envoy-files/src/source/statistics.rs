@@ -1,11 +1,13 @@
-//! Fetches the statistics of a running Envoy that tell `latchkey check` whether the filter works. No dump has them.
+//! Fetches the statistics of a running Envoy that tell `latchkey check` whether the filter works.
+//! No dump has them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::input::admin_client;
 
-/// The filter's gauge with the Unix time of the server's last response. It is 0 after a failed call.
+/// The filter's gauge with the Unix time of the server's last response. It is 0 after a failed
+/// call.
 pub(crate) const STATE_REACHED_AT: &str = "wasmcustom.latchkey_state_reached_at";
 
 /// A regular expression for the names, in the form of a query.

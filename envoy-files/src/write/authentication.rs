@@ -1,5 +1,5 @@
-//! `latchkey envoy-config`: chooses how the generated Envoy authenticates clients: by API key, JWT or certificate.
-//! Webhook senders have no such credentials.
+//! `latchkey envoy-config`: chooses how the generated Envoy authenticates clients: by API key, JWT
+//! or certificate. Webhook senders have no such credentials.
 
 use latchkey_core::config::{ClientName, Config, Rule};
 use serde::Serialize;

@@ -1,5 +1,5 @@
-//! `latchkey envoy-config`: generates the bootstrap of a standalone Envoy from `templates/envoy.yaml.jinja`. With the
-//! default values, the result is `deploy/envoy.yaml`.
+//! `latchkey envoy-config`: generates the bootstrap of a standalone Envoy from
+//! `templates/envoy.yaml.jinja`. With the default values, the result is `deploy/envoy.yaml`.
 
 use std::net::SocketAddr;
 

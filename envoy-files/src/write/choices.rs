@@ -1,5 +1,6 @@
-//! `latchkey envoy-config`: fills in the settings that the user's rules omit and that depend on Envoy: how the filter
-//! calls the upstream, the timeouts, the retries without a key, and where the JWT payload is.
+//! `latchkey envoy-config`: fills in the settings that the user's rules omit and that depend on
+//! Envoy: how the filter calls the upstream, the timeouts, the retries without a key, and where the
+//! JWT payload is.
 
 pub(super) use crate::read::EXECUTE_CLUSTER;
 use crate::rules::new_wait_ms;

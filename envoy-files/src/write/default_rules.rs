@@ -1,4 +1,5 @@
-//! The filter's configuration that `latchkey envoy-config` uses if the user gives none: one rule for payments.
+//! The filter's configuration that `latchkey envoy-config` uses if the user gives none: one rule
+//! for payments.
 
 use serde_json::json;
 

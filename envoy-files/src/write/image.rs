@@ -1,9 +1,10 @@
-//! `envoy-config --for`: names and checks the Wasm filter's OCI image. Whoever controls the image gets the gateway's
-//! secrets, so only the builder or the user names its registry.
+//! `envoy-config --for`: names and checks the Wasm filter's OCI image. Whoever controls the image
+//! gets the gateway's secrets, so only the builder or the user names its registry.
 
 use crate::InputError;
 
-/// Nobody can register this domain (RFC 6761). A name without a host would be pulled from Docker Hub.
+/// Nobody can register this domain (RFC 6761). A name without a host would be pulled from Docker
+/// Hub.
 const NO_REGISTRY: &str = "registry.invalid";
 
 /// The default up to 0.6.0, which users may have copied into their commands.
@@ -41,7 +42,8 @@ pub(super) fn is_placeholder(image: &str) -> bool {
 
 /// Returns a warning if the user should not apply manifests with this image.
 ///
-/// Users apply the manifests for a running Envoy without editing them, so a placeholder is an error there.
+/// Users apply the manifests for a running Envoy without editing them, so a placeholder is an error
+/// there.
 pub(super) fn check(image: &str, is_for_running_envoy: bool) -> Result<Option<String>, InputError> {
     if is_placeholder(image) {
         if is_for_running_envoy {

@@ -1,7 +1,8 @@
-//! `envoy-config --for`: generates Kubernetes manifests for Istio or Envoy Gateway. `deploy/` has the default ones.
+//! `envoy-config --for`: generates Kubernetes manifests for Istio or Envoy Gateway. `deploy/` has
+//! the default ones.
 //!
-//! They come in two stages. The first changes no request, and the second switches the filter on. Neither
-//! has anything that protects the user's routes, so deleting them takes away only Latchkey.
+//! They come in two stages. The first changes no request, and the second switches the filter on.
+//! Neither has anything that protects the user's routes, so deleting them takes away only Latchkey.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +46,8 @@ pub struct Manifests {
     pub target: Option<Target>,
     /// Without a dump: the routes of Envoy Gateway that get the filter.
     pub routes: Vec<RouteName>,
-    /// Without a dump: Envoy's name for the target's listener, if Envoy Gateway does not use the usual one.
+    /// Without a dump: Envoy's name for the target's listener, if Envoy Gateway does not use the
+    /// usual one.
     pub xds_listener: Option<String>,
     /// Without a dump: Envoy's name for the target's routes, if it is not the usual one.
     pub xds_routes: Option<String>,
@@ -66,7 +68,8 @@ struct TemplateValues<'a> {
     /// The numbers of the stages to print.
     stages: &'static [u8],
     site: &'a Site,
-    /// Envoy's name for the routes of the internal listener, as YAML. That of a sidecar has its own route.
+    /// Envoy's name for the routes of the internal listener, as YAML. That of a sidecar has its own
+    /// route.
     #[serde(skip_serializing_if = "Option::is_none")]
     xds_routes: Option<String>,
     state: &'a Endpoint,
@@ -101,7 +104,8 @@ const SIDECAR_ASSUMED: &str = "the Sidecar and the patch of the service's cluste
                                HTTP/1. For a new installation, pass --envoy, which leaves them \
                                out";
 
-/// What the manifests had up to 0.4.0. A tool that deletes whatever has left a file would take it off the service.
+/// What the manifests had up to 0.4.0. A tool that deletes whatever has left a file would take it
+/// off the service.
 const fn dropped_protection(values: &Manifests) -> Option<&'static str> {
     match (values.platform, values.stage) {
         (Platform::EnvoyGateway, None) => Some(
@@ -232,7 +236,8 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
     };
 
     let text = template::render(platform.template(), &template_values)?;
-    // Istio's templates begin each resource with a separator, so the first document has only comments.
+    // Istio's templates begin each resource with a separator, so the first document has only
+    // comments.
     match text.split_once("\nkind: ") {
         Some((start, rest)) => Ok(format!(
             "{}\nkind: {rest}",
@@ -328,7 +333,8 @@ fn check_gateway(document: &Document, config: &Config, site: &Site, found: &mut 
         let place = document.places()(&format!("rules[{index}].execute"));
         let is_direct = *to == ExecuteTo::Direct && !rule.has_default_execute;
         if is_direct && site.policies.direct_clusters.is_empty() {
-            // The control plane makes the service's cluster, so no manifest removes Envoy's mark there.
+            // The control plane makes the service's cluster, so no manifest removes Envoy's mark
+            // there.
             let what = "these manifests do not remove x-envoy-internal, and direct attempts keep \
                         a client's header that a route would overwrite";
             let instead =

@@ -1,7 +1,8 @@
 //! `latchkey envoy-config`: the configuration of a plain Envoy, or manifests for a control plane.
 //!
-//! All output comes from the templates in `templates/`. `bootstrap` and `manifests` collect the values
-//! for them, and `dump/` reads those of a running Envoy. Tests generate Envoy's files in `deploy/` from the same templates.
+//! All output comes from the templates in `templates/`. `bootstrap` and `manifests` collect the
+//! values for them, and `dump/` reads those of a running Envoy. Tests generate Envoy's files in
+//! `deploy/` from the same templates.
 
 mod authentication;
 mod bootstrap;
@@ -70,14 +71,15 @@ pub fn prints_api_keys(config: &Document) -> bool {
     config.config().is_ok_and(|config| Authentication::new(&config).has_api_keys())
 }
 
-/// Returns what `latchkey envoy-config --for` prints: the manifests, and what `latchkey check` finds in the
-/// rules. It prints no manifests that would be unsafe in the Envoy of the dump.
+/// Returns what `latchkey envoy-config --for` prints: the manifests, and what `latchkey check`
+/// finds in the rules. It prints no manifests that would be unsafe in the Envoy of the dump.
 #[must_use]
 pub fn manifests(values: &Manifests, config: Option<&Document>) -> Output {
     manifests::print(values, config).unwrap_or_else(|error| Output::unusable(&error, false))
 }
 
-/// The environment variables that the filter reads with this configuration: its secrets, then the token.
+/// The environment variables that the filter reads with this configuration: its secrets, then the
+/// token.
 ///
 /// # Errors
 /// If the configuration is invalid.
@@ -87,7 +89,8 @@ pub fn secret_variables(rules: &Document) -> Result<Vec<String>, InputError> {
     Ok(config.secrets.into_iter().map(|secret| secret.env).chain([token]).collect())
 }
 
-/// Adds `more` servers to the `text` that [`new_envoy_file`] has printed for these `values` and `rules`.
+/// Adds `more` servers to the `text` that [`new_envoy_file`] has printed for these `values` and
+/// `rules`.
 ///
 /// # Errors
 /// If `text` is not such a configuration.

@@ -1,5 +1,5 @@
-//! Renders single listeners, clusters and filters from the templates, for `envoy-config` to insert into an existing
-//! Envoy configuration.
+//! Renders single listeners, clusters and filters from the templates, for `envoy-config` to insert
+//! into an existing Envoy configuration.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -24,7 +24,8 @@ pub(super) fn shared_listener(
     part("execute-listener", &json!({ "xds_routes": template::yaml_string(routes), "site": site }))
 }
 
-/// The internal listener of a sidecar, without its name. It calls the service at this `port` of its pod.
+/// The internal listener of a sidecar, without its name. It calls the service at this `port` of its
+/// pod.
 pub(super) fn sidecar_listener(port: &str) -> Result<Value, InputError> {
     part("execute-listener", &json!({ "inbound_port": port }))
 }
@@ -49,7 +50,8 @@ pub(crate) fn execute_extension() -> Result<Value, InputError> {
     Ok(part("execute-extension", &json!({}))?["bootstrap_extensions"][0].take())
 }
 
-/// The cluster `name`, which leads to the state endpoint. `tls` is the directory with its certificates.
+/// The cluster `name`, which leads to the state endpoint. `tls` is the directory with its
+/// certificates.
 pub(crate) fn state_cluster(
     name: &str,
     state: &Endpoint,

@@ -1,12 +1,12 @@
-//! `envoy-config --for`: finds the path words and methods by which a script in the manifests can tell that a request
-//! matches no rule.
+//! `envoy-config --for`: finds the path words and methods by which a script in the manifests can
+//! tell that a request matches no rule.
 
 use std::collections::BTreeSet;
 
 use latchkey_core::config::{Config, OnUnmatched, PathMatch, RuleMode};
 
-/// Every spelling of a guarded path contains one of these words in lower case, or else an escape. So `/v1/payments`
-/// gives `payments`. `None` if a request with any path can be guarded.
+/// Every spelling of a guarded path contains one of these words in lower case, or else an escape.
+/// So `/v1/payments` gives `payments`. `None` if a request with any path can be guarded.
 pub(super) fn path_words(config: &Config) -> Option<BTreeSet<String>> {
     let enforcing = config.rules.iter().filter(|rule| rule.mode == RuleMode::Enforce);
     if config.on_unmatched != OnUnmatched::Pass

@@ -1,5 +1,5 @@
-//! Parses options of `envoy-config --for`: the control plane, the Gateway listener or workload port that gets the
-//! filter (the `Target`), route names, and the rollout stage.
+//! Parses options of `envoy-config --for`: the control plane, the Gateway listener or workload port
+//! that gets the filter (the `Target`), route names, and the rollout stage.
 
 use std::str::FromStr;
 

@@ -1,7 +1,8 @@
-//! `latchkey envoy-config`: generates the routes that come before the last, catch-all route of a standalone Envoy.
+//! `latchkey envoy-config`: generates the routes that come before the last, catch-all route of a
+//! standalone Envoy.
 //!
-//! A sender of events gets a route without authentication. Other rules share the last route, so that
-//! what a user adds to that route applies to payments too.
+//! A sender of events gets a route without authentication. Other rules share the last route, so
+//! that what a user adds to that route applies to payments too.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,8 @@ use crate::rules::passes_without_key;
 #[derive(Serialize)]
 pub(super) struct Routing<'a> {
     routes: Vec<Route<'a>>,
-    /// Whether a path such as `/hooks/../payments` could take a route that is meant for other requests.
+    /// Whether a path such as `/hooks/../payments` could take a route that is meant for other
+    /// requests.
     needs_plain_paths: bool,
     /// Whether a route stands for a path with a `{name}`.
     has_templates: bool,
@@ -89,8 +91,8 @@ fn has_optional_key_in_body(rule: &Rule) -> bool {
     passes_without_key(rule) && rule.keys().any(KeyRule::reads_body)
 }
 
-/// How routes match the rule's paths. A rule also guards its path with a final slash, so the routes that
-/// keep authentication on must take that spelling too.
+/// How routes match the rule's paths. A rule also guards its path with a final slash, so the routes
+/// that keep authentication on must take that spelling too.
 fn paths(rule: &Rule) -> Vec<String> {
     let ignores_case = rule.matches.ignore_case;
     let case = if ignores_case { ", case_sensitive: false" } else { "" };

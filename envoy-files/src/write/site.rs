@@ -1,5 +1,5 @@
-//! `envoy-config --for`: a `Site` has what the manifest templates need to know about the Envoys that get the filter. It
-//! comes from a `/config_dump`, or from flags.
+//! `envoy-config --for`: a `Site` has what the manifest templates need to know about the Envoys
+//! that get the filter. It comes from a `/config_dump`, or from flags.
 
 use std::collections::BTreeSet;
 
@@ -47,7 +47,8 @@ pub(super) struct Running {
 pub(super) struct Mesh {
     /// The name under which the listeners ask for the filter.
     pub(super) filter_name: &'static str,
-    /// Envoy rejects a listener that comes twice. So the internal listener stays in stage 2 if it may be there.
+    /// Envoy rejects a listener that comes twice. So the internal listener stays in stage 2 if it
+    /// may be there.
     pub(super) listener_stage: u8,
     /// Whether routes name rules, so that a request with any path can be guarded.
     pub(super) routes_name_rules: bool,
@@ -62,7 +63,8 @@ pub(super) struct Inbound {
     pub(super) protocol: &'static str,
     /// Each field of its HTTP options, with its value as JSON.
     pub(super) options: Vec<(String, String)>,
-    /// Whether it has the `Sidecar` of 0.5.0, which sets an idle timeout. Any change of it would replace the cluster.
+    /// Whether it has the `Sidecar` of 0.5.0, which sets an idle timeout. Any change of it would
+    /// replace the cluster.
     pub(super) is_from_0_5_0: bool,
 }
 
@@ -110,7 +112,8 @@ pub(super) struct Enabled {
 }
 
 impl Enabled {
-    /// With the name that Envoy Gateway gives the filter of our policy (`irConfigName` in its `helpers.go`).
+    /// With the name that Envoy Gateway gives the filter of our policy (`irConfigName` in its
+    /// `helpers.go`).
     pub(super) fn ours(routes: &str, route: &RouteName) -> Self {
         let namespace = &route.namespace;
         let filter =
@@ -155,8 +158,9 @@ impl Routes {
     }
 }
 
-/// The filters that Envoy Gateway puts after Wasm filters, in its order (`newOrderedHTTPFilter` in its
-/// `httpfilters.go`), and whether version 1.7 knows them. Those for gRPC stay behind Latchkey if they can.
+/// The filters that Envoy Gateway puts after Wasm filters, in its order (`newOrderedHTTPFilter` in
+/// its `httpfilters.go`), and whether version 1.7 knows them. Those for gRPC stay behind Latchkey
+/// if they can.
 const LATER_FILTERS: [(&str, bool); 9] = [
     ("envoy.filters.http.dynamic_modules", false),
     ("envoy.filters.http.geoip", false),
@@ -169,7 +173,8 @@ const LATER_FILTERS: [(&str, bool); 9] = [
     ("envoy.filters.http.dynamic_forward_proxy", true),
 ];
 
-/// The filters that have to come before Latchkey. Envoy Gateway 1.7 rejects the names of the `newer` ones.
+/// The filters that have to come before Latchkey. Envoy Gateway 1.7 rejects the names of the
+/// `newer` ones.
 pub(super) fn earlier_filters(newer: bool) -> Vec<&'static str> {
     LATER_FILTERS.iter().filter(|(_, is_old)| *is_old || newer).map(|(name, _)| *name).collect()
 }
@@ -188,7 +193,8 @@ impl Site {
         let example = [RouteName::http(&namespace, "payments")];
         let routes = if routes.is_empty() { &example } else { routes };
         let policies = Policies {
-            // An older version rejects the field. Without it, a newer one would drop the Gateway's policy.
+            // An older version rejects the field. Without it, a newer one would drop the Gateway's
+            // policy.
             merges_extensions: true,
             earlier_filters: earlier_filters(false),
             filtered: Routes::by_namespace(routes),

@@ -1,11 +1,12 @@
-//! `latchkey envoy-config`: edits `state`, the connection to `latchkey serve`, in the filter's JSON configuration.
+//! `latchkey envoy-config`: edits `state`, the connection to `latchkey serve`, in the filter's JSON
+//! configuration.
 
 use serde_json::{Deserializer, Map, Value};
 
 use crate::read::TOKEN;
 
-/// Sets the state's cluster, and names the token's variable, which has to be set if `needs_token`. The rest
-/// of the text stays.
+/// Sets the state's cluster, and names the token's variable, which has to be set if `needs_token`.
+/// The rest of the text stays.
 pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -> String {
     let Some((before, mut state, after)) = split(text) else {
         // The default state has a token that is optional.
@@ -38,8 +39,8 @@ pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -
     format!("{before}{{ {} }}{after}", fields.join(", "))
 }
 
-/// The object `state`, and the text around it. Only this field of a valid configuration has this name and an
-/// object.
+/// The object `state`, and the text around it. Only this field of a valid configuration has this
+/// name and an object.
 fn split(text: &str) -> Option<(&str, Map<String, Value>, &str)> {
     text.match_indices("\"state\"").find_map(|(offset, name)| {
         let value = text[offset + name.len()..].trim_start().strip_prefix(':')?.trim_start();

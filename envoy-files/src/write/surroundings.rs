@@ -1,4 +1,5 @@
-//! `latchkey envoy-config`: derives Envoy's cluster names, timeouts, buffer size and drain time from the rules.
+//! `latchkey envoy-config`: derives Envoy's cluster names, timeouts, buffer size and drain time
+//! from the rules.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,11 @@
 //! Renders the `MiniJinja` templates in `templates/` for `latchkey envoy-config`.
 //!
-//! A line with only a `{% tag %}` prints nothing. Values are printed as they are, so a template passes
-//! each text of the user through `yaml_string`, `quoted` or `yaml_list`. `indented` places a part.
+//! A line with only a `{% tag %}` prints nothing. Values are printed as they are, so a template
+//! passes each text of the user through `yaml_string`, `quoted` or `yaml_list`. `indented` places a
+//! part.
 //!
-//! After you change a template, update `deploy/` with `LATCHKEY_UPDATE=1 cargo test -p latchkey-envoy-files`.
+//! After you change a template, update `deploy/` with `LATCHKEY_UPDATE=1 cargo test -p
+//! latchkey-envoy-files`.
 
 use std::sync::LazyLock;
 

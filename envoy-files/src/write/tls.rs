@@ -1,4 +1,5 @@
-//! `latchkey envoy-config`: the template values for TLS to the upstream, and for mutual TLS to `latchkey serve`.
+//! `latchkey envoy-config`: the template values for TLS to the upstream, and for mutual TLS to
+//! `latchkey serve`.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! `latchkey explain`: looks up an error code, alert, setting or other name, and prints its meaning and what to do.
+//! `latchkey explain`: looks up an error code, alert, setting or other name, and prints its meaning
+//! and what to do.
 
 use clap::Args;
 use serde_json::json;

@@ -1,6 +1,7 @@
 //! One module for each command, with its arguments and its help. [`crate::cli`] lists the commands.
 //!
-//! Most commands are clients of the admin API. `token`, `store` and `audit verify` open the store themselves.
+//! Most commands are clients of the admin API. `token`, `store` and `audit verify` open the store
+//! themselves.
 //!
 //! Results go to standard output and messages to standard error. With `--json` standard output has
 //! the API's own JSON. Control characters in what clients wrote are escaped. The exit codes are in

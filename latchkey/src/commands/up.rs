@@ -1,4 +1,5 @@
-//! `latchkey up`: runs the server and Envoy on this machine. Its arguments and its work are in [`crate::up`].
+//! `latchkey up`: runs the server and Envoy on this machine. Its arguments and its work are in
+//! [`crate::up`].
 
 use std::process::ExitCode;
 

@@ -1,4 +1,5 @@
-//! Maps module names of 0.2.0 to 0.6.0 in the `log` filter to the current ones, so that existing filters keep working.
+//! Maps module names of 0.2.0 to 0.6.0 in the `log` filter to the current ones, so that existing
+//! filters keep working.
 
 /// Modules as 0.2.0 named them, and their names in 0.3.0. The first match counts.
 const MODULES_OF_0_2: [(&str, &str); 5] = [
@@ -58,7 +59,8 @@ pub(super) fn with_new_modules(filter: &str) -> String {
     let mut directives: Vec<String> = filter.split(',').map(str::to_owned).collect();
     directives.extend(filter.split(',').filter_map(as_in_0_3));
 
-    // Of two directives for one module, the later one counts. That must be the one that was more specific.
+    // Of two directives for one module, the later one counts. That must be the one that was more
+    // specific.
     let mut by_specificity: Vec<_> =
         directives.iter().map(|directive| split_target(directive)).collect();
     by_specificity.sort_by_key(|(target, _)| target.len());

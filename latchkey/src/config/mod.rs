@@ -1,4 +1,5 @@
-//! Builds the server's configuration from its settings, and checks them. An invalid setting stops the start.
+//! Builds the server's configuration from its settings, and checks them. An invalid setting stops
+//! the start.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -193,8 +194,8 @@ fn logs(settings: &Settings) -> Result<Logs, ConfigError> {
     })
 }
 
-/// A flag or a second settings file must not lead a server past the store that `latchkey init` has prepared next to
-/// it. Whoever means another store there sets `store_must_exist` to false.
+/// A flag or a second settings file must not lead a server past the store that `latchkey init` has
+/// prepared next to it. Whoever means another store there sets `store_must_exist` to false.
 fn prepared_store(
     settings: &Settings,
     file: Option<&Path>,
@@ -268,7 +269,8 @@ pub(crate) fn resolve_guards(
     Ok(GuardedStore { url, must_exist, prepared })
 }
 
-/// What `latchkey init` has prepared for a settings file, even if that file names another store by now.
+/// What `latchkey init` has prepared for a settings file, even if that file names another store by
+/// now.
 pub(crate) fn resolve_prepared(
     config: &Path,
     variables: &Variables,
@@ -366,8 +368,9 @@ fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigEr
     }
 }
 
-/// The secret in the variable `name`, unless the setting `file` names a file for it. A terminal that also starts
-/// Envoy has the variable anyway, so that is an error only if the file lacks its value.
+/// The secret in the variable `name`, unless the setting `file` names a file for it. A terminal
+/// that also starts Envoy has the variable anyway, so that is an error only if the file lacks its
+/// value.
 fn unless_in_file<'a>(
     name: &str,
     file: &Setting,

@@ -1,5 +1,5 @@
-//! What `latchkey init` leaves next to `server.toml`. People replace that file, so it must not be the only one that
-//! knows the store.
+//! What `latchkey init` leaves next to `server.toml`. People replace that file, so it must not be
+//! the only one that knows the store.
 //!
 //! | file | has |
 //! |---|---|
@@ -57,7 +57,8 @@ impl Prepared {
         // A broken link, or a file in a closed folder, is unreadable and not absent.
         let error_kind = file.symlink_metadata().err().map(|error| error.kind());
         let is_absent = matches!(error_kind, Some(ErrorKind::NotFound | ErrorKind::NotADirectory));
-        // `sudo -u` keeps a working directory that its user may not enter. No server of that user has its files there.
+        // `sudo -u` keeps a working directory that its user may not enter. No server of that user
+        // has its files there.
         let is_foreign_folder = file.is_relative() && !Path::new("./.").exists();
         if is_absent || is_foreign_folder {
             return Ok(None);
@@ -109,7 +110,8 @@ impl Prepared {
             && (!self.has_options || self.url.address() == url.address())
     }
 
-    /// Takes the options that 0.7.0 did not save from the settings file's `url`, so that no flag leads to another schema.
+    /// Takes the options that 0.7.0 did not save from the settings file's `url`, so that no flag
+    /// leads to another schema.
     pub(super) fn complete(&mut self, url: StoreUrl) {
         if !self.has_options && self.is_at(&url) {
             self.url = url.absolute();
@@ -117,7 +119,8 @@ impl Prepared {
         }
     }
 
-    /// A drill on a copy has the same id, and must not share the file. So the name depends on the settings.
+    /// A drill on a copy has the same id, and must not share the file. So the name depends on the
+    /// settings.
     pub(crate) fn stamp_file(&self) -> PathBuf {
         let file = self.file();
         let file = file.canonicalize().unwrap_or(file);
@@ -133,8 +136,8 @@ impl Prepared {
         self.data_dir.join(format!("{kind}-{:016x}-{digest}", self.id))
     }
 
-    /// The files that may have this installation's last stamp. If the settings' folder was renamed, only the links
-    /// lead there. A SQLite file in that folder then has a new address too.
+    /// The files that may have this installation's last stamp. If the settings' folder was renamed,
+    /// only the links lead there. A SQLite file in that folder then has a new address too.
     pub(crate) fn stamp_files(&self) -> Vec<PathBuf> {
         let stamp_file = self.stamp_file();
         let has_stamp_file = stamp_file.exists();
@@ -168,7 +171,8 @@ pub(crate) fn secrets_file(settings: &Path) -> PathBuf {
     settings.with_extension("env")
 }
 
-/// The settings that `latchkey init` has written in this folder, or else all that it has written on this machine.
+/// The settings that `latchkey init` has written in this folder, or else all that it has written on
+/// this machine.
 pub(crate) fn find_settings(variables: &Variables) -> Vec<PathBuf> {
     let is_prepared = |settings: &PathBuf| !matches!(Prepared::read(settings), Ok(None));
     let here = PathBuf::from(SETTINGS_FILE);
@@ -183,7 +187,8 @@ pub(crate) fn find_settings(variables: &Variables) -> Vec<PathBuf> {
     paths.into_iter().map(PathBuf::from).filter(is_prepared).collect()
 }
 
-/// The settings file that is named, or else the one from `init`. Whoever names only a store means no file.
+/// The settings file that is named, or else the one from `init`. Whoever names only a store means
+/// no file.
 pub(super) fn settings_file(
     named: Option<&Path>,
     flags: &Flags,

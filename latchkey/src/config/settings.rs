@@ -1,7 +1,7 @@
 //! Reads settings from flags, variables and the file.
 //!
-//! A crate such as `figment` would only merge these sources. Our one table of settings also generates the flags,
-//! their help and the manual's page.
+//! A crate such as `figment` would only merge these sources. Our one table of settings also
+//! generates the flags, their help and the manual's page.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -24,7 +24,8 @@ pub fn process_variables() -> Variables {
     std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
 }
 
-/// The variables that look like settings, but are unknown. A misspelt one can turn a protection off.
+/// The variables that look like settings, but are unknown. A misspelt one can turn a protection
+/// off.
 pub fn unknown_variables(variables: &Variables) -> impl Iterator<Item = &String> {
     variables.keys().filter(|name| is_unknown_variable(name))
 }
@@ -126,7 +127,8 @@ fn argument(Row { name, kind, default, help, .. }: Row) -> Arg {
 pub(super) struct Settings {
     set: BTreeMap<&'static str, Setting>,
     pub(super) prepared: Option<Prepared>,
-    /// The variables in the file of secrets that `latchkey init` has written. All other sources override them.
+    /// The variables in the file of secrets that `latchkey init` has written. All other sources
+    /// override them.
     pub(super) from_init: Variables,
 }
 

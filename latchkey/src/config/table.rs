@@ -1,4 +1,5 @@
-//! The name, default and help of each setting of `latchkey serve`. Each is a flag, a variable and a field of the file.
+//! The name, default and help of each setting of `latchkey serve`. Each is a flag, a variable and a
+//! field of the file.
 
 /// The definition of one setting.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +24,8 @@ pub(crate) enum Kind {
     Text(&'static str),
     /// A number that is not a time.
     Count,
-    /// Strings that are separated by white space. The flag can be repeated, and the field can be an array.
+    /// Strings that are separated by white space. The flag can be repeated, and the field can be an
+    /// array.
     List(&'static str),
 }
 
@@ -339,8 +341,8 @@ table! {
     };
 }
 
-/// The variables that other commands and gateways read, or that hold secrets. Each name follows `LATCHKEY_`, and
-/// has its text for the manual.
+/// The variables that other commands and gateways read, or that hold secrets. Each name follows
+/// `LATCHKEY_`, and has its text for the manual.
 pub(crate) const OTHER_VARIABLES: [(&str, &str); 9] = [
     (
         "SECRET",

@@ -65,7 +65,8 @@ impl TlsFiles {
         expiries
     }
 
-    /// Checks the callers' certificates, if they need one. The authority's file can have revocation lists.
+    /// Checks the callers' certificates, if they need one. The authority's file can have revocation
+    /// lists.
     ///
     /// # Errors
     /// If that file is unreadable or invalid.

@@ -1,5 +1,5 @@
-//! The settings of the server's outgoing calls: notifications, and *questions*, which ask a service whether a request
-//! took effect. Their errors never quote a URL, which can contain a secret.
+//! The settings of the server's outgoing calls: notifications, and *questions*, which ask a service
+//! whether a request took effect. Their errors never quote a URL, which can contain a secret.
 
 use std::path::Path;
 
@@ -44,10 +44,11 @@ pub(super) fn authorities(
     }
 }
 
-/// Fails if this server cannot make the calls that its settings ask for. The admin plane makes them.
+/// Fails if this server cannot make the calls that its settings ask for. The admin plane makes
+/// them.
 ///
-/// Do not check a server with `only = state`. It leaves the calls to the process with `only = admin`, and needs
-/// `ask` only to tell clients to come back.
+/// Do not check a server with `only = state`. It leaves the calls to the process with
+/// `only = admin`, and needs `ask` only to tell clients to come back.
 pub(super) fn check_can_call(
     settings: &Settings,
     admin: Option<&AdminConfig>,

@@ -1,4 +1,5 @@
-//! What `latchkey explain` says about the result of an operator's release, resolve, delete, keep or reopen.
+//! What `latchkey explain` says about the result of an operator's release, resolve, delete, keep or
+//! reopen.
 
 use latchkey_api::keys::operations::OperationOutcome;
 

@@ -1,5 +1,6 @@
-//! What `latchkey explain` says about each *doubt*: a fact that speaks against an operator's decision about a key.
-//! For example, the operator wants to let a retry run, but the first attempt may still be running.
+//! What `latchkey explain` says about each *doubt*: a fact that speaks against an operator's
+//! decision about a key. For example, the operator wants to let a retry run, but the first attempt
+//! may still be running.
 
 use latchkey_api::keys::doubts::DoubtKind;
 

@@ -1,4 +1,5 @@
-//! What `latchkey explain` says about the errors that clients get from a gateway, and operators from the admin API.
+//! What `latchkey explain` says about the errors that clients get from a gateway, and operators
+//! from the admin API.
 
 use latchkey_api::problem::Code;
 use latchkey_core::http::problem::Kind;

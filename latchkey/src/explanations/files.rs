@@ -1,4 +1,5 @@
-//! Extracts the texts of `latchkey explain` for Prometheus alerts and the filter's fields from embedded files.
+//! Extracts the texts of `latchkey explain` for Prometheus alerts and the filter's fields from
+//! embedded files.
 
 use serde_json::Value;
 

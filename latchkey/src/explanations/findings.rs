@@ -1,5 +1,5 @@
-//! What `latchkey explain` says about each message of `latchkey status`. A *finding* is a problem on which an operator
-//! must act, and a *note* only informs.
+//! What `latchkey explain` says about each message of `latchkey status`. A *finding* is a problem
+//! on which an operator must act, and a *note* only informs.
 
 use latchkey_api::overview::status::FindingKind;
 

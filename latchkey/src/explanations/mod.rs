@@ -1,8 +1,8 @@
-//! What each name in a message means, for `latchkey explain`. Texts are Markdown, because they generate the manual's
-//! reference too.
+//! What each name in a message means, for `latchkey explain`. Texts are Markdown, because they
+//! generate the manual's reference too.
 //!
-//! Each list comes from the type that the program prints, so a new variant does not compile without its text.
-//! Texts in embedded files have a test instead.
+//! Each list comes from the type that the program prints, so a new variant does not compile without
+//! its text. Texts in embedded files have a test instead.
 
 pub(crate) mod checklist;
 mod decisions;

@@ -1,4 +1,5 @@
-//! Whether the store answers its regular pings, and can be written. Readiness probes do not call the store.
+//! Whether the store answers its regular pings, and can be written. Readiness probes do not call
+//! the store.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
@@ -51,7 +52,8 @@ struct WriteFailure {
 /// What a store that answers may still reject.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Writes {
-    /// An update of an existing entry. The task `data_loss` tests that when it writes the `StoreStamp`.
+    /// An update of an existing entry. The task `data_loss` tests that when it writes the
+    /// `StoreStamp`.
     Changes,
     /// A new entry. Replays and running requests need none.
     NewEntries,

@@ -50,8 +50,8 @@ use signals::Signals;
 
 pub use error::ServeError;
 
-/// How long the server finishes accepted requests after a signal. A batch takes less, and Kubernetes
-/// (30 s) and systemd (90 s) wait longer.
+/// How long the server finishes accepted requests after a signal. A batch takes less, and
+/// Kubernetes (30 s) and systemd (90 s) wait longer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the server tries to save its last stamp.
@@ -82,13 +82,15 @@ pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
 
     state_runtime.shutdown_timeout(THREADS_TIMEOUT);
     admin_runtime.shutdown_timeout(THREADS_TIMEOUT);
-    // Closing a file can take longer than the runtimes wait, and the next start would take that for a crash.
+    // Closing a file can take longer than the runtimes wait, and the next start would take that for
+    // a crash.
     drop(file_store);
     served
 }
 
-/// With transparent huge pages, one used byte keeps 2 MiB in memory, which nearly doubles what the server takes.
-/// The allocator's feature `no_thp` would not help on systems that give huge pages to every program.
+/// With transparent huge pages, one used byte keeps 2 MiB in memory, which nearly doubles what the
+/// server takes. The allocator's feature `no_thp` would not help on systems that give huge pages to
+/// every program.
 fn disable_huge_pages() {
     // If a sandbox forbids this, the server only takes more memory.
     #[cfg(target_os = "linux")]
@@ -106,7 +108,8 @@ fn build_runtime(name: &str, threads: usize) -> Result<Runtime, ServeError> {
 }
 
 /// Serves until the first signal, and finishes requests until the second. Everything except claims
-/// runs on `admin_runtime`, so that it does not slow claims. If the store is a file, `file_store` keeps it open.
+/// runs on `admin_runtime`, so that it does not slow claims. If the store is a file, `file_store`
+/// keeps it open.
 async fn run(
     config: &Config,
     limits: Limits,
@@ -198,7 +201,8 @@ struct Listeners {
 }
 
 impl Listeners {
-    /// Prints and logs the addresses. Only standard output gets the sign-in link, which is a secret.
+    /// Prints and logs the addresses. Only standard output gets the sign-in link, which is a
+    /// secret.
     fn announce(&self, sign_in_link: Option<&str>, as_json: bool) {
         let mut lines = String::new();
         if let Some(state) = &self.state {

@@ -32,7 +32,8 @@ pub(super) fn compressed(routes: Router) -> Router {
     routes.layer(CompressionLayer::new())
 }
 
-/// Kubernetes cuts off pods that are not ready. With `?exclude=full`, a full store keeps serving its keys.
+/// Kubernetes cuts off pods that are not ready. With `?exclude=full`, a full store keeps serving
+/// its keys.
 async fn ready(
     State((health, endpoint)): State<(Arc<StoreHealth>, Endpoint)>,
     RawQuery(query): RawQuery,

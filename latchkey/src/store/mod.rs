@@ -137,8 +137,9 @@ async fn open_once(
     with_progress(store.verify_to_serve(), progress).await?;
     log_opened(&url.to_string(), &found, expected);
 
-    // The check for lost data must get the saved stamp before the first request. A store that is full can still
-    // replay, so a failure stops no start. Background tasks repeat each step, and report its errors.
+    // The check for lost data must get the saved stamp before the first request. A store that is
+    // full can still replay, so a failure stops no start. Background tasks repeat each step, and
+    // report its errors.
     let driver = drive(store).await?;
     driver.exchange_seen_stamp(expected.and_then(|expected| expected.seen), None);
     let _retried_later = driver.watch().await;

@@ -1,7 +1,8 @@
 //! Keeps the store's last stamp (its id, and the time of its last write) in a local file.
 //!
-//! Servers and gateways notice an older store because they remember a newer stamp. But people stop all of them to
-//! restore a dump. The file outlasts the stop, and a starting server reports the saved stamp as a gateway would.
+//! Servers and gateways notice an older store because they remember a newer stamp. But people stop
+//! all of them to restore a dump. The file outlasts the stop, and a starting server reports the
+//! saved stamp as a gateway would.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -19,7 +20,8 @@ use crate::config::Prepared;
 pub(crate) struct StampFile {
     path: PathBuf,
     link: PathBuf,
-    /// The folder of a SQLite store. A snapshot of it would also bring back an old stamp file in it.
+    /// The folder of a SQLite store. A snapshot of it would also bring back an old stamp file in
+    /// it.
     store_folder: Option<PathBuf>,
     saved: Mutex<Option<SeenStamp>>,
     is_written: AtomicBool,
@@ -44,7 +46,8 @@ impl StampFile {
             && self.store_folder.as_ref().is_none_or(|folder| !path.starts_with(folder))
     }
 
-    /// Gives the saved stamp to `driver`, for its next check for lost data. Saves a newer one only after that check.
+    /// Gives the saved stamp to `driver`, for its next check for lost data. Saves a newer one only
+    /// after that check.
     pub(crate) async fn exchange(&self, driver: &Driver) -> Result<(), String> {
         let mut saved = self.saved.lock().await;
         let Some(newer) = driver.exchange_seen_stamp(*saved, None) else { return Ok(()) };
@@ -85,7 +88,8 @@ impl StampFile {
         fs::symlink(self.path.file_name().unwrap_or_default(), &self.link).await
     }
 
-    /// Saves a stamp that is newer than the server's last request. Otherwise a copy from its last second would look current.
+    /// Saves a stamp that is newer than the server's last request. Otherwise a copy from its last
+    /// second would look current.
     pub(crate) async fn close(&self, driver: &Driver) -> Result<(), String> {
         let stamped = async {
             driver.watch().await?;

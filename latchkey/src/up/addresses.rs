@@ -1,4 +1,5 @@
-//! Finds free ports for the gateway and server that `latchkey up` starts, and resolves the upstream service's address.
+//! Finds free ports for the gateway and server that `latchkey up` starts, and resolves the upstream
+//! service's address.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
@@ -11,7 +12,8 @@ use tokio::net::TcpSocket;
 
 use super::child::log;
 
-/// Holds `port` on loopback, or any port if that is in use. Envoy would share it with another Envoy.
+/// Holds `port` on loopback, or any port if that is in use. Envoy would share it with another
+/// Envoy.
 pub(super) fn free(port: u16) -> Result<TcpSocket> {
     let bind = |port| hold((Ipv4Addr::LOCALHOST, port).into());
     bind(port).or_else(|_| bind(0)).context("cannot listen on 127.0.0.1")
@@ -24,10 +26,12 @@ pub(super) fn chosen(flag: &str, address: Option<SocketAddr>, port: u16) -> Resu
         .map_err(|error| anyhow!("cannot listen on {address}: {error}. Pass another {flag}"))
 }
 
-/// Binds without listening, because scripts take an open port as the sign that the gateway is ready.
+/// Binds without listening, because scripts take an open port as the sign that the gateway is
+/// ready.
 fn hold(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // SO_REUSEADDR lets another `up` hold the port too. So set it only if needed, as for connections in TIME_WAIT.
+    // SO_REUSEADDR lets another `up` hold the port too. So set it only if needed, as for
+    // connections in TIME_WAIT.
     if socket.bind(address).is_err() {
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;

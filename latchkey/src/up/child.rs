@@ -9,8 +9,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::task::JoinHandle;
 
-/// Becomes the program, and stops its process group when standard input closes. The kernel closes it
-/// also if this process is killed.
+/// Becomes the program, and stops its process group when standard input closes. The kernel closes
+/// it also if this process is killed.
 const GUARD: &str = r#"exec 3<&0; (read -r _ <&3; kill 0) >/dev/null 2>&1 & exec "$@" 3<&-"#;
 
 /// How long a program may take to stop, before it is killed.
@@ -29,7 +29,8 @@ pub(super) fn log(name: &str, text: &str) {
     crate::output::print_aside(&format!("{} {name:<7} {}\n", &time[11..], text.trim_end()));
 }
 
-/// A command for [`Child::start`]. It gets no settings from the environment, which may name a real store.
+/// A command for [`Child::start`]. It gets no settings from the environment, which may name a real
+/// store.
 pub(super) fn command(program: &Path) -> Command {
     let mut command = Command::new("/bin/sh");
     // In its own group, it does not get Ctrl-C before running requests have finished.

@@ -1,4 +1,5 @@
-//! Builds the `curl` command that `latchkey up` prints for you to try, so that it matches one of the filter's rules.
+//! Builds the `curl` command that `latchkey up` prints for you to try, so that it matches one of
+//! the filter's rules.
 
 use latchkey_core::config::{Config, Host, Match, Part, PathMatch, Rule};
 use latchkey_core::http::condition::Choice;
@@ -21,7 +22,8 @@ pub(super) struct Example {
 }
 
 impl Example {
-    /// For the first rule that has orders, sessions or a condition. `paths` are the values of `--path`.
+    /// For the first rule that has orders, sessions or a condition. `paths` are the values of
+    /// `--path`.
     pub(super) fn new(config: &Config, paths: &[String]) -> Self {
         let rule = config.rules.iter().find(|rule| rule.once_per.is_some() || rule.key.is_session);
         let rule = rule.or(config.rules.first().filter(|rule| rule.matches.when.is_some()));

@@ -1,4 +1,5 @@
-//! Prepares the local gateway of `latchkey up`: chooses addresses, and writes Envoy's files and the secrets.
+//! Prepares the local gateway of `latchkey up`: chooses addresses, and writes Envoy's files and the
+//! secrets.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -175,7 +176,8 @@ fn built_in_rules(arguments: &UpArguments, namespace: &str) -> Result<Document> 
     Ok(arguments.order.flags(&arguments.path).add_to(&rules, 0)?)
 }
 
-/// The built-in rule has findings that do no harm on one machine, so only those about its flags are shown.
+/// The built-in rule has findings that do no harm on one machine, so only those about its flags are
+/// shown.
 fn print_findings(arguments: &UpArguments, findings: &Findings) {
     if arguments.config.is_none() {
         let shown = [Lint::OrderNumbersGuessable, Lint::OrderIsSession, Lint::BareWord];

@@ -67,7 +67,8 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     ended
 }
 
-/// The data directory, and its lock. Two services in one directory would get each other's responses.
+/// The data directory, and its lock. Two services in one directory would get each other's
+/// responses.
 fn folder(arguments: &UpArguments) -> Result<(PathBuf, File)> {
     let default = || Some(default_data_dir(&process_variables())?.join("up"));
     let folder =

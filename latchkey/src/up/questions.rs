@@ -1,5 +1,6 @@
-//! Validates `latchkey up --ask RULE=URL`, which names where to ask whether a rule's request took effect.
-//! Unlike a server, `up` knows the filter's rules, so it can reject a URL that would never be called.
+//! Validates `latchkey up --ask RULE=URL`, which names where to ask whether a rule's request took
+//! effect. Unlike a server, `up` knows the filter's rules, so it can reject a URL that would never
+//! be called.
 
 use anyhow::{Result, bail};
 use latchkey_core::config::Config;

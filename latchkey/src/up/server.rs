@@ -1,4 +1,5 @@
-//! Starts `latchkey serve` as a child process of `latchkey up`, with the local gateway's addresses and secrets.
+//! Starts `latchkey serve` as a child process of `latchkey up`, with the local gateway's addresses
+//! and secrets.
 
 use std::process::Stdio;
 

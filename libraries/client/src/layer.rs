@@ -20,8 +20,8 @@ pub struct Retrying<S> {
     inner: S,
 }
 
-/// Requests need a body that can be cloned. A problem document's `retryable` is not read: Latchkey sends
-/// the header `x-should-retry` with the same value.
+/// Requests need a body that can be cloned. A problem document's `retryable` is not read: Latchkey
+/// sends the header `x-should-retry` with the same value.
 impl<S> Layer<S> for Retries {
     type Service = Retrying<S>;
 

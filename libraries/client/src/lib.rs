@@ -1,7 +1,7 @@
 //! Retries unsafe HTTP requests, such as payments, safely.
 //!
-//! Each operation gets one `Idempotency-Key`, which all its attempts have. A service behind Latchkey
-//! then runs it once, and every retry gets the same response.
+//! Each operation gets one `Idempotency-Key`, which all its attempts have. A service behind
+//! Latchkey then runs it once, and every retry gets the same response.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -29,8 +29,9 @@
 //!
 //! [`Retries`] is a [`tower::Layer`] too, for clients that are a `Service` of [`http::Request`].
 //!
-//! Store the key with your order before you send the first request. A request without `Idempotency-Key`
-//! gets a key that is only in memory, so it pays again after your program restarts.
+//! Store the key with your order before you send the first request. A request without
+//! `Idempotency-Key` gets a key that is only in memory, so it pays again after your program
+//! restarts.
 
 mod decision;
 mod layer;
@@ -47,7 +48,8 @@ pub use standing::{KeyStanding, key_status, order_status};
 
 /// Retries for one client: a middleware for `reqwest`, and a layer for `tower`.
 ///
-/// Clones share a budget. Retries can be a fifth of all requests, and ten per second are always allowed.
+/// Clones share a budget. Retries can be a fifth of all requests, and ten per second are always
+/// allowed.
 #[derive(Clone, Debug)]
 pub struct Retries {
     deadline: Duration,
@@ -58,7 +60,8 @@ pub struct Retries {
 // === impl Retries ===
 
 impl Retries {
-    /// Retries until `deadline`, which includes all attempts of an operation and the time between them.
+    /// Retries until `deadline`, which includes all attempts of an operation and the time between
+    /// them.
     #[must_use]
     pub fn within(deadline: Duration) -> Self {
         Self { deadline, budget: Arc::default(), reads_whole_responses: false }
@@ -66,8 +69,8 @@ impl Retries {
 
     /// Reads each response into memory, and retries if its body breaks off or times out.
     ///
-    /// This is for `reqwest`. Without it, and with `tower`, an attempt ends with the headers: retry with
-    /// the same key if you cannot read the body.
+    /// This is for `reqwest`. Without it, and with `tower`, an attempt ends with the headers: retry
+    /// with the same key if you cannot read the body.
     #[must_use]
     pub fn read_whole_responses(self) -> Self {
         Self { reads_whole_responses: true, ..self }

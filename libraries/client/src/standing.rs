@@ -8,7 +8,8 @@ const ORDER_STATUS: &str = "idempotency-order-status";
 
 /// What Latchkey knows about the request that has a key. Only `Declined` makes a new key safe.
 ///
-/// With the error `idempotency-key-reused`, that is another request than the one that got the error.
+/// With the error `idempotency-key-reused`, that is another request than the one that got the
+/// error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyStanding {
@@ -54,8 +55,8 @@ pub fn key_status(headers: &HeaderMap) -> Option<StatusCode> {
 
 /// Reads `Idempotency-Order-Status`, which only the error `idempotency-order-completed` has.
 ///
-/// Another request has completed the order with this status, perhaps with another card or amount. Your request
-/// did not run. Do not call it paid, and do not use a new key: look the order up.
+/// Another request has completed the order with this status, perhaps with another card or amount.
+/// Your request did not run. Do not call it paid, and do not use a new key: look the order up.
 #[must_use]
 pub fn order_status(headers: &HeaderMap) -> Option<StatusCode> {
     StatusCode::from_bytes(headers.get(ORDER_STATUS)?.as_bytes()).ok()

@@ -1,11 +1,13 @@
-//! Identifies one attempt of an operation: a request from the gateway, or an event from a queue. The gateway gives each
-//! attempt a higher fence (a fencing token), so that the service can reject an older attempt that arrives late.
+//! Identifies one attempt of an operation: a request from the gateway, or an event from a queue.
+//! The gateway gives each attempt a higher fence (a fencing token), so that the service can reject
+//! an older attempt that arrives late.
 
 use uuid::Uuid;
 
 /// One attempt of an operation: a request from the gateway, or an event from a queue.
 ///
-/// In an axum handler it is an extractor. It rejects requests that did not come through the gateway.
+/// In an axum handler it is an extractor. It rejects requests that did not come through the
+/// gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     /// The same for all attempts of one operation.
@@ -21,8 +23,9 @@ pub struct Attempt {
 impl Attempt {
     /// An event from a queue, by the id that all its deliveries have. Each consumer runs it once.
     ///
-    /// If this consumer used [`event`](Self::event) before, call [`Inbox::adopt_event`](crate::Inbox::adopt_event)
-    /// instead. Otherwise its stored events run again.
+    /// If this consumer used [`event`](Self::event) before, call
+    /// [`Inbox::adopt_event`](crate::Inbox::adopt_event) instead. Otherwise its stored events run
+    /// again.
     #[must_use]
     pub fn event_for(consumer: &str, id: &str) -> Self {
         // In JSON, no character of a name or an id can move the border between them.
@@ -44,8 +47,8 @@ impl Attempt {
     }
 }
 
-/// The key of the row that says that a step of this operation has begun. It is a row and not a column, so that
-/// existing tables need no migration. `inbox.py` and `inbox.js` use the same key.
+/// The key of the row that says that a step of this operation has begun. It is a row and not a
+/// column, so that existing tables need no migration. `inbox.py` and `inbox.js` use the same key.
 pub(crate) fn step_mark(key: &str) -> String {
     format!("latchkey:step-began:{key}")
 }
@@ -71,7 +74,8 @@ mod extract {
 
     fn from_headers(headers: &HeaderMap) -> Option<Attempt> {
         let header = |name| headers.get(name)?.to_str().ok();
-        // Two clients can choose the same key. This one is unique even if the rule passes their keys on.
+        // Two clients can choose the same key. This one is unique even if the rule passes their
+        // keys on.
         let key = header("idempotency-operation").or_else(|| header("idempotency-key"));
         Some(Attempt {
             key: key.filter(|key| !key.is_empty())?.to_owned(),

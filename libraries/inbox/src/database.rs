@@ -1,4 +1,5 @@
-//! SQL that differs between Postgres and SQLite, and the schema of the inbox: a service's table of keys and results.
+//! SQL that differs between Postgres and SQLite, and the schema of the inbox: a service's table of
+//! keys and results.
 
 /// Postgres or SQLite.
 pub trait Database: sqlx::Database {
@@ -8,7 +9,8 @@ pub trait Database: sqlx::Database {
     /// Limits how long the rest of the transaction waits for a lock, if the database can.
     #[doc(hidden)]
     const LIMIT_LOCK_WAIT: Option<&'static str>;
-    /// Deletes some keys that are older than `$1` seconds, unless their fence is between `$2` and `$3`.
+    /// Deletes some keys that are older than `$1` seconds, unless their fence is between `$2` and
+    /// `$3`.
     #[doc(hidden)]
     const DELETE: &'static str;
     /// Returns a row if [`MIGRATION`] has run.
@@ -24,7 +26,8 @@ pub const POSTGRES_TABLES: &str = include_str!("../schema/postgres.sql");
 #[cfg(feature = "sqlite")]
 pub const SQLITE_TABLES: &str = include_str!("../schema/sqlite.sql");
 
-/// Adds columns for adopted events and for retries, in Postgres or SQLite. Run it once, after the tables.
+/// Adds columns for adopted events and for retries, in Postgres or SQLite. Run it once, after the
+/// tables.
 // It is not part of the tables, because tools for migrations reject a text that has changed.
 pub const MIGRATION: &str = include_str!("../schema/migration.sql");
 

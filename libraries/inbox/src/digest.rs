@@ -10,15 +10,15 @@ use sqlx::{Encode, Executor, FromRow, IntoArguments, Type};
 
 use crate::{Attempt, Database, Inbox};
 
-/// Stores `$3` unless it is empty or the row has a digest, and returns the row's digest. A `SELECT` would search
-/// the index, so other keys would conflict with it at `serializable`.
+/// Stores `$3` unless it is empty or the row has a digest, and returns the row's digest. A `SELECT`
+/// would search the index, so other keys would conflict with it at `serializable`.
 const COMPARE: &str = "INSERT INTO inbox (key, fence, response) VALUES ($1, $2, NULLIF($3, '')) \
      ON CONFLICT (key) DO UPDATE \
      SET fence = CASE WHEN excluded.fence > inbox.fence THEN excluded.fence ELSE inbox.fence END, \
      response = coalesce(inbox.response, excluded.response) RETURNING fence, response";
 
-/// The key of the row that has an operation's digest as its response. It is a row and not a column, so that
-/// existing tables need no migration. `inbox.py` and `inbox.js` use the same key.
+/// The key of the row that has an operation's digest as its response. It is a row and not a column,
+/// so that existing tables need no migration. `inbox.py` and `inbox.js` use the same key.
 fn digest_key(key: &str) -> String {
     format!("latchkey:digest:{key}")
 }
@@ -33,20 +33,24 @@ where
     for<'q> String: Encode<'q, DB> + Type<DB>,
     for<'r> (i64, Option<String>): FromRow<'r, DB::Row>,
 {
-    /// This inbox for one request. `digest` is what all its retries share, such as the order and the amount.
+    /// This inbox for one request. `digest` is what all its retries share, such as the order and
+    /// the amount.
     ///
-    /// If the key has a result or a step with another digest, [`once`](Self::once) and [`step`](Self::step) run
-    /// nothing, and fail with an error that [`is_key_reused`](crate::Error::is_key_reused). A result that was
-    /// stored without a digest fits every request. The table gets only the digest's SHA-256.
+    /// If the key has a result or a step with another digest, [`once`](Self::once) and
+    /// [`step`](Self::step) run nothing, and fail with an error that
+    /// [`is_key_reused`](crate::Error::is_key_reused). A result that was stored without a digest
+    /// fits every request. The table gets only the digest's SHA-256.
     #[must_use]
     pub fn with_digest(&self, digest: impl AsRef<[u8]>) -> Self {
         let hash = HEXLOWER.encode(&Sha256::digest(digest));
         Self { pool: self.pool.clone(), digest: Some(Arc::from(hash)) }
     }
 
-    /// Whether the key belongs to another request. With `is_starting`, a key without a digest gets ours.
+    /// Whether the key belongs to another request. With `is_starting`, a key without a digest gets
+    /// ours.
     ///
-    /// Do not commit after `true`: the row's fence must stay that of the last attempt with the row's digest.
+    /// Do not commit after `true`: the row's fence must stay that of the last attempt with the
+    /// row's digest.
     pub(crate) async fn has_other_digest(
         &self,
         tx: &mut DB::Connection,

@@ -2,7 +2,8 @@
 //!
 //! The effect and its key are in one transaction of your own database. See `docs/services.md`.
 //!
-//! Each attempt from the gateway has a higher fence (a fencing token). An attempt below the stored fence does not run.
+//! Each attempt from the gateway has a higher fence (a fencing token). An attempt below the stored
+//! fence does not run.
 
 mod attempt;
 mod database;
@@ -29,12 +30,14 @@ const CLAIM: &str = "INSERT INTO inbox (key, fence) VALUES ($1, $2) ON CONFLICT 
      SET fence = CASE WHEN excluded.fence > inbox.fence THEN excluded.fence ELSE inbox.fence END \
      RETURNING fence, response";
 
-/// Gives a key without a name to the first consumer that asks, unless it already has the event under its name.
+/// Gives a key without a name to the first consumer that asks, unless it already has the event
+/// under its name.
 const ADOPT: &str = "INSERT INTO inbox (key, fence, consumer) SELECT $1, 0, $2 \
      WHERE NOT EXISTS (SELECT 1 FROM inbox WHERE key = $3) \
      ON CONFLICT (key) DO UPDATE SET consumer = inbox.consumer RETURNING fence, consumer";
 
-/// A fence that is further in the future does not come from a gateway, and says nothing about a key's age.
+/// A fence that is further in the future does not come from a gateway, and says nothing about a
+/// key's age.
 const FENCE_AHEAD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 const NOT_MIGRATED: &str = "the tables of latchkey-inbox lack columns that this call needs. Add \
@@ -55,7 +58,8 @@ struct HeldKey {
     result: Option<String>,
 }
 
-/// Runs operations once. Its tables are [`POSTGRES_TABLES`] or [`SQLITE_TABLES`], and then [`MIGRATION`].
+/// Runs operations once. Its tables are [`POSTGRES_TABLES`] or [`SQLITE_TABLES`], and then
+/// [`MIGRATION`].
 #[derive(Debug)]
 pub struct Inbox<DB: Database> {
     pool: Pool<DB>,
@@ -87,11 +91,11 @@ where
         Self { pool, digest: None }
     }
 
-    /// Runs `effect` in a transaction and stores its result with the key. If the key has a result, it returns
-    /// that instead.
+    /// Runs `effect` in a transaction and stores its result with the key. If the key has a result,
+    /// it returns that instead.
     ///
-    /// Return `Ok` for every final result, also if you decline the request. After an `Err`, everything is
-    /// rolled back, and a retry runs `effect` again.
+    /// Return `Ok` for every final result, also if you decline the request. After an `Err`,
+    /// everything is rolled back, and a retry runs `effect` again.
     ///
     /// # Errors
     /// If there is no result yet, or the key belongs to [another request](Self::with_digest).
@@ -103,7 +107,8 @@ where
         let (mut tx, stored) = self.claim(attempt, Purpose::Run).await?;
         if let Some(stored) = stored {
             if self.digest.is_some() {
-                // This notes that the result fits this attempt. If it fails, a question only gets `still_working`.
+                // This notes that the result fits this attempt. If it fails, a question only gets
+                // `still_working`.
                 let _ = tx.commit().await;
             }
             return read(&stored);
@@ -131,11 +136,11 @@ where
         }
     }
 
-    /// Runs one step of a longer operation, such as a call to a provider, outside of a transaction. After a
-    /// crash, a retry skips the steps that have a result.
+    /// Runs one step of a longer operation, such as a call to a provider, outside of a transaction.
+    /// After a crash, a retry skips the steps that have a result.
     ///
-    /// `work` gets a key for the provider. It is the same in all attempts, since a step whose result was lost
-    /// runs again.
+    /// `work` gets a key for the provider. It is the same in all attempts, since a step whose
+    /// result was lost runs again.
     ///
     /// Once a step has begun, [`answer`](Self::answer) never says `not_done` for this key.
     ///
@@ -156,13 +161,15 @@ where
         self.without_digest().once(&step, async |_| Ok(result)).await
     }
 
-    /// Like [`Attempt::event_for`], for a consumer that used [`Attempt::event`] before. Keep calling it.
+    /// Like [`Attempt::event_for`], for a consumer that used [`Attempt::event`] before. Keep
+    /// calling it.
     ///
-    /// Events that were stored without a name do not run again, and their steps keep their keys. The table does
-    /// not say which consumer ran them, so this holds for all that adopt. They each run a new event once.
+    /// Events that were stored without a name do not run again, and their steps keep their keys.
+    /// The table does not say which consumer ran them, so this holds for all that adopt. They each
+    /// run a new event once.
     ///
-    /// The consumer's older version can run at the same time. Until the last `Attempt::event` is gone,
-    /// consumers without a name and those that adopt can still miss each other's events.
+    /// The consumer's older version can run at the same time. Until the last `Attempt::event` is
+    /// gone, consumers without a name and those that adopt can still miss each other's events.
     ///
     /// # Errors
     /// If the database fails, or lacks [`MIGRATION`].
@@ -180,8 +187,8 @@ where
         Ok(if is_adopted { Attempt::event(id) } else { named })
     }
 
-    /// Deletes keys that are older than `age`. A retry that comes later runs again, so keep keys for longer
-    /// than the gateway does.
+    /// Deletes keys that are older than `age`. A retry that comes later runs again, so keep keys
+    /// for longer than the gateway does.
     ///
     /// A key stays if the gateway began an attempt for it within `age`.
     ///
@@ -189,8 +196,9 @@ where
     /// If the database fails.
     pub async fn delete_older_than(&self, age: Duration) -> sqlx::Result<()> {
         let seconds = i64::try_from(age.as_secs()).unwrap_or(i64::MAX);
-        // The gateway's fence is the time of its attempt, in microseconds. Suppose that a client uses a key again
-        // a month after a failure. The row is old, but a question needs what the new attempt has left in it.
+        // The gateway's fence is the time of its attempt, in microseconds. Suppose that a client
+        // uses a key again a month after a failure. The row is old, but a question needs what the
+        // new attempt has left in it.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let fence_at = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
         let recent_from = fence_at(now.saturating_sub(age));
@@ -226,8 +234,8 @@ where
 
     /// Returns the step's stored result, or else commits the mark that a step has begun.
     ///
-    /// The transaction holds the operation's key, as that of a question does. So either the question sees the
-    /// mark, or the step sees that the question has closed its attempt.
+    /// The transaction holds the operation's key, as that of a question does. So either the
+    /// question sees the mark, or the step sees that the question has closed its attempt.
     async fn begin_step(&self, attempt: &Attempt, step: &Attempt) -> Result<Option<String>, Error> {
         loop {
             let (mut tx, stored) = self.without_digest().claim(step, Purpose::Run).await?;
@@ -307,7 +315,8 @@ where
             };
             let (held, is_reused) = match queries.await {
                 Ok(found) => found,
-                // Above `read committed`, Postgres does not show what the other attempt has just committed.
+                // Above `read committed`, Postgres does not show what the other attempt has just
+                // committed.
                 Err(error) if is_conflict(&error) => continue,
                 Err(error) => return Err(Error::RolledBack(error.into())),
             };

@@ -1,4 +1,5 @@
-//! A transactional outbox: a service stores events in the transaction of its work, and sends them later, with retries.
+//! A transactional outbox: a service stores events in the transaction of its work, and sends them
+//! later, with retries.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -13,7 +14,8 @@ mod in_order;
 const BATCH: usize = 100;
 /// Retries get this much of a batch, however many new events wait.
 const RETRIES_MIN: usize = 10;
-/// After this many failures in a row, the broker is probably down, and each send may wait for a timeout.
+/// After this many failures in a row, the broker is probably down, and each send may wait for a
+/// timeout.
 const FAILURES_MAX: usize = 10;
 /// How long other processes leave an event to the one that sends it.
 const LEASE_MS: i64 = 60_000;
@@ -49,7 +51,8 @@ pub struct FailedEvent {
     pub event: Event,
     /// How often `deliver` began to send it.
     pub attempts: i64,
-    /// Its first 1,000 characters. Missing if no attempt ended, for example because the process crashed.
+    /// Its first 1,000 characters. Missing if no attempt ended, for example because the process
+    /// crashed.
     pub last_error: Option<String>,
 }
 
@@ -84,20 +87,22 @@ where
         Ok(())
     }
 
-    /// Sends up to 100 events from the outbox, and returns how many. Pause after 0 or an error. An event can
-    /// be sent twice, with the same id. In a spawned task, `send` must own what it uses: write `async move`.
+    /// Sends up to 100 events from the outbox, and returns how many. Pause after 0 or an error. An
+    /// event can be sent twice, with the same id. In a spawned task, `send` must own what it uses:
+    /// write `async move`.
     ///
-    /// New events come first, in their order. They overtake an event that failed. The next call retries that
-    /// one, and later retries wait for 1 s to 1 minute. They never end: see [`failures`](Self::failures).
-    /// Several processes can share the work. If one stops during `send`, that event waits for 1 minute.
-    /// If your consumers depend on the order, call [`deliver_in_order`](Self::deliver_in_order) instead.
+    /// New events come first, in their order. They overtake an event that failed. The next call
+    /// retries that one, and later retries wait for 1 s to 1 minute. They never end: see
+    /// [`failures`](Self::failures). Several processes can share the work. If one stops during
+    /// `send`, that event waits for 1 minute. If your consumers depend on the order, call
+    /// [`deliver_in_order`](Self::deliver_in_order) instead.
     ///
-    /// Without [`MIGRATION`](crate::MIGRATION), each call starts with the oldest event, so 10 events that
-    /// always fail stop the outbox.
+    /// Without [`MIGRATION`](crate::MIGRATION), each call starts with the oldest event, so 10
+    /// events that always fail stop the outbox.
     ///
     /// # Errors
-    /// If the database fails. Or the first error of `send`, after the rest of the batch or 10 failures in a
-    /// row. Events that failed stay in the outbox.
+    /// If the database fails. Or the first error of `send`, after the rest of the batch or 10
+    /// failures in a row. Events that failed stay in the outbox.
     pub async fn deliver(
         &self,
         mut send: impl AsyncFnMut(Event) -> Result<(), BoxError>,
@@ -130,8 +135,8 @@ where
         first_error.map_or(Ok(sent), Err)
     }
 
-    /// Returns up to 100 events that [`deliver`](Self::deliver) could not send yet, those with the most
-    /// attempts first.
+    /// Returns up to 100 events that [`deliver`](Self::deliver) could not send yet, those with the
+    /// most attempts first.
     ///
     /// # Errors
     /// If the database fails, or lacks [`MIGRATION`](crate::MIGRATION).
@@ -162,8 +167,8 @@ where
         Ok(events)
     }
 
-    /// Counts an attempt and returns its number, unless another process took the event. This comes before
-    /// the send, so that an event that hangs or crashes the process also makes way.
+    /// Counts an attempt and returns its number, unless another process took the event. This comes
+    /// before the send, so that an event that hangs or crashes the process also makes way.
     async fn lease(&self, id: &str) -> sqlx::Result<Option<i64>> {
         let lease = || sqlx::query_as(LEASE).bind(id.to_owned()).bind(now()).bind(LEASE_MS);
         let row: Option<(i64, Option<String>)> =

@@ -1,7 +1,8 @@
 //! Answers Latchkey when it asks whether an attempt with an unknown outcome took effect.
 //!
-//! Before it answers "not done", the inbox closes the attempt, so that the attempt cannot commit later. It does so by
-//! raising the key's stored fence: a number that rises with each attempt, and below which no attempt runs.
+//! Before it answers "not done", the inbox closes the attempt, so that the attempt cannot commit
+//! later. It does so by raising the key's stored fence: a number that rises with each attempt, and
+//! below which no attempt runs.
 
 mod protocol;
 #[cfg(feature = "axum")]
@@ -36,16 +37,18 @@ const EARLIER_USE: &str =
 const UNREADABLE: &str =
     "The service cannot read what the inbox has stored for this key. Check inbox.response.";
 
-/// What the inbox must know to answer questions. Nothing has a default, since a wrong value can repeat a payment.
+/// What the inbox must know to answer questions. Nothing has a default, since a wrong value can
+/// repeat a payment.
 #[derive(Clone, Debug)]
 pub struct QuestionSettings {
     /// The secret with which Latchkey signs its questions.
     pub secret: WebhookSecret,
-    /// The shortest age that any process passes to [`Inbox::delete_older_than`], or [`Duration::MAX`]. An older key
-    /// may have lost its result, so it never gets `not_done`.
+    /// The shortest age that any process passes to [`Inbox::delete_older_than`], or
+    /// [`Duration::MAX`]. An older key may have lost its result, so it never gets `not_done`.
     pub retention: Duration,
-    /// The names of the steps in versions of your service that use `latchkey-inbox` 0.3 or older. Those versions
-    /// leave no mark when a step begins, so the inbox can find their steps only by name.
+    /// The names of the steps in versions of your service that use `latchkey-inbox` 0.3 or older.
+    /// Those versions leave no mark when a step begins, so the inbox can find their steps only by
+    /// name.
     pub older_steps: &'static [&'static str],
 }
 
@@ -75,12 +78,15 @@ where
     for<'r> (String,): FromRow<'r, DB::Row>,
     for<'r> (String, String, String): FromRow<'r, DB::Row>,
 {
-    /// Answers a question from Latchkey. Pass the request's headers and its unchanged body, and send the response.
+    /// Answers a question from Latchkey. Pass the request's headers and its unchanged body, and
+    /// send the response.
     ///
-    /// * `done`, if [`once`](Self::once) has committed a result. `respond` makes the response for retries of it.
-    /// * `not_done`, if nothing is committed and no [`step`](Self::step) has begun. From then on, no attempt up to
-    ///   the question's fence can commit or begin a step.
-    /// * `still_working` in all other cases, with the reason. This changes nothing, so a running attempt can finish.
+    /// * `done`, if [`once`](Self::once) has committed a result. `respond` makes the response for
+    ///   retries of it.
+    /// * `not_done`, if nothing is committed and no [`step`](Self::step) has begun. From then on,
+    ///   no attempt up to the question's fence can commit or begin a step.
+    /// * `still_working` in all other cases, with the reason. This changes nothing, so a running
+    ///   attempt can finish.
     ///
     /// An invalid signature gets 401, and a signed call that is no question gets 400.
     pub async fn answer<T: DeserializeOwned, B: AsRef<[u8]>>(
@@ -124,7 +130,8 @@ where
         }
     }
 
-    /// Only `NotDone` commits. Otherwise the higher fence would stop an attempt that is between two steps.
+    /// Only `NotDone` commits. Otherwise the higher fence would stop an attempt that is between two
+    /// steps.
     async fn find_or_close(
         &self,
         settings: &QuestionSettings,
@@ -135,8 +142,9 @@ where
             sqlx::query(limit).execute(&mut *tx).await?;
         }
 
-        // This waits for an open transaction. All versions of the inbox run an attempt only if its fence is at
-        // least the stored one. So 8 stops the attempts up to fence 7, and lets the next one run.
+        // This waits for an open transaction. All versions of the inbox run an attempt only if its
+        // fence is at least the stored one. So 8 stops the attempts up to fence 7, and lets the
+        // next one run.
         let held = Self::hold(&mut tx, &question.key, question.fence + 1).await?;
         if let Some(stored) = held.result {
             let digest_fence = Self::fence_of_digest(&mut tx, &question.key).await?;
@@ -176,8 +184,9 @@ enum Decision<T> {
 
 /// Whether the attempt with this `fence` came before the request that `question` is about.
 ///
-/// A key pays order 7, expires at the gateway, and comes again for order 8. A question has no digest, so `done`
-/// would give order 8 the receipt of order 7. The gateway's fence is the time of its attempt, in microseconds.
+/// A key pays order 7, expires at the gateway, and comes again for order 8. A question has no
+/// digest, so `done` would give order 8 the receipt of order 7. The gateway's fence is the time of
+/// its attempt, in microseconds.
 fn is_from_earlier_use(fence: i64, question: &Question) -> bool {
     let Ok(first_attempt) = humantime::parse_rfc3339(&question.first_attempt_at) else {
         return false;

@@ -1,5 +1,5 @@
-//! A fake Envoy for playing a browser's recorded requests in memory. It hands messages to the real filter, and notes
-//! what the filter does. It decides nothing.
+//! A fake Envoy for playing a browser's recorded requests in memory. It hands messages to the real
+//! filter, and notes what the filter does. It decides nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,5 +1,6 @@
-//! Runs the real filter and a server in memory, so that `latchkey check --requests` can try rules on a browser's
-//! recorded requests. The clock follows the recording, and a fake service repeats the recorded responses.
+//! Runs the real filter and a server in memory, so that `latchkey check --requests` can try rules
+//! on a browser's recorded requests. The clock follows the recording, and a fake service repeats
+//! the recorded responses.
 
 mod host;
 mod results;
@@ -24,7 +25,8 @@ use crate::har::{Exchange, Message};
 /// As in Envoy.
 const TICK_US: u64 = 50_000;
 
-/// A slower response is played with this duration. Leases and locks of sessions end within this time too.
+/// A slower response is played with this duration. Leases and locks of sessions end within this
+/// time too.
 const BUSY_US_MAX: u64 = 10 * 60 * SECOND_US;
 
 /// A server distrusts a clock that jumps by an hour.

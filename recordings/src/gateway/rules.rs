@@ -1,4 +1,5 @@
-//! The rules to try on a browser's recorded requests, and what Envoy would add to a request before the filter sees it.
+//! The rules to try on a browser's recorded requests, and what Envoy would add to a request before
+//! the filter sees it.
 
 use latchkey_core::config::{ClientName, Config, ConfigErrors, Rule};
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER, SERVICE_TIME_HEADER};
@@ -74,7 +75,8 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// Whether the client's name would come from Envoy's authentication. A credential comes from the browser itself.
+/// Whether the client's name would come from Envoy's authentication. A credential comes from the
+/// browser itself.
 pub(crate) fn needs_stand_in(rule: &Rule, exchange: &Exchange) -> bool {
     match &rule.client.name {
         ClientName::Header(name) => {

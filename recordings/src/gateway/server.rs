@@ -1,5 +1,5 @@
-//! Answers the filter's calls for recordings and for the fuzzer. It runs the real server's retry budgets
-//! and its driver, which applies operations to keys, on a store in memory.
+//! Answers the filter's calls for recordings and for the fuzzer. It runs the real server's retry
+//! budgets and its driver, which applies operations to keys, on a store in memory.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
-//! Turns an entry of a HAR file (a browser's network log) into the request and response that a gateway would have seen.
+//! Turns an entry of a HAR file (a browser's network log) into the request and response that a
+//! gateway would have seen.
 //!
-//! The exporters differ. Their sources are `Log.ts` in Chromium's developer tools, `har-builder.js` in Firefox,
-//! `HARBuilder.js` in Safari, `harTracer.ts` in Playwright, and `savehar.py` in mitmproxy.
+//! The exporters differ. Their sources are `Log.ts` in Chromium's developer tools, `har-builder.js`
+//! in Firefox, `HARBuilder.js` in Safari, `harTracer.ts` in Playwright, and `savehar.py` in
+//! mitmproxy.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -77,7 +79,8 @@ struct RawPair<'a> {
     file_name: Scalar<'a>,
 }
 
-/// `None` if no gateway would have seen the request, as with a `data:` URL or a page from the browser's cache.
+/// `None` if no gateway would have seen the request, as with a `data:` URL or a page from the
+/// browser's cache.
 pub(super) fn read(
     json: &[u8],
     number: usize,
@@ -184,7 +187,8 @@ impl RawMessage<'_> {
         has_text.then_some(200)
     }
 
-    /// Members such as `cookies` and `mimeType` repeat headers, and count only if those are missing.
+    /// Members such as `cookies` and `mimeType` repeat headers, and count only if those are
+    /// missing.
     fn head(&self, cookie_header: &str) -> Message {
         let mut message = Message::default();
         for header in &self.headers.0 {

@@ -26,7 +26,8 @@ pub struct Exchange {
     pub status: Option<u16>,
     /// Firefox loses the status of a response that comes just before the page changes.
     pub is_status_assumed: bool,
-    /// Whether a service worker has answered the page. The worker's own request can be the next entry.
+    /// Whether a service worker has answered the page. The worker's own request can be the next
+    /// entry.
     pub is_from_worker: bool,
     /// What the browser got. The body of a large picture or script is not read.
     pub response: Message,
@@ -39,7 +40,8 @@ pub struct Message {
     pub headers: Vec<(String, String)>,
     /// `None` if the message had a body that the recording lacks.
     pub body: Option<Vec<u8>>,
-    /// Whether a request's body is shorter than its `Content-Length`. Browsers leave out files, and cut long bodies.
+    /// Whether a request's body is shorter than its `Content-Length`. Browsers leave out files, and
+    /// cut long bodies.
     pub is_cut: bool,
 }
 
@@ -65,7 +67,8 @@ impl Exchange {
         self.method == "OPTIONS" || (self.method == "GET" && is_file)
     }
 
-    /// Whether the request seems to do more than fetch a page. The others are listed too, but rarely fail a rule.
+    /// Whether the request seems to do more than fetch a page. The others are listed too, but
+    /// rarely fail a rule.
     pub(crate) fn is_action(&self) -> bool {
         let is_fetch = self.is_page() || matches!(self.status, None | Some(304 | 404));
         self.method != "HEAD" && !(self.method == "GET" && is_fetch)

@@ -1,5 +1,5 @@
-//! Lenient types for reading HAR files, which are browsers' network logs. Any member may be missing, null, or of another
-//! type than the specification says.
+//! Lenient types for reading HAR files, which are browsers' network logs. Any member may be
+//! missing, null, or of another type than the specification says.
 
 use std::fmt;
 
@@ -19,7 +19,8 @@ pub(super) struct Scalar<'a>(#[serde(borrow)] Option<&'a RawValue>);
 pub(super) struct Bounded<T, const MAX: usize = 10_000>(pub(super) Vec<T>);
 
 impl Scalar<'_> {
-    /// `None` if the value is missing or too long. Firefox writes an object in place of a long text.
+    /// `None` if the value is missing or too long. Firefox writes an object in place of a long
+    /// text.
     pub(super) fn bytes(self) -> Option<Vec<u8>> {
         let json = self.0?.get();
         match json.as_bytes() {

@@ -1,7 +1,7 @@
 //! Reads a recording in the format HAR, one entry at a time.
 //!
-//! A first pass finds where each entry is, and when it began. Entries are then read from the file again, so that the
-//! whole file and what the filter stores of it are never in memory together.
+//! A first pass finds where each entry is, and when it began. Entries are then read from the file
+//! again, so that the whole file and what the filter stores of it are never in memory together.
 
 mod entry;
 mod exchange;
@@ -216,8 +216,8 @@ fn is_workers_copy(exchange: &Exchange, page_request: &Exchange) -> bool {
         && exchange.target == page_request.target
 }
 
-/// Some entries have only the headers that the page has set: failed ones, and those that a worker has answered.
-/// They get the cookies of their host's last request.
+/// Some entries have only the headers that the page has set: failed ones, and those that a worker
+/// has answered. They get the cookies of their host's last request.
 fn complete_cookies(exchange: &mut Exchange, by_host: &mut BTreeMap<String, String>) {
     let is_provisional = exchange.status.is_none() || exchange.is_from_worker;
     match (exchange.request.header("cookie"), by_host.get(&exchange.host)) {

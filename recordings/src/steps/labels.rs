@@ -1,5 +1,5 @@
-//! Reads a recorded request's key, order and session as the filter does, for the output of `latchkey check --requests`.
-//! A secret value is shown as a number instead.
+//! Reads a recorded request's key, order and session as the filter does, for the output of
+//! `latchkey check --requests`. A secret value is shown as a number instead.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher as _;

@@ -1,5 +1,6 @@
-//! Explains for `latchkey check --requests` why the filter has let a recorded request pass unguarded (a miss), and how
-//! much that request looks like the payment that the rule was written for.
+//! Explains for `latchkey check --requests` why the filter has let a recorded request pass
+//! unguarded (a miss), and how much that request looks like the payment that the rule was written
+//! for.
 
 use latchkey_core::config::{NO_RULE, Part, Rule};
 use latchkey_core::http::condition::Choice;
@@ -22,7 +23,8 @@ pub(crate) struct Miss {
     /// Whether the request has all that the rule says about its payments, but for a detail.
     #[serde(skip)]
     pub(crate) is_payment: bool,
-    /// Whether it is the rule's payment if the rule guards no other request. The GET of a checkout page is not.
+    /// Whether it is the rule's payment if the rule guards no other request. The GET of a checkout
+    /// page is not.
     #[serde(skip)]
     pub(crate) is_candidate: bool,
     /// Whether the rule's condition excludes the request, which makes it another call.

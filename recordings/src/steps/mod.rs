@@ -1,5 +1,5 @@
-//! Plays a browser's recording of a purchase through the filter. Each relevant request becomes a `Step`, with the facts
-//! by which `latchkey check --requests` judges the rules.
+//! Plays a browser's recording of a purchase through the filter. Each relevant request becomes a
+//! `Step`, with the facts by which `latchkey check --requests` judges the rules.
 
 mod disagreement;
 mod labels;
@@ -54,7 +54,8 @@ impl Player<'_> {
         }
         self.gateway.wait_until(exchange.began_us);
 
-        // Nobody knows what the service did with a cancelled request, so it must not decide about later ones.
+        // Nobody knows what the service did with a cancelled request, so it must not decide about
+        // later ones.
         let stream = exchange.status.map(|_| self.gateway.send(exchange));
         let handling = match stream {
             Some(stream) => self.gateway.handling(stream),

@@ -1,5 +1,6 @@
-//! Simulates a double click and a retry after a lost response, to see what a recorded request would get a second time.
-//! Each trial has its own gateway in memory, so that it does not affect the recording's later requests.
+//! Simulates a double click and a retry after a lost response, to see what a recorded request would
+//! get a second time. Each trial has its own gateway in memory, so that it does not affect the
+//! recording's later requests.
 
 use latchkey_core::http::page::is_navigation;
 use latchkey_core::time::SECOND_US;
@@ -29,7 +30,8 @@ pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> LostRespo
     LostResponse { first: gateway.handling(first), retry: gateway.handling(retry) }
 }
 
-/// The second click comes while the service works. If the click submits a form, the browser cancels the first request.
+/// The second click comes while the service works. If the click submits a form, the browser cancels
+/// the first request.
 pub(super) fn double_click(rules: &Rules<'_>, exchange: &Exchange) -> Handling {
     let exchange =
         &Exchange { duration_us: exchange.duration_us.max(SECOND_US / 5), ..exchange.clone() };

@@ -27,7 +27,8 @@ pub(crate) struct Step {
     pub(crate) double_click: Option<ClientResult>,
     /// What a retry would get if the response were lost.
     pub(crate) lost_response: Option<ClientResult>,
-    /// Whether it goes to another site than the guarded requests, such as to a provider or a tracker.
+    /// Whether it goes to another site than the guarded requests, such as to a provider or a
+    /// tracker.
     pub(crate) is_other_site: bool,
     #[serde(skip)]
     pub(crate) facts: Facts,
@@ -73,7 +74,8 @@ impl Step {
         self.rule.is_some() || self.missed.iter().any(|miss| miss.rule.is_some())
     }
 
-    /// Many shops answer a payment with a redirect, and the gateway stops a repeat of it as it would after a success.
+    /// Many shops answer a payment with a redirect, and the gateway stops a repeat of it as it
+    /// would after a success.
     pub(crate) fn counts_as_paid(&self) -> bool {
         matches!(
             self.meaning,

@@ -1,5 +1,6 @@
-//! Turns a header or field of a recorded response into a JSON condition that users can paste into a rule, for example
-//! to recognise a declined card. Ids, secrets and the buyer's details are left out.
+//! Turns a header or field of a recorded response into a JSON condition that users can paste into a
+//! rule, for example to recognise a declined card. Ids, secrets and the buyer's details are left
+//! out.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
-//! `latchkey check --requests` without rules helps a user to write a rule. It lists the calls in a browser's recording,
-//! what their requests share, and how their responses differ.
+//! `latchkey check --requests` without rules helps a user to write a rule. It lists the calls in a
+//! browser's recording, what their requests share, and how their responses differ.
 
 mod comparison;
 mod conditions;
@@ -21,7 +21,8 @@ use crate::names::{Names, grouped};
 use crate::parts::COMPARED_PARTS_MAX;
 use crate::secrets::printable;
 
-/// How many requests of an action are compared. New responses get as much room again, and so do new failures.
+/// How many requests of an action are compared. New responses get as much room again, and so do new
+/// failures.
 const COMPARED_MAX: usize = 12;
 
 const NO_DECLINE: &str = "No responses differ in their status, a header or a JSON field. A rule \
@@ -39,8 +40,8 @@ struct SurveyedCall {
     host: String,
     request: String,
     entries: Vec<usize>,
-    /// The parts of its action's requests, by the entries in which they have one value. Of an action's calls, only
-    /// the one with the decline has the comparisons.
+    /// The parts of its action's requests, by the entries in which they have one value. Of an
+    /// action's calls, only the one with the decline has the comparisons.
     same_parts: Vec<SameParts>,
     /// Empty unless they differ.
     responses: Vec<Sample>,

@@ -17,7 +17,8 @@ use crate::secrets::{Secrets, Typed};
 #[derive(Serialize)]
 pub(super) struct Sample {
     pub(super) entry: usize,
-    /// The parts in which its response differs from another, as a condition. Without its status, that fits no error.
+    /// The parts in which its response differs from another, as a condition. Without its status,
+    /// that fits no error.
     pub(super) condition: Map<String, Value>,
     /// The entries with another `condition` whose responses fit this one too.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -1,7 +1,8 @@
-//! Prints the result of `latchkey check --requests` without rules: each recorded call, and next steps.
+//! Prints the result of `latchkey check --requests` without rules: each recorded call, and next
+//! steps.
 //!
-//! To keep the list short, only the likeliest payments get their comparisons, and the other calls can share lines.
-//! No call is left out, however long the list gets.
+//! To keep the list short, only the likeliest payments get their comparisons, and the other calls
+//! can share lines. No call is left out, however long the list gets.
 
 use std::fmt;
 

@@ -1,5 +1,6 @@
-//! Finds mistakes in a user's rules, such as an unguarded payment or a decline that counts as paid. It reads the steps:
-//! what the filter did to each request of a purchase that a browser has recorded.
+//! Finds mistakes in a user's rules, such as an unguarded payment or a decline that counts as paid.
+//! It reads the steps: what the filter did to each request of a purchase that a browser has
+//! recorded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,7 +70,8 @@ impl Findings {
 
     fn unguarded_payments(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
         let mut paying = BTreeSet::from_iter(guarded.iter().map(|step| &step.facts.action));
-        // If the guarded calls show no decline, then a call that follows them with one is the payment.
+        // If the guarded calls show no decline, then a call that follows them with one is the
+        // payment.
         if !responses_differ(guarded) {
             let is_other = |step: &&Step| step.rule.as_ref() != Some(&rule.name);
             let declining = calls_that_fail_and_succeed(steps.iter().skip_while(is_other));
@@ -99,7 +101,8 @@ impl Findings {
         let mut renewed_by_pages = Vec::new();
         let mut renewed_by_calls = Vec::new();
         let mut values = BTreeSet::new();
-        // A sign-in changes the session once. Between two purchases, a receipt or a sign-out may change it too.
+        // A sign-in changes the session once. Between two purchases, a receipt or a sign-out may
+        // change it too.
         let mut values_max = 2;
         let is_on_each_page = matches!(part, Part::Cookie(_) | Part::Header(_));
         let what = format!("has its session in `{part}`, which keeps changing during a purchase");

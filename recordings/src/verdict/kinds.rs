@@ -1,8 +1,10 @@
-//! The errors and warnings that `latchkey check --requests` reports about rules and a recorded purchase, with fixes.
+//! The errors and warnings that `latchkey check --requests` reports about rules and a recorded
+//! purchase, with fixes.
 
 use strum::{EnumIter, IntoStaticStr};
 
-/// What can be wrong with a rule, or with its recording. Its id is its name in kebab case. The errors come first.
+/// What can be wrong with a rule, or with its recording. Its id is its name in kebab case. The
+/// errors come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 #[expect(missing_docs, reason = "`explained` has the texts")]

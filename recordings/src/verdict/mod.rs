@@ -1,4 +1,5 @@
-//! The result of `latchkey check --requests`: whether a user's rules protect a purchase that a browser has recorded.
+//! The result of `latchkey check --requests`: whether a user's rules protect a purchase that a
+//! browser has recorded.
 
 mod findings;
 mod judge;

@@ -65,9 +65,10 @@ impl Findings {
         self.add(StepStopped, step, &format!("would get {}", step.result), instead);
     }
 
-    /// A cooldown refuses both the next card and the next purchase. The responses tell them apart: two purchases get
-    /// the same kind of response, and a decline and a good card do not. But the good card after a known decline is
-    /// no decline, even if the next purchase has another payment method and thus another response.
+    /// A cooldown refuses both the next card and the next purchase. The responses tell them apart:
+    /// two purchases get the same kind of response, and a decline and a good card do not. But the
+    /// good card after a known decline is no decline, even if the next purchase has another payment
+    /// method and thus another response.
     fn stopped_after(&mut self, rule: &Rule, earlier: &Step, step: &Step, buys_again: bool) {
         let differences = earlier.facts.response.differences(&step.facts.response);
         let is_same_call = earlier.facts.action == step.facts.action;

@@ -1,4 +1,5 @@
-//! Prints the result of `latchkey check --requests`: the recorded requests in their order, then errors and warnings.
+//! Prints the result of `latchkey check --requests`: the recorded requests in their order, then
+//! errors and warnings.
 
 use std::collections::BTreeSet;
 use std::fmt;

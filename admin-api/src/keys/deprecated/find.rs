@@ -1,4 +1,5 @@
-//! `POST /keys/find` with `key`, which returns one key instead of a list, as scripts for 0.1.0 expect.
+//! `POST /keys/find` with `key`, which returns one key instead of a list, as scripts for 0.1.0
+//! expect.
 
 use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::list::{FindKeys, FoundKeys};

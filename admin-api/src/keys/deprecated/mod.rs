@@ -1,5 +1,5 @@
-//! Calls and members of 0.1.0 that newer versions have replaced. `docs/from-0.1.0.md` lists them. `unindexed` finds
-//! keys that versions up to 0.5.0 left out of the search index.
+//! Calls and members of 0.1.0 that newer versions have replaced. `docs/from-0.1.0.md` lists them.
+//! `unindexed` finds keys that versions up to 0.5.0 left out of the search index.
 
 use std::sync::Arc;
 

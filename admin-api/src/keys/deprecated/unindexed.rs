@@ -1,5 +1,6 @@
-//! A fallback for operators' searches, which finds what the search index lacks: keys that versions up to 0.2.0 have
-//! completed, keys whose index entries a crash has lost, and keys and orders that versions up to 0.5.0 have observed.
+//! A fallback for operators' searches, which finds what the search index lacks: keys that versions
+//! up to 0.2.0 have completed, keys whose index entries a crash has lost, and keys and orders that
+//! versions up to 0.5.0 have observed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +18,8 @@ use crate::http::problem::ApiResult;
 /// How many identities are tried.
 const TRIED_MAX: usize = 1_000;
 
-/// An identity is made from namespace, client and key, so each client that was active lately is tried.
-/// Keys that belong to more than these have aliases.
+/// An identity is made from namespace, client and key, so each client that was active lately is
+/// tried. Keys that belong to more than these have aliases.
 pub(crate) async fn identities(
     admin: &Admin,
     query: &FindKeys,
@@ -67,15 +68,16 @@ pub(crate) async fn identities(
     if admin.settings.read_only {
         identities.extend(subjects.into_keys());
     } else {
-        // 0.5.0 stored an observed key only as a digest. This search has found out whose it is, so it writes the
-        // record that an operator needs to see and decide the key.
+        // 0.5.0 stored an observed key only as a digest. This search has found out whose it is, so
+        // it writes the record that an operator needs to see and decide the key.
         identities.extend(admin.driver.adopt_observed(&subjects).await?);
     }
     Ok(identities)
 }
 
-/// The orders that `text` can name, each with its label. A server does not know the rules' `orders`. So it tries
-/// none, the name before a colon as in `payments:1001`, and the names of these `rules`.
+/// The orders that `text` can name, each with its label. A server does not know the rules'
+/// `orders`. So it tries none, the name before a colon as in `payments:1001`, and the names of
+/// these `rules`.
 fn orders_named(text: &str, rules: BTreeSet<&str>) -> Vec<(String, OrderDigest)> {
     let named = text.split_once(':').into_iter().chain(rules.into_iter().map(|rule| (rule, text)));
     let mut orders = Vec::new();

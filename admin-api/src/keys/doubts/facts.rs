@@ -1,5 +1,6 @@
-//! The sentences that operators read for each doubt. A doubt is a fact that speaks against a decision about a key, and
-//! that a person can check, such as "the service may still be working on it".
+//! The sentences that operators read for each doubt. A doubt is a fact that speaks against a
+//! decision about a key, and that a person can check, such as "the service may still be working on
+//! it".
 
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};

@@ -1,5 +1,6 @@
-//! Warns operators of doubts: facts that speak against a decision about a key, such as a request that may still run.
-//! This file loads the inputs for [`latchkey_core::doubt`], and turns its results into warnings.
+//! Warns operators of doubts: facts that speak against a decision about a key, such as a request
+//! that may still run. This file loads the inputs for [`latchkey_core::doubt`], and turns its
+//! results into warnings.
 //!
 //! This folder only reads. `operations` decides whether an operator may override a doubt.
 

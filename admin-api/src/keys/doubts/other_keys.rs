@@ -1,9 +1,10 @@
-//! Before a stuck key is decided, finds other keys that may have made the same payment: those with the same label (a
-//! business reference, such as an order number), or with the same `Idempotency-Key` value.
+//! Before a stuck key is decided, finds other keys that may have made the same payment: those with
+//! the same label (a business reference, such as an order number), or with the same
+//! `Idempotency-Key` value.
 //!
-//! A label's history (its stored list of keys) is exact, and names every key that lived at the same time as the stuck
-//! one. The search index adds what no history has: keys of older servers, keys in other namespaces, and older
-//! successes.
+//! A label's history (its stored list of keys) is exact, and names every key that lived at the same
+//! time as the stuck one. The search index adds what no history has: keys of older servers, keys in
+//! other namespaces, and older successes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -45,7 +46,8 @@ struct FromIndex {
     successes: Vec<PastSuccess>,
 }
 
-/// The records of other keys. A key is missing if the store did not answer, and `None` if it is gone.
+/// The records of other keys. A key is missing if the store did not answer, and `None` if it is
+/// gone.
 type Records = BTreeMap<Identity, Option<OtherRecord>>;
 
 /// A record without its response, which may be large.
@@ -57,7 +59,8 @@ struct OtherRecord {
     try_keys: Vec<Identity>,
 }
 
-/// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is a gap.
+/// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is a
+/// gap.
 pub(crate) async fn other_keys(
     admin: &Admin,
     scope: &Scope,
@@ -135,7 +138,8 @@ async fn find(
         };
         let is_in_history = gatherer.add_history(history);
         if let Search::Whole(by) = search {
-            // The index is the only source for keys of older servers, and for names other than labels.
+            // The index is the only source for keys of older servers, and for names other than
+            // labels.
             let needs_index = !is_in_history || by == NamedBy::Key;
             gatherer.add_index(from_index.get(index), needs_index);
         }
@@ -231,8 +235,8 @@ impl Gatherer<'_> {
                 is_in_history = true;
                 continue;
             }
-            // The record is more recent than the history's entry, unless the key has since been used with
-            // another label.
+            // The record is more recent than the history's entry, unless the key has since been
+            // used with another label.
             match self.records.get(&identity) {
                 Some(Some(other)) if self.has_same_label(other) => {
                     self.add_record(NamedBy::Label, identity, other);
@@ -318,8 +322,8 @@ impl Gatherer<'_> {
         });
     }
 
-    /// A label's history forgets a paid key that has expired, but the index does not. The index also counts a
-    /// stored redirect as a success, so the key's own result is left out.
+    /// A label's history forgets a paid key that has expired, but the index does not. The index
+    /// also counts a stored redirect as a success, so the key's own result is left out.
     fn add_earlier_successes(&mut self, successes: Option<&[PastSuccess]>) {
         let Some(successes) = successes else {
             self.others.gap = Some(Gap::Unreadable);
@@ -339,7 +343,8 @@ impl Gatherer<'_> {
             is_same_namespace: true,
             is_same_client: own.clients().any(|client| success.has_client(client)),
             is_same_rule: success.has_rule(&own.rule),
-            // The index does not say. The label's history has every key that could matter to an order.
+            // The index does not say. The label's history has every key that could matter to an
+            // order.
             is_order: true,
             is_other_step: false,
             standing: Standing::Succeeded,

@@ -1,5 +1,5 @@
-//! The types for an operator's change to a key: release it (let a retry run), record its result, delete it, delay its
-//! expiry, or reopen an order so that it can be paid again.
+//! The types for an operator's change to a key: release it (let a retry run), record its result,
+//! delete it, delay its expiry, or reopen an order so that it can be paid again.
 
 use latchkey_api::audit::Action;
 use latchkey_api::keys::operations::SeenKey;

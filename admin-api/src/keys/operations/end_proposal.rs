@@ -1,5 +1,5 @@
-//! Ends a proposal (a change that waits for a second operator's approval) without changing its key: its author
-//! withdraws it, or another operator declines it.
+//! Ends a proposal (a change that waits for a second operator's approval) without changing its key:
+//! its author withdraws it, or another operator declines it.
 
 use std::sync::Arc;
 

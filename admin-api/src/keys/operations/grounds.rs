@@ -1,5 +1,6 @@
-//! The source of a decision about a key: an operator's look at one key, a selection, a payment provider's export, or a
-//! service's answer. The source says which doubts (facts that speak against the decision) may be overridden.
+//! The source of a decision about a key: an operator's look at one key, a selection, a payment
+//! provider's export, or a service's answer. The source says which doubts (facts that speak against
+//! the decision) may be overridden.
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::doubts;

@@ -1,7 +1,8 @@
-//! The handlers with which operators release a key (let its next retry run), resolve it (record a result) or delete it.
+//! The handlers with which operators release a key (let its next retry run), resolve it (record a
+//! result) or delete it.
 //!
-//! `prepare` checks a change, and `run` makes it between two entries of the audit log. Settlements use
-//! both too, but this folder knows nothing of their files.
+//! `prepare` checks a change, and `run` makes it between two entries of the audit log. Settlements
+//! use both too, but this folder knows nothing of their files.
 
 use std::sync::Arc;
 

@@ -59,7 +59,8 @@ pub(super) fn of(
     }
 }
 
-/// Says until when a resolved or kept key blocks its request, if the key could be read after the change.
+/// Says until when a resolved or kept key blocks its request, if the key could be read after the
+/// change.
 pub(super) fn name_the_expiry(operated: &mut Operated) {
     let Some(key) = &operated.key else { return };
     let end = time_text::rfc3339(key.expires_at_us);

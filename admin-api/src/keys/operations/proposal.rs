@@ -1,7 +1,8 @@
-//! Changes that wait for a second operator: how they are stored, how long they wait, and who counts as their author.
+//! Changes that wait for a second operator: how they are stored, how long they wait, and who counts
+//! as their author.
 //!
-//! The first operator's change is only stored. It is made when another operator sends the same one. So this
-//! works for one key, for a selection and for a file alike.
+//! The first operator's change is only stored. It is made when another operator sends the same one.
+//! So this works for one key, for a selection and for a file alike.
 //!
 //! A proposal counts only for the version of the key that its author saw.
 
@@ -220,8 +221,9 @@ async fn waiting(
 
 /// Stores a proposal, whose author has signed in with `proof`.
 ///
-/// It replaces only the proposal that its author has seen, and none whose approval is on its way. Otherwise Anna could
-/// replace her proposal and withdraw the new one, while Ben's approval of the first one releases the key.
+/// It replaces only the proposal that its author has seen, and none whose approval is on its way.
+/// Otherwise Anna could replace her proposal and withdraw the new one, while Ben's approval of the
+/// first one releases the key.
 pub(super) async fn write(
     admin: &Admin,
     identity: Identity,
@@ -265,8 +267,8 @@ pub(super) async fn write(
 
 /// Notes that an operator approves `proposal`, and returns whether it still waits.
 ///
-/// The proposal and the key are two entries of the store. Without this note, Anna could hear "withdrawn"
-/// after Ben's approval has read her proposal, and just before it releases the key.
+/// The proposal and the key are two entries of the store. Without this note, Anna could hear
+/// "withdrawn" after Ben's approval has read her proposal, and just before it releases the key.
 pub(super) async fn begin_approval(
     admin: &Admin,
     identity: Identity,

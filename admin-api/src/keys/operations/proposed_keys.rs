@@ -1,4 +1,5 @@
-//! Finds the keys with a change that waits for a second operator's approval, through the index in `proposal_pointers`.
+//! Finds the keys with a change that waits for a second operator's approval, through the index in
+//! `proposal_pointers`.
 
 use std::collections::HashMap;
 
@@ -57,7 +58,8 @@ pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
     Ok(ProposedKeys { keys, is_cut })
 }
 
-/// The key, if it is still as it was `seen`. Otherwise its proposal has ended, and the pointer makes room.
+/// The key, if it is still as it was `seen`. Otherwise its proposal has ended, and the pointer
+/// makes room.
 async fn follow(
     admin: &Admin,
     name: Name,
@@ -73,7 +75,8 @@ async fn follow(
     }
 
     if !admin.settings.read_only {
-        // Older servers use one name for all versions, and may just have written a pointer to the new version.
+        // Older servers use one name for all versions, and may just have written a pointer to the
+        // new version.
         let delete = |pointer: Option<Pointer>, _| {
             (pointer.is_some_and(|pointer| pointer.seen == seen).then_some(RowChange::Delete), ())
         };

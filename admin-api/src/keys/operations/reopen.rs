@@ -1,8 +1,9 @@
-//! Reopens an order, so that it can be paid again, if its payment has failed after its response, as after 202 or 3-D
-//! Secure. Under `once_per` an order succeeds at most once, and each key that is sent for it is a "try".
+//! Reopens an order, so that it can be paid again, if its payment has failed after its response, as
+//! after 202 or 3-D Secure. Under `once_per` an order succeeds at most once, and each key that is
+//! sent for it is a "try".
 //!
-//! A service calls this, and repeats the call until it gets 200. The call names a try, and not a version of
-//! the order, so a late copy changes no newer try.
+//! A service calls this, and repeats the call until it gets 200. The call names a try, and not a
+//! version of the order, so a late copy changes no newer try.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Runs an operator's change to one or more keys: writes the intent to the audit log, the change to the store, and the
-//! outcome to the audit log.
+//! Runs an operator's change to one or more keys: writes the intent to the audit log, the change to
+//! the store, and the outcome to the audit log.
 //!
 //! Without an intent nothing is changed. After it, a failure of the store does not say whether a
 //! key was changed: its outcome is then unknown, and the other keys keep theirs.
@@ -64,8 +64,9 @@ pub(super) async fn run(
     commit(admin, actor, reason, changes, is_bulk).await
 }
 
-/// For each of `keys`, finds the other keys with its label, which may have made the same payment. The search is
-/// batched, to read each page of the index once. A key is missing from the result if it could not be read.
+/// For each of `keys`, finds the other keys with its label, which may have made the same payment.
+/// The search is batched, to read each page of the index once. A key is missing from the result if
+/// it could not be read.
 pub(crate) async fn search_others(
     admin: &Admin,
     actor: &Actor,

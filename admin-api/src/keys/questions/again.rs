@@ -1,10 +1,11 @@
-//! The handler that has the server ask the upstream service at once whether a key's request took effect. An operator
-//! calls it, for example after the service's endpoint was repaired.
+//! The handler that has the server ask the upstream service at once whether a key's request took
+//! effect. An operator calls it, for example after the service's endpoint was repaired.
 //!
-//! That only makes a question due. Its answer meets the same checks as any other, and goes into the audit log if
-//! it changes the key.
+//! That only makes a question due. Its answer meets the same checks as any other, and goes into the
+//! audit log if it changes the key.
 //!
-//! The request is stored only in the key's row of the collection `questions`, and not in its record.
+//! The request is stored only in the key's row of the collection `questions`, and not in its
+//! record.
 
 use std::sync::Arc;
 

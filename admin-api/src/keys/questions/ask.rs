@@ -1,5 +1,5 @@
-//! Asks the upstream service whether one key's request took effect: reserves the question for this server, calls the
-//! service, and records the answer.
+//! Asks the upstream service whether one key's request took effect: reserves the question for this
+//! server, calls the service, and records the answer.
 
 use std::sync::Arc;
 use std::time::Duration;

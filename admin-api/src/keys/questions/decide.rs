@@ -1,5 +1,6 @@
-//! Applies the upstream service's answer to "did this request take effect?": records the result, or lets a retry run.
-//! It acts as an operator would, with the same checks, warnings ("doubts"), approvals and audit log.
+//! Applies the upstream service's answer to "did this request take effect?": records the result, or
+//! lets a retry run. It acts as an operator would, with the same checks, warnings ("doubts"),
+//! approvals and audit log.
 
 use std::sync::Arc;
 
@@ -116,7 +117,8 @@ pub(super) async fn not_done(
     follow(admin, key, question_id, &what).await
 }
 
-/// Leaves the key to a person. If the key changes at this moment, the next question comes here again.
+/// Leaves the key to a person. If the key changes at this moment, the next question comes here
+/// again.
 pub(super) async fn stop_asking(admin: &Admin, key: &AskedKey<'_>) -> Result<(), StoreError> {
     let Some(record) = current_record(admin, key).await? else { return Ok(()) };
     let seen = Seen { fence: record.fence, revision: record.revision };

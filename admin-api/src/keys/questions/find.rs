@@ -1,4 +1,5 @@
-//! Finds the keys with an unknown outcome for which it is time to ask the service whether the request took effect.
+//! Finds the keys with an unknown outcome for which it is time to ask the service whether the
+//! request took effect.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +35,8 @@ impl<'a> AskedKey<'a> {
     }
 }
 
-/// The keys that are due for a question, by address. Without held keys, this is one read of the running keys.
+/// The keys that are due for a question, by address. Without held keys, this is one read of the
+/// running keys.
 pub(super) async fn due_keys(
     admin: &Admin,
 ) -> Result<BTreeMap<String, Vec<WaitingKey>>, StoreError> {

@@ -1,8 +1,8 @@
 //! Asks services about keys whose outcome is unknown, and applies their answers.
 //!
-//! `find` looks for keys that are due, and `queue` paces them for each address. `ask` sends one question,
-//! and `decide` changes its key as an operator would. `success` stores a "done" before anything else can go wrong.
-//! `again` handles an operator's request to ask again.
+//! `find` looks for keys that are due, and `queue` paces them for each address. `ask` sends one
+//! question, and `decide` changes its key as an operator would. `success` stores a "done" before
+//! anything else can go wrong. `again` handles an operator's request to ask again.
 
 pub(crate) mod again;
 mod ask;
@@ -77,8 +77,8 @@ impl Asker {
         self.failure.take().map_or(Ok(()), Err)
     }
 
-    /// Asks about the waiting keys, as fast as the limits allow, and never returns. Questions that are under
-    /// way go on if you drop the future.
+    /// Asks about the waiting keys, as fast as the limits allow, and never returns. Questions that
+    /// are under way go on if you drop the future.
     pub async fn keep_asking(&mut self) {
         loop {
             self.start_questions();

@@ -52,8 +52,9 @@ pub(super) struct Queue {
     rate: usize,
     /// By their ranks.
     waiting: VecDeque<WaitingKey>,
-    /// When the questions of the last second ended. A question reaches the service at some time between its
-    /// start and its end, so it counts against the rate from its start until a second after its end.
+    /// When the questions of the last second ended. A question reaches the service at some time
+    /// between its start and its end, so it counts against the rate from its start until a second
+    /// after its end.
     ended: VecDeque<StoreTime>,
     running: usize,
     failures_in_a_row: u32,
@@ -79,7 +80,8 @@ impl Queue {
         !self.waiting.is_empty()
     }
 
-    /// The next key, if the limits allow a question at `now`. Call [`Self::end`] after that question.
+    /// The next key, if the limits allow a question at `now`. Call [`Self::end`] after that
+    /// question.
     pub(super) fn start(&mut self, now: StoreTime) -> Option<Identity> {
         // The distance counts in both directions, because the store's clock can jump back.
         self.ended.retain(|at| at.0.abs_diff(now.0) < SECOND_US);
@@ -94,8 +96,8 @@ impl Queue {
             return None;
         }
 
-        // The service may fail only for some keys. So a probe takes the key with the fewest questions, and
-        // a new key does not wait behind a thousand that always fail.
+        // The service may fail only for some keys. So a probe takes the key with the fewest
+        // questions, and a new key does not wait behind a thousand that always fail.
         let index = if is_failing {
             self.waiting.iter().enumerate().min_by_key(|(_, key)| key.due.count)?.0
         } else {

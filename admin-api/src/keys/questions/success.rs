@@ -1,7 +1,7 @@
 //! Writes into a key's record that the service has called its request a success.
 //!
-//! This comes before the key is resolved, because resolving can fail or wait for a second person. Until then,
-//! the record raises a warning (a doubt) against letting a retry run.
+//! This comes before the key is resolved, because resolving can fail or wait for a second person.
+//! Until then, the record raises a warning (a doubt) against letting a retry run.
 
 use latchkey_core::doubt::has_other_key_paid;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
@@ -32,7 +32,8 @@ pub(super) async fn note(
         return Ok(Some(DECIDED_OTHERWISE));
     }
 
-    // Two keys with one label can get their answers at once. Each writes before it looks, so one sees the other.
+    // Two keys with one label can get their answers at once. Each writes before it looks, so one
+    // sees the other.
     let keys = [(attempt.identity, attempt.record)];
     let others = other_keys(admin, &Scope::ALL, &keys, Search::LabelHistories).await;
     let is_paid_twice =

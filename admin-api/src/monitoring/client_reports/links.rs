@@ -1,7 +1,7 @@
 //! Links that show one client's report in one namespace, without an account.
 //!
-//! The store has each link under the digest of its secret, which is also the link's id. A link ends after
-//! a week, with its author's rights, or when an operator revokes it.
+//! The store has each link under the digest of its secret, which is also the link's id. A link ends
+//! after a week, with its author's rights, or when an operator revokes it.
 //!
 //! A revoked link leaves a marker, so that a restore does not add the link again.
 
@@ -202,7 +202,8 @@ async fn choose_namespace(
     }
 
     match candidates.as_slice() {
-        // No gateway has connected yet. The page shows nothing if the name turns up in two namespaces.
+        // No gateway has connected yet. The page shows nothing if the name turns up in two
+        // namespaces.
         [] => Ok(own),
         [namespace] => Ok(Scope::one(namespace)),
         several => {

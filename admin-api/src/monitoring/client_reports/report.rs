@@ -1,4 +1,5 @@
-//! Writes the report for an API client's developer: which requests were rejected, why, and how to fix the client.
+//! Writes the report for an API client's developer: which requests were rejected, why, and how to
+//! fix the client.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,5 @@
-//! The handler with which an operator marks requests that may have run twice as checked, with a note.
+//! The handler with which an operator marks requests that may have run twice as checked, with a
+//! note.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Reads the stored list of requests that may have run twice, filters it, and turns it into what operators see.
+//! Reads the stored list of requests that may have run twice, filters it, and turns it into what
+//! operators see.
 
 use std::ops::Range;
 

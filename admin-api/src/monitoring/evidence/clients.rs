@@ -10,7 +10,8 @@ use super::series::Series;
 /// An impatient client may time out several times before it gets its answer.
 const HANG_UPS_PER_ANSWER: u64 = 5;
 
-/// The statistics that are no [`Setback`], but tell payments from their retries, or explain other findings.
+/// The statistics that are no [`Setback`], but tell payments from their retries, or explain other
+/// findings.
 pub(super) const ATTEMPTS: [Statistic; 7] = [
     Statistic::NotDone5xx,
     Statistic::Failures,

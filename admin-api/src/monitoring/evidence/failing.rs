@@ -73,7 +73,8 @@ impl RuleTraffic {
         let is_urgent = !client.is_shared && (are_different || self.successes.has_stopped(now_s));
         let level = if is_urgent { Level::Urgent } else { Level::Act };
 
-        // A customer's second tabs end within a minute. If they go on, the orders' numbers are wrong.
+        // A customer's second tabs end within a minute. If they go on, the orders' numbers are
+        // wrong.
         let repeats = client.of(&[Statistic::Result(OrderCompleted)]);
         let late = repeats.since(last_success_s + STEP_S + MINUTE_S);
         let level_of_declines = if client.is_shared { Level::Act } else { Level::Note };
@@ -84,7 +85,8 @@ impl RuleTraffic {
             .or_else(|| judge(level_of_declines, client.failed_or_declined(), in_a_row))
     }
 
-    /// Judges what the other rules leave out: errors of the setup, and what may be a bot's or harmless.
+    /// Judges what the other rules leave out: errors of the setup, and what may be a bot's or
+    /// harmless.
     fn one_kind_grows(&self, what: Statistic, now_s: u64) -> Option<Failing<'_>> {
         let setback = Setback::of(what)?;
         let (all, by_client) = self.count(|client| {
@@ -135,7 +137,8 @@ fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) 
         }
     }
 
-    // Everyday declines and double clicks can be more frequent than the errors that a rule has counted.
+    // Everyday declines and double clicks can be more frequent than the errors that a rule has
+    // counted.
     let errors: u64 =
         by_kind.iter().filter(|(what, _)| is_failure(**what)).map(|(_, count)| count).sum();
     by_kind.retain(|what, count| *count > 0 && Setback::of(*what).is_some());

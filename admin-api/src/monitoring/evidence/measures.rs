@@ -5,7 +5,8 @@ use std::ops::Range;
 use super::Level;
 use super::series::{ALWAYS, MINUTE_S, STEP_S, Series};
 
-/// Fewer requests are an accident, or one customer's. Below 20, this leaves room for reports that are on their way.
+/// Fewer requests are an accident, or one customer's. Below 20, this leaves room for reports that
+/// are on their way.
 pub(crate) const ENOUGH: u64 = 12;
 
 /// A finding begins at one broken pod in ten. It ends at half of that, so that it does not flicker.
@@ -155,7 +156,8 @@ fn was_regular(good: &Series, at_s: u64) -> bool {
     good.sum(&good.usual(at_s)) >= ENOUGH && !good.has_stopped(at_s)
 }
 
-/// Whether requests are fewer within `time` than before by this `share`, and at some moment by more than chance.
+/// Whether requests are fewer within `time` than before by this `share`, and at some moment by more
+/// than chance.
 pub(super) fn has_fallen(good: &Series, time: &Range<u64>, share: f64) -> bool {
     let before = good.usual(time.start).start..time.start;
     // Requests that have gone on may end later, for the night.
@@ -168,7 +170,8 @@ pub(super) fn has_fallen(good: &Series, time: &Range<u64>, share: f64) -> bool {
         && ends.any(|end_s| good.is_surely_higher(&before, &(after.start..end_s)))
 }
 
-/// Since when bad requests have had more than this `share`: going back, the time at which their surplus is largest.
+/// Since when bad requests have had more than this `share`: going back, the time at which their
+/// surplus is largest.
 fn onset(bad: &Series, good: &Series, share: f64) -> Option<u64> {
     let mut onset = None;
     let mut largest = 0.0;

@@ -1,5 +1,5 @@
-//! The evidence behind the status: what each rule's and each client's requests got in the last day. This file reads
-//! the statistics. `failing`, `unguarded` and `silent` judge them.
+//! The evidence behind the status: what each rule's and each client's requests got in the last day.
+//! This file reads the statistics. `failing`, `unguarded` and `silent` judge them.
 
 mod clients;
 pub(super) mod failing;
@@ -97,7 +97,8 @@ impl Evidence {
         self.namespaces.values().flat_map(|traffic| &traffic.rules)
     }
 
-    /// Whether a working `rule` has had too few `errors` within `time` for an incident, if each stranger counts once.
+    /// Whether a working `rule` has had too few `errors` within `time` for an incident, if each
+    /// stranger counts once.
     pub(super) fn are_few(&self, rule: &str, errors: &[Statistic], time: &Range<u64>) -> bool {
         let mut counted = 0;
         for client in self.rules_named(rule).flat_map(|rule| rule.clients.values()) {

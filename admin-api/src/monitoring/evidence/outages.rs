@@ -1,4 +1,5 @@
-//! Finds the times in which at least half of a rule's attempts failed. `failing` decides whether that needs a person.
+//! Finds the times in which at least half of a rule's attempts failed. `failing` decides whether
+//! that needs a person.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Requests over time, their usual rate, and whether they have stopped or fallen by more than chance.
+//! Requests over time, their usual rate, and whether they have stopped or fallen by more than
+//! chance.
 
 use std::ops::Range;
 
@@ -13,14 +14,17 @@ pub(super) const ALWAYS: Range<u64> = 0..u64::MAX;
 const USUAL_REQUESTS: u64 = 120;
 /// A shorter time shows only a burst, and a longer one another time of day.
 const USUAL_S: Range<u64> = 2 * MINUTE_S..2 * HOUR_S;
-/// Requests have stopped once this many should have come. By chance, that happens to one gap in 3,000.
+/// Requests have stopped once this many should have come. By chance, that happens to one gap in
+/// 3,000.
 const OVERDUE_REQUESTS: f64 = 8.0;
-/// Buckets and reports blur each end of a gap by a step. Half an hour without a success is a pause at any rate.
+/// Buckets and reports blur each end of a gap by a step. Half an hour without a success is a pause
+/// at any rate.
 const PAUSE_S: Range<u64> = 2 * STEP_S..30 * MINUTE_S;
 /// Chance exceeds this many standard deviations once in 700 times.
 const SURE_DEVIATIONS: f64 = 3.0;
 
-/// The buckets that have requests, in their order: each bucket's start in s, and the requests up to its end.
+/// The buckets that have requests, in their order: each bucket's start in s, and the requests up to
+/// its end.
 #[derive(Default)]
 pub(crate) struct Series(Vec<(u64, u64)>);
 
@@ -50,7 +54,8 @@ impl Series {
         sum
     }
 
-    /// What is left if each of the `retries` takes back up to `each` of the latest requests before it.
+    /// What is left if each of the `retries` takes back up to `each` of the latest requests before
+    /// it.
     pub(super) fn without(&self, retries: &Self, each: u64) -> Self {
         let mut left = Vec::new();
         let mut taken = 0;
@@ -130,7 +135,8 @@ impl Series {
         start_s.min(end_s.saturating_sub(seconds))..end_s
     }
 
-    /// The time that shows how often requests usually came. It ends with the last of them before `end_s`.
+    /// The time that shows how often requests usually came. It ends with the last of them before
+    /// `end_s`.
     pub(super) fn usual(&self, end_s: u64) -> Range<u64> {
         let time = self.stretch(self.end_before(end_s), USUAL_REQUESTS, USUAL_S.start);
         let from_s = time.start.max(time.end.saturating_sub(USUAL_S.end));
@@ -148,7 +154,8 @@ impl Series {
         self.is_overdue(at_s, PAUSE_S.end)
     }
 
-    /// Failures get more patience than successes, so that neither bursts nor a slow client end a finding.
+    /// Failures get more patience than successes, so that neither bursts nor a slow client end a
+    /// finding.
     pub(super) fn still_comes(&self, at_s: u64) -> bool {
         self.end_before(at_s + 1) + MINUTE_S >= at_s + STEP_S || !self.is_overdue(at_s, USUAL_S.end)
     }

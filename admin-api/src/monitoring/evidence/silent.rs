@@ -1,5 +1,6 @@
-//! A gateway is silent if it has stopped reporting, and no new one has started in its place. It is missed if
-//! successes have fallen since then: a gateway that reaches no server cannot report its errors.
+//! A gateway is silent if it has stopped reporting, and no new one has started in its place. It is
+//! missed if successes have fallen since then: a gateway that reaches no server cannot report its
+//! errors.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +50,8 @@ impl Evidence {
 }
 
 fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
-    // A client may use only this gateway. It is followed across rules, because a rollout can rename them.
+    // A client may use only this gateway. It is followed across rules, because a rollout can rename
+    // them.
     let mut clients = BTreeMap::<&str, Vec<&Series>>::new();
     for (name, client) in traffic.rules.values().flat_map(|rule| &rule.clients) {
         clients.entry(name).or_default().push(&client.successes);

@@ -1,4 +1,5 @@
-//! Time series of one namespace's request results, by rule and client. The status page looks for anomalies in them.
+//! Time series of one namespace's request results, by rule and client. The status page looks for
+//! anomalies in them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,8 +17,8 @@ use crate::statistics::cache::Summary;
 
 pub(super) const PERIOD_S: u64 = 10 * 60;
 
-/// Of a past period, this many clients of a rule and this many paths keep all their buckets. Then [`NAMES_MAX`] keep
-/// their sums.
+/// Of a past period, this many clients of a rule and this many paths keep all their buckets. Then
+/// [`NAMES_MAX`] keep their sums.
 const DETAILED_MAX: usize = 16;
 const NAMES_MAX: usize = 256;
 
@@ -132,7 +133,8 @@ impl Summary for AllTraffic {
 }
 
 impl RuleTraffic {
-    /// The rule's successes, and `with_clients` those of its largest clients. One burst says nothing when it ends.
+    /// The rule's successes, and `with_clients` those of its largest clients. One burst says
+    /// nothing when it ends.
     pub(super) fn successes(&self, with_clients: bool) -> Vec<&Series> {
         let mut all = Vec::new();
         if with_clients {

@@ -1,5 +1,5 @@
-//! Detects traffic that has slipped out of a rule, as after a change of path: misses have replaced the successes of
-//! the rule, or of one of its clients.
+//! Detects traffic that has slipped out of a rule, as after a change of path: misses have replaced
+//! the successes of the rule, or of one of its clients.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The texts of the status that operators see. A finding is a problem that needs a person, and says what to do. A note
-//! has the same type, `Finding`, but only informs.
+//! The texts of the status that operators see. A finding is a problem that needs a person, and says
+//! what to do. A note has the same type, `Finding`, but only informs.
 //!
 //! A finding is its kind and its rule, however many keys or clients it has.
 
@@ -42,8 +42,9 @@ const REPLAYS_MIN: u64 = 10;
 /// A form that has succeeded gets 303, and a declined payment 402. Their replays are no trouble.
 const USUAL_STATUSES: [u16; 2] = [303, 402];
 
-/// Gateways report rejected requests once they reach a server again. So one report means that the trouble is over,
-/// and it only goes on if reports come in this many of the spans of the last minute.
+/// Gateways report rejected requests once they reach a server again. So one report means that the
+/// trouble is over, and it only goes on if reports come in this many of the spans of the last
+/// minute.
 const FAILING_SPANS_MIN: usize = 3;
 
 /// Budgets count the rejections of the last minute, in whole buckets.
@@ -173,7 +174,8 @@ impl Facts {
         Some(line(FindingKind::Observing, text, "/gateways", ""))
     }
 
-    /// The worst risk. One that operators may have chosen on purpose has no remedy, and so is only a note.
+    /// The worst risk. One that operators may have chosen on purpose has no remedy, and so is only
+    /// a note.
     fn store_risk(&self) -> Option<Finding> {
         let (text, remedy) = match self.store_risks.first()? {
             StoreRisk::Evicts(policy) => (
@@ -372,7 +374,8 @@ impl Facts {
         Some(line(FindingKind::MissingAddress, text, STUCK, &remedy))
     }
 
-    /// While a rule's service is down, its budgets are meant to reject retries. Afterwards you may want to raise them.
+    /// While a rule's service is down, its budgets are meant to reject retries. Afterwards you may
+    /// want to raise them.
     fn spent_budgets(&self) -> Vec<Finding> {
         let remedy = "If the service can take more retries, raise the budgets for a while.";
         let mut lines = Vec::new();

@@ -1,7 +1,9 @@
-//! The deployment's status, which tells operators whether to act. This file reads the facts; `findings` judges them.
+//! The deployment's status, which tells operators whether to act. This file reads the facts;
+//! `findings` judges them.
 //!
-//! A calm status is made of evidence: this server can write to the store, payments succeed and are guarded, no gateway
-//! has fallen silent, no key waits for a person, and the store is known to keep what it has.
+//! A calm status is made of evidence: this server can write to the store, payments succeed and are
+//! guarded, no gateway has fallen silent, no key waits for a person, and the store is known to keep
+//! what it has.
 
 mod findings;
 mod fleet;
@@ -102,7 +104,8 @@ pub(crate) async fn read(admin: &Arc<Admin>, actor: &Actor) -> ApiResult<Status>
     }
 }
 
-/// Probes alert on the 503 of a server without its store. So the API keeps that error, and puts the finding into it.
+/// Probes alert on the 503 of a server without its store. So the API keeps that error, and puts the
+/// finding into it.
 pub(super) fn with_finding(admin: &Admin, error: ApiError) -> ApiError {
     match finding_behind(admin, &error) {
         Some(Finding { text, remedy, .. }) => {

@@ -66,7 +66,8 @@ impl Facts {
             }
 
             let Some(failing) = failing else { continue };
-            // With `on_unmatched: reject`, each scanner gets errors under no rule. They count as misses.
+            // With `on_unmatched: reject`, each scanner gets errors under no rule. They count as
+            // misses.
             if has_successes && failing.leading == Statistic::Result(RequestResult::RuleMissing) {
                 continue;
             }
@@ -83,7 +84,8 @@ impl Facts {
             lines.push(of_rule(rule, failing.level, finding));
         }
 
-        // A few payments and their retries are too few for the evidence, but may be all that a small shop has.
+        // A few payments and their retries are too few for the evidence, but may be all that a
+        // small shop has.
         for outage in self.outages.outages.iter().filter(|outage| outage.ongoing) {
             let from_s = outage.from_s + Width::TenSeconds.seconds();
             let works = self
@@ -104,7 +106,8 @@ impl Facts {
         lines
     }
 
-    /// A failed batch ends its own finding, and replays may only seem to answer hang-ups. So the figures get a note.
+    /// A failed batch ends its own finding, and replays may only seem to answer hang-ups. So the
+    /// figures get a note.
     fn recent_failures(&self, rule: &str, sums: &Sums) -> Option<Finding> {
         let from_s = self.evidence.recent.start;
         let clients = self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values());
@@ -163,7 +166,8 @@ impl Facts {
         let starts = self.evidence.namespaces.values().flat_map(|traffic| &traffic.passed_since_s);
         let from_s = Width::TenSeconds.start(starts.copied().chain(passed.first_from(0)).min()?);
         let last_s = passed.last()?;
-        // The last report of a long outage has the time of its first request. State failures count when they arrive.
+        // The last report of a long outage has the time of its first request. State failures count
+        // when they arrive.
         let arrivals = self.evidence.total(NO_RULE, &[Statistic::StateFailures]);
         let to_s = arrivals.first_from(last_s).unwrap_or(last_s) + Width::TenSeconds.seconds();
 

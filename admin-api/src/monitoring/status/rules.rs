@@ -1,4 +1,5 @@
-//! The status page's table: one row for each rule, and its misses (requests that passed unguarded), with their reasons.
+//! The status page's table: one row for each rule, and its misses (requests that passed unguarded),
+//! with their reasons.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,7 +100,8 @@ impl Facts {
         rows
     }
 
-    /// A rule that has never had a success says why. Other paths count only while no rule has had one.
+    /// A rule that has never had a success says why. Other paths count only while no rule has had
+    /// one.
     pub(super) fn rules_with_only_misses(
         &self,
         rules: &[RuleRow],

@@ -1,5 +1,5 @@
-//! An uploaded table's limits for sheets, lines and columns, and the format in which the reader (the child process that
-//! parses the upload) sends the cells to the server.
+//! An uploaded table's limits for sheets, lines and columns, and the format in which the reader
+//! (the child process that parses the upload) sends the cells to the server.
 //!
 //! The reader writes one record for each sheet, line and cell, and keeps none of them. The server
 //! does not trust these records: it counts them against the same limits as the reader did.
@@ -21,7 +21,8 @@ pub(crate) const TABLE_BYTES_MAX: usize = 96 << 20;
 pub(crate) const CELL_BYTES: usize = 48;
 const COPIES: usize = 4;
 
-/// No file within the limits has longer records. The longest are those of lines with one short cell.
+/// No file within the limits has longer records. The longest are those of lines with one short
+/// cell.
 pub(crate) const RECORDS_BYTES_MAX: usize = TABLE_BYTES_MAX / 2;
 
 /// Longer names of sheets and longer refusals are cut off, in characters. Both can quote the file.
@@ -131,7 +132,8 @@ impl<'a> CellWriter<'a> {
     /// Adds a cell. Lines and columns count from 0, and lines come in their order.
     pub(crate) fn add(&mut self, line: usize, column: usize, text: &str) -> Result<(), String> {
         if text.trim().is_empty() {
-            // A blank cell takes no memory, but time: a million cells can share megabytes of spaces.
+            // A blank cell takes no memory, but time: a million cells can share megabytes of
+            // spaces.
             return self.size.add_bytes(text.len());
         }
 
@@ -199,8 +201,8 @@ fn next_record<'a>(records: &mut &'a [u8]) -> Option<Record<'a>> {
     Some(Record { tag: *tag, number, text: str::from_utf8(text).ok()? })
 }
 
-/// Estimates what the table in `records` will cost in bytes, without building it. Each line counts as
-/// wide as the widest one, and costs `line_bytes` more.
+/// Estimates what the table in `records` will cost in bytes, without building it. Each line counts
+/// as wide as the widest one, and costs `line_bytes` more.
 pub(crate) fn cost(records: &[u8], line_bytes: usize) -> usize {
     let mut rest = records.strip_prefix(FORMAT).unwrap_or_default();
     let mut lines = 0_usize;

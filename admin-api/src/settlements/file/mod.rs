@@ -50,7 +50,8 @@ pub(crate) struct Sheet {
 /// The lines below the header. Of a workbook, these are from one visible sheet.
 ///
 /// Dates and times of a workbook are `2026-12-01T14:02:05`, `2026-12-01` or `14:02:05`. In Excel's
-/// formats, midnight is only a date. A file that stores a date as ISO text can add fractions or a zone.
+/// formats, midnight is only a date. A file that stores a date as ISO text can add fractions or a
+/// zone.
 pub(crate) struct Table {
     pub(crate) columns: Vec<String>,
     pub(crate) lines: Vec<Line>,
@@ -63,8 +64,8 @@ pub(crate) struct Table {
     pub(crate) note: Option<String>,
 }
 
-/// Writes the cells of a file in Base64 as records, or why the file cannot be read. It fails only if
-/// `output` does, or if memory runs out. A server calls it only in [a reader](reader).
+/// Writes the cells of a file in Base64 as records, or why the file cannot be read. It fails only
+/// if `output` does, or if memory runs out. A server calls it only in [a reader](reader).
 pub(crate) fn write_cells(base64: Vec<u8>, output: &mut dyn Write) -> Result<(), String> {
     let mut writer = CellWriter::new(output)?;
     let bytes = decode(&base64);

@@ -1,4 +1,5 @@
-//! Templates such as `order-{order}`, which build a key's name or a response from a line of an uploaded table.
+//! Templates such as `order-{order}`, which build a key's name or a response from a line of an
+//! uploaded table.
 
 use super::{Line, Table, number};
 
@@ -75,8 +76,8 @@ impl Template {
         Ok(text + &self.end)
     }
 
-    /// The text if the cells of `line` have moved so that the first slot's cell is in `column`. `None`
-    /// if a cell is empty, or if the text would have more than `bytes_max`.
+    /// The text if the cells of `line` have moved so that the first slot's cell is in `column`.
+    /// `None` if a cell is empty, or if the text would have more than `bytes_max`.
     pub(crate) fn fill_from(&self, line: &Line, column: usize, bytes_max: usize) -> Option<String> {
         let first_column = self.slots.first()?.1.column;
         let mut text = String::new();

@@ -1,4 +1,5 @@
-//! Splits and normalises the cells of an uploaded table, to compare them with keys' names, and clips them for messages.
+//! Splits and normalises the cells of an uploaded table, to compare them with keys' names, and
+//! clips them for messages.
 
 /// How much of a cell a message or a row repeats, in characters.
 const SHOWN_MAX: usize = 120;
@@ -8,7 +9,8 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
 }
 
-/// The words of `text` that could be a key's name. `Order #ab-77, paid.` has `Order`, `ab-77` and `paid`.
+/// The words of `text` that could be a key's name. `Order #ab-77, paid.` has `Order`, `ab-77` and
+/// `paid`.
 pub(crate) fn possible_names(text: &str) -> impl Iterator<Item = &str> {
     let is_inner_mark = |c: char| ['-', '_', '.', '/'].contains(&c);
     let pieces = text.split(move |c: char| !c.is_alphanumeric() && !is_inner_mark(c));

@@ -68,7 +68,8 @@ impl<'a> Archive<'a> {
         Ok(Self(entries))
     }
 
-    /// Whether it has CSV files or similar ones, and no workbook. Some providers deliver a long report like that.
+    /// Whether it has CSV files or similar ones, and no workbook. Some providers deliver a long
+    /// report like that.
     pub(super) fn has_only_text_files(&self) -> bool {
         let has = |ending: &[u8]| {
             self.0.iter().any(|entry| entry.name.to_ascii_lowercase().ends_with(ending))

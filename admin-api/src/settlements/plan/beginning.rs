@@ -1,7 +1,9 @@
-//! Infers from a provider's export when a failed payment began, so that an old failure decides no newer request.
+//! Infers from a provider's export when a failed payment began, so that an old failure decides no
+//! newer request.
 //!
-//! An authorisation from March expires in April, and its line has April's date. So a line's time is only that of
-//! its payment's beginning if the file says so, or if the line is one with which payments begin.
+//! An authorisation from March expires in April, and its line has April's date. So a line's time is
+//! only that of its payment's beginning if the file says so, or if the line is one with which
+//! payments begin.
 
 use latchkey_core::time::StoreTime;
 
@@ -47,8 +49,8 @@ pub(super) fn is_first_step(entry: &Entry<'_>) -> bool {
     FIRST_STEPS.contains(&&*plain(entry.value))
 }
 
-/// When the payment of `failure` began. `has_creation_times` is whether each line has the time of its payment,
-/// and not that of a step.
+/// When the payment of `failure` began. `has_creation_times` is whether each line has the time of
+/// its payment, and not that of a step.
 pub(super) fn of(
     failure: &Entry<'_>,
     entries: &[&Entry<'_>],

@@ -1,5 +1,6 @@
-//! Drops the unsafe changes to keys that were planned from a payment provider's export. [`latchkey_core::doubt`] gets
-//! each change with its line, and returns the doubts: facts that speak against it. A file never overrides a doubt.
+//! Drops the unsafe changes to keys that were planned from a payment provider's export.
+//! [`latchkey_core::doubt`] gets each change with its line, and returns the doubts: facts that
+//! speak against it. A file never overrides a doubt.
 
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_api::settlements::MissingChoice;

@@ -1,4 +1,5 @@
-//! One parsed line of a payment provider's export, among the lines about one stuck key: its result, time and ids.
+//! One parsed line of a payment provider's export, among the lines about one stuck key: its result,
+//! time and ids.
 
 use latchkey_core::doubt::TimeRange;
 use latchkey_core::time::StoreTime;
@@ -22,7 +23,8 @@ pub(crate) struct Entry<'a> {
     pub(crate) own_id: &'a str,
     /// The id of an earlier step that the line refers to. Can be empty.
     pub(crate) referred_id: &'a str,
-    /// The id of the first step that the file has of the line's payment. Empty if the file has no ids.
+    /// The id of the first step that the file has of the line's payment. Empty if the file has no
+    /// ids.
     pub(crate) payment_id: &'a str,
     /// Its cells in the columns that name a line's type, such as `General Authorization`.
     pub(crate) line_type: Vec<&'a str>,

@@ -1,5 +1,6 @@
-//! Builds the evidence by which `core` checks whether a payment provider's export may decide a key: facts of the line,
-//! such as its time, and what the operator states about the file, such as when it was exported.
+//! Builds the evidence by which `core` checks whether a payment provider's export may decide a key:
+//! facts of the line, such as its time, and what the operator states about the file, such as when
+//! it was exported.
 
 use latchkey_api::settlements::{MatchBy, SettleChoices};
 use latchkey_core::doubt::{self, Case, Decision, Evidence, NamedBy, OtherKeys, TimeRange};

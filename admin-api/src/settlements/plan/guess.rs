@@ -1,4 +1,5 @@
-//! Guesses which columns of a provider's export have the key, the result, the type, the amount and the payment's id.
+//! Guesses which columns of a provider's export have the key, the result, the type, the amount and
+//! the payment's id.
 //!
 //! What the values mean is never guessed.
 
@@ -40,7 +41,8 @@ const PAYMENT_ID_COLUMNS: [&str; 8] = [
     "id",
 ];
 
-/// A column with the id of an earlier step has one of these words in its name, and then one of [`ID_WORDS`].
+/// A column with the id of an earlier step has one of these words in its name, and then one of
+/// [`ID_WORDS`].
 const EARLIER_STEP_WORDS: [&str; 8] = [
     "reference",
     "referenced",
@@ -123,7 +125,8 @@ fn forms(name: &str, by: MatchBy) -> Vec<(&str, Form<'_>)> {
     forms
 }
 
-/// The only column with the values that you decided about, or else the only one with a fitting name.
+/// The only column with the values that you decided about, or else the only one with a fitting
+/// name.
 pub(super) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
     let decided: Vec<_> =
         choices.paid.iter().chain(&choices.unpaid).map(|value| plain(value)).collect();
@@ -166,7 +169,8 @@ pub(super) fn payment_id_column(table: &Table, name_columns: &[usize]) -> Option
     PAYMENT_ID_COLUMNS.iter().filter_map(find).find(|column| !name_columns.contains(column))
 }
 
-/// The column in which a step names the id of the step before, such as `Reference Txn ID` or `parent_id`.
+/// The column in which a step names the id of the step before, such as `Reference Txn ID` or
+/// `parent_id`.
 pub(super) fn reference_column(table: &Table, name_columns: &[usize]) -> Option<usize> {
     let is_reference = |name: &str| {
         let name: String = words(&plain(name)).collect();

@@ -1,7 +1,9 @@
-//! Decides whether a stuck key was paid, from its history: all lines about that key in a payment provider's export.
+//! Decides whether a stuck key was paid, from its history: all lines about that key in a payment
+//! provider's export.
 //!
-//! Providers write a line for each attempt, and some for each step of an attempt. So `Failed` and then
-//! `Paid` is a paid order. At most one line of a history changes the key, and the others explain why not.
+//! Providers write a line for each attempt, and some for each step of an attempt. So `Failed` and
+//! then `Paid` is a paid order. At most one line of a history changes the key, and the others
+//! explain why not.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -25,7 +27,8 @@ use crate::settlements::file::words::clipped;
 /// All responses of a file together, in bytes.
 const RESPONSES_BYTES_MAX: usize = 32 << 20;
 
-/// For how many of a key's failed lines the beginning is looked up. Each takes a pass over its lines.
+/// For how many of a key's failed lines the beginning is looked up. Each takes a pass over its
+/// lines.
 const FAILURES_MAX: usize = 16;
 
 /// Decides the histories of one file.

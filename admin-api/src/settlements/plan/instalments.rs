@@ -1,4 +1,5 @@
-//! In a payment provider's export, tells the lines of earlier instalments from those that can be about a stuck request.
+//! In a payment provider's export, tells the lines of earlier instalments from those that can be
+//! about a stuck request.
 //!
 //! A line's time is not enough for that: an earlier payment can be `Settled` days after it began.
 
@@ -42,7 +43,8 @@ impl<'a> Earlier<'a> {
 
     /// Whether `entry` may belong to an earlier instalment, so that it cannot resolve the key.
     pub(super) fn may_have(&self, entry: &Entry<'_>) -> bool {
-        // Without ids, `Settled` after `Authorised` can be a step, but a second `Authorised` is not.
+        // Without ids, `Settled` after `Authorised` can be a step, but a second `Authorised` is
+        // not.
         let may_be_next_step = entry.payment_id.is_empty()
             && entry.role == Role::Paid
             && !self.paid_values.is_empty()

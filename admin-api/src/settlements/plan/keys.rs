@@ -1,4 +1,5 @@
-//! Loads the keys without a final result, to match them with the lines of a payment provider's export.
+//! Loads the keys without a final result, to match them with the lines of a payment provider's
+//! export.
 
 use latchkey_api::keys::KeyState;
 use latchkey_api::keys::operations::SeenKey;
@@ -15,8 +16,8 @@ use crate::settlements::file::words::clipped;
 use crate::settlements::upload::Lane;
 use crate::{Admin, OPEN_READ_MAX};
 
-/// A file decides stuck keys, and can be about keys that may have had an effect. The other waiting keys only
-/// explain why a line changes nothing.
+/// A file decides stuck keys, and can be about keys that may have had an effect. The other waiting
+/// keys only explain why a line changes nothing.
 const LIMITS: ReadLimits =
     ReadLimits { unconfirmed: OPEN_READ_MAX, without_effect: SOME_WAITING, ..ReadLimits::STUCK };
 
@@ -71,7 +72,8 @@ impl OpenKey {
         name_of(&self.record, by)
     }
 
-    /// The names that only the earlier tries of an order have. A declined try no longer has its client's key.
+    /// The names that only the earlier tries of an order have. A declined try no longer has its
+    /// client's key.
     pub(crate) fn earlier_names(&self, by: MatchBy) -> impl Iterator<Item = &str> {
         let names = self.record.tries().map(move |order_try| name_of(order_try, by));
         names.filter(move |name| !name.is_empty() && *name != self.name(by))

@@ -1,4 +1,5 @@
-//! Which key each line of a payment provider's export names, and which keys it may mean without naming them exactly.
+//! Which key each line of a payment provider's export names, and which keys it may mean without
+//! naming them exactly.
 //!
 //! Take the lines `ab-77,Failed` and `AB-77,Paid`. Only the first one names the key `ab-77`, but a
 //! release would charge twice. So a line that may mean a stuck key blocks every change of that key.
@@ -253,8 +254,8 @@ impl<'a> Matcher<'a> {
 
     /// An order with an earlier try that `text` names.
     ///
-    /// Try 1 was released, and try 2 is stuck. If the file says that try 1 is paid and try 2 has failed, a
-    /// release would pay the order twice. So a paid line blocks the order.
+    /// Try 1 was released, and try 2 is stuck. If the file says that try 1 is paid and try 2 has
+    /// failed, a release would pay the order twice. So a paid line blocks the order.
     fn match_earlier_try(&mut self, line: &Line, text: &str, client: &str) -> Option<usize> {
         if self.by_earlier_name.is_empty() {
             return None;

@@ -1,4 +1,5 @@
-//! Classifies a line of a payment provider's export: whether it is about a payment at all, and with which result.
+//! Classifies a line of a payment provider's export: whether it is about a payment at all, and with
+//! which result.
 
 use latchkey_api::settlements::{ALL_LINES, SettleChoices};
 
@@ -195,8 +196,8 @@ impl Meanings {
         }
     }
 
-    /// Whether the value of `line` needs a meaning. A payment that you did not select can still have
-    /// paid the order.
+    /// Whether the value of `line` needs a meaning. A payment that you did not select can still
+    /// have paid the order.
     pub(super) fn is_relevant(&self, line: &Line) -> bool {
         self.is_selected(line)
             || (!self.expects_other_operations && self.kind(line) == Kind::Payment)
@@ -233,7 +234,8 @@ impl Meanings {
         named.unwrap_or(if is_reversal { Kind::Reversal } else { Kind::Payment })
     }
 
-    /// What the provider calls `line`, apart from its result and the way in which the customer pays.
+    /// What the provider calls `line`, apart from its result and the way in which the customer
+    /// pays.
     pub(super) fn line_type<'a>(&self, line: &'a Line) -> Vec<&'a str> {
         let columns = self
             .type_columns
@@ -270,7 +272,8 @@ impl Meanings {
             return Some("its amount is zero".to_owned());
         }
 
-        // Stripe changes a payment's own line to `Refunded`. That can mean paid, but never not paid.
+        // Stripe changes a payment's own line to `Refunded`. That can mean paid, but never not
+        // paid.
         let is_refunded = is_reversal(self.value(line)) && self.of(line) == Meaning::Unpaid;
         is_refunded.then(|| format!("it says {:?}", clipped(self.value(line))))
     }

@@ -1,8 +1,8 @@
-//! Plans what each line of a payment provider's export does to which stuck key: record it as paid, or let its retry
-//! run. An unclear line does nothing.
+//! Plans what each line of a payment provider's export does to which stuck key: record it as paid,
+//! or let its retry run. An unclear line does nothing.
 //!
-//! `matching` finds each line's key, and `history` reads the lines of one key together. The changes of
-//! a new plan are only candidates until `doubts` has checked them.
+//! `matching` finds each line's key, and `history` reads the lines of one key together. The changes
+//! of a new plan are only candidates until `doubts` has checked them.
 //!
 //! A plan only reads the store. It knows nothing of how a settlement is stored or carried out.
 
@@ -59,7 +59,8 @@ pub(crate) struct Plan {
     /// One for each line. Empty if no column names the keys.
     pub(crate) rulings: Vec<Ruling>,
     pub(crate) missing: BTreeSet<MissingChoice>,
-    /// The names that have several payments, but no open key whose rule could say whether that is right.
+    /// The names that have several payments, but no open key whose rule could say whether that is
+    /// right.
     pub(crate) paid_twice_without_key: Vec<String>,
 }
 

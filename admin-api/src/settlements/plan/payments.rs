@@ -1,7 +1,8 @@
-//! Which lines about one key in a provider's export are steps of one payment, and which are different payments.
+//! Which lines about one key in a provider's export are steps of one payment, and which are
+//! different payments.
 //!
-//! Some providers keep a payment's id for all its steps. Others give each step its own id, and refer to the step
-//! before. So another id alone does not prove another payment.
+//! Some providers keep a payment's id for all its steps. Others give each step its own id, and
+//! refer to the step before. So another id alone does not prove another payment.
 
 use std::collections::HashMap;
 
@@ -45,8 +46,8 @@ pub(super) fn may_be_one_payment(one: &Entry<'_>, other: &Entry<'_>) -> bool {
         || one.line_type != other.line_type
 }
 
-/// Two lines are two payments if they say the same about different payments: one payment can be `Authorised`
-/// and `Settled`, but not `Authorised` twice.
+/// Two lines are two payments if they say the same about different payments: one payment can be
+/// `Authorised` and `Settled`, but not `Authorised` twice.
 pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
     let mut conclusion = PaidLines::OnePayment;
     let mut first_with_id = None;
@@ -72,7 +73,8 @@ pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
     conclusion
 }
 
-/// Whether `failure` may undo the payment whose latest paid line is `paid`, as `Cancelled` does after `Authorised`.
+/// Whether `failure` may undo the payment whose latest paid line is `paid`, as `Cancelled` does
+/// after `Authorised`.
 pub(super) fn may_undo(failure: &Entry<'_>, paid: &Entry<'_>) -> bool {
     let is_capture = CAPTURE_PARTS.iter().any(|part| plain(failure.value).contains(part));
     let lacks_id = failure.payment_id.is_empty() || paid.payment_id.is_empty();

@@ -1,5 +1,5 @@
-//! Shows an operator what a payment provider's export would do to stuck keys, and restricts a later run to the changes
-//! that this preview showed.
+//! Shows an operator what a payment provider's export would do to stuck keys, and restricts a later
+//! run to the changes that this preview showed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};

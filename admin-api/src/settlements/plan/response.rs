@@ -1,4 +1,5 @@
-//! Builds the response that retries get once a provider's export shows their key as paid, from the operator's template.
+//! Builds the response that retries get once a provider's export shows their key as paid, from the
+//! operator's template.
 
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;

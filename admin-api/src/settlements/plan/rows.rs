@@ -1,5 +1,5 @@
-//! The table that an operator confirms before a payment provider's export changes keys: each line next to its key, and
-//! the stuck keys without a line.
+//! The table that an operator confirms before a payment provider's export changes keys: each line
+//! next to its key, and the stuck keys without a line.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The decision for one line of a payment provider's export: which key it names, what happens to that key, and why.
+//! The decision for one line of a payment provider's export: which key it names, what happens to
+//! that key, and why.
 
 use latchkey_core::doubt::Evidence;
 

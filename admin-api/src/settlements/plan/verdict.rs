@@ -1,4 +1,5 @@
-//! The verdicts for the lines of a payment provider's export, such as `resolved` or `ignored`, and their counts.
+//! The verdicts for the lines of a payment provider's export, such as `resolved` or `ignored`, and
+//! their counts.
 
 use std::collections::BTreeMap;
 
@@ -28,8 +29,8 @@ pub(crate) enum LineVerdict {
     Ignored,
     NeedsApproval,
     PaidTwice,
-    /// Older servers cannot read a settlement with this verdict. So they leave it alone, and do not take
-    /// its steps for releases.
+    /// Older servers cannot read a settlement with this verdict. So they leave it alone, and do not
+    /// take its steps for releases.
     ToKeep,
     Kept,
 }

@@ -1,4 +1,5 @@
-//! Detects lines of an uploaded table with shifted columns, for example after an unquoted comma in a name.
+//! Detects lines of an uploaded table with shifted columns, for example after an unquoted comma in
+//! a name.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,8 +12,8 @@ pub(super) struct Widths {
     header: usize,
     /// What most lines have. Some exports end each line with a separator, but not the header.
     usual: usize,
-    /// Without the last columns if they have no name and are mostly empty. A spreadsheet makes such a
-    /// column for a line that is too long.
+    /// Without the last columns if they have no name and are mostly empty. A spreadsheet makes such
+    /// a column for a line that is too long.
     named: usize,
 }
 
@@ -41,8 +42,8 @@ impl Widths {
     pub(super) fn is_wrong(&self, line: &Line, meanings: &Meanings) -> bool {
         let is_too_long =
             filled_width(line) > self.header || line.cells.len() > self.usual.max(self.header);
-        // Exports leave out empty cells at the end, and people write notes next to a table. Such a line
-        // is intact if its cells make sense.
+        // Exports leave out empty cells at the end, and people write notes next to a table. Such a
+        // line is intact if its cells make sense.
         let is_unusual =
             line.cells.len() < self.usual.min(self.header) || filled_width(line) > self.named;
         let makes_sense = meanings.is_selected(line) && meanings.of(line) != Meaning::Unstated;

@@ -1,5 +1,5 @@
-//! Checks, before each batch of a settlement (a background job that decides many stuck keys), that its user still has
-//! the rights. It acts on behalf of whoever started it, or continued it last.
+//! Checks, before each batch of a settlement (a background job that decides many stuck keys), that
+//! its user still has the rights. It acts on behalf of whoever started it, or continued it last.
 
 use latchkey_api::problem::Code;
 

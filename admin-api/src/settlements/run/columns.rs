@@ -1,4 +1,5 @@
-//! Which cells the store keeps of a file that an operator uploads to decide stuck keys (a settlement).
+//! Which cells the store keeps of a file that an operator uploads to decide stuck keys (a
+//! settlement).
 //!
 //! A provider's export has names, addresses and more that a settlement does not need. So the store
 //! keeps only the columns that the choices name. The other columns stay in their places, but empty.
@@ -54,8 +55,9 @@ fn needed(plan: &Plan) -> Vec<bool> {
     needed
 }
 
-/// A settlement's `result` with all cells of the file in Base64 that it was started with, or `None` if
-/// the result is not about that file. It reads the file in this process, so it is not for a server.
+/// A settlement's `result` with all cells of the file in Base64 that it was started with, or `None`
+/// if the result is not about that file. It reads the file in this process, so it is not for a
+/// server.
 #[must_use]
 pub fn restore_columns(result: &str, base64: String, sheet: &str) -> Option<String> {
     let mut records = Vec::new();

@@ -1,5 +1,5 @@
-//! Streams the CSV result of a settlement (a bulk decision of stuck keys) one part at a time, so that a slow download
-//! holds little memory.
+//! Streams the CSV result of a settlement (a bulk decision of stuck keys) one part at a time, so
+//! that a slow download holds little memory.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Stores settlements (bulk decisions of stuck keys) that an operator has confirmed, and runs them in the background.
+//! Stores settlements (bulk decisions of stuck keys) that an operator has confirmed, and runs them
+//! in the background.
 //!
 //! This folder takes its decisions from a finished plan. It never matches a line with a key.
 

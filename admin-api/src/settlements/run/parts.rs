@@ -1,5 +1,5 @@
-//! Stores the lines of a settlement (a background job that decides many stuck keys, usually from a payment provider's
-//! export) in batches, called parts, that are changed one after the other.
+//! Stores the lines of a settlement (a background job that decides many stuck keys, usually from a
+//! payment provider's export) in batches, called parts, that are changed one after the other.
 //!
 //! They are encrypted like responses. A file can have clients' keys, and the store's administrators
 //! must not be able to record responses by writing a part.
@@ -69,7 +69,8 @@ pub(crate) struct Part {
     /// The file's header, in the first part.
     header: Option<String>,
     pub(crate) lines: Vec<SavedLine>,
-    /// Whole lines of the result, as CSV. They are in parts without steps, which no server writes again.
+    /// Whole lines of the result, as CSV. They are in parts without steps, which no server writes
+    /// again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     keys_without_line: Vec<String>,
 }

@@ -1,5 +1,5 @@
-//! Stores how far each settlement (a background job that decides many stuck keys) is, and which server runs it. The
-//! store lists only these entries, and not a settlement's lines.
+//! Stores how far each settlement (a background job that decides many stuck keys) is, and which
+//! server runs it. The store lists only these entries, and not a settlement's lines.
 
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::{Settlement, SettlementState};
@@ -210,7 +210,8 @@ pub(crate) async fn update(
     table(admin).update(name(id, None), decide).await?.ok_or_else(not_found)
 }
 
-/// Notes that a settlement is being deleted. Returns false, and changes nothing, if it is running now.
+/// Notes that a settlement is being deleted. Returns false, and changes nothing, if it is running
+/// now.
 pub(super) async fn begin_deletion(admin: &Admin, progress: &Progress) -> ApiResult<bool> {
     let mark = |stored: Option<Progress>, _| match stored {
         Some(stored) if stored.state == SettlementState::Running => (None, false),

@@ -1,8 +1,9 @@
-//! Storage quotas for settlements (bulk decisions of stuck keys, with their results), and their eviction and deletion.
+//! Storage quotas for settlements (bulk decisions of stuck keys, with their results), and their
+//! eviction and deletion.
 //!
 //! Each namespace has its own share, and a new settlement deletes only older ones of that share. If
-//! other shares have used up the total quota, the new one is rejected. Selections have a share of their
-//! own, so that a night of releases does not delete the result of a provider's file.
+//! other shares have used up the total quota, the new one is rejected. Selections have a share of
+//! their own, so that a night of releases does not delete the result of a provider's file.
 
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettlementState;
@@ -44,8 +45,8 @@ impl Amount {
     }
 }
 
-/// Deletes the oldest settlements of its share until `new` fits: finished ones first, then stopped ones.
-/// If that cannot be enough, it deletes nothing.
+/// Deletes the oldest settlements of its share until `new` fits: finished ones first, then stopped
+/// ones. If that cannot be enough, it deletes nothing.
 pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
     let all = progress::all(admin).await?;
     // An operator of one namespace cannot see the settlements of those who have more, and must not
@@ -97,8 +98,8 @@ pub(crate) async fn delete(admin: &Admin, settlement: &Progress) -> ApiResult<bo
     if !progress::begin_deletion(admin, settlement).await? {
         return Ok(false);
     }
-    // The parts go first. If the store fails in between, the settlement is still listed, and you can
-    // delete it again.
+    // The parts go first. If the store fails in between, the settlement is still listed, and you
+    // can delete it again.
     parts::delete(admin, settlement).await?;
     progress::delete(admin, settlement).await?;
     Ok(true)

@@ -1,4 +1,5 @@
-//! The background worker for settlements (bulk decisions of stuck keys). It changes one batch, or part, at a time.
+//! The background worker for settlements (bulk decisions of stuck keys). It changes one batch, or
+//! part, at a time.
 //!
 //! The lease only saves work. If a part runs twice, its keys are no longer as the preview saw them,
 //! so the second run changes nothing.
@@ -77,8 +78,8 @@ impl SettlementWorker {
         }
     }
 
-    /// Returns when this server knows of more work: soon after a part, or when a settlement starts here.
-    /// It does not notice the settlements that other servers have left.
+    /// Returns when this server knows of more work: soon after a part, or when a settlement starts
+    /// here. It does not notice the settlements that other servers have left.
     pub async fn wait_for_work(&self) {
         if self.has_run_part {
             sleep(PAUSE).await;
@@ -266,7 +267,8 @@ async fn is_taken_over(admin: &Admin, taken: &Progress) -> bool {
     current.is_ok_and(|(current, _)| current.runner != taken.runner)
 }
 
-/// Finds, in one batch, the keys that share a label with the selected keys in `part`. A file's plan has done that.
+/// Finds, in one batch, the keys that share a label with the selected keys in `part`. A file's plan
+/// has done that.
 async fn search_others(admin: &Admin, actor: &Actor, part: &Part) -> HashMap<Identity, OtherKeys> {
     let mut keys = Vec::new();
     for step in part.steps() {

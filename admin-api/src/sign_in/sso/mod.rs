@@ -1,7 +1,7 @@
 //! Single sign-on (OIDC): the authorization code flow with PKCE.
 //!
-//! The browser keeps what a sign-in needs until it returns. So visitors cannot fill the memory, and the
-//! browser can return to any server of the fleet.
+//! The browser keeps what a sign-in needs until it returns. So visitors cannot fill the memory, and
+//! the browser can return to any server of the fleet.
 
 use std::sync::Arc;
 use std::time::Duration;

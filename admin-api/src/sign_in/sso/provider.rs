@@ -174,7 +174,8 @@ impl Provider {
     async fn http(&self) -> Result<reqwest::Client, String> {
         let made = self.http.get_or_try_init(async || {
             let mut builder = client::builder(&self.settings.authorities).await?.timeout(TIMEOUT);
-            // `reqwest` would read the variables differently. For example, it ignores `*.example.com` in `NO_PROXY`.
+            // `reqwest` would read the variables differently. For example, it ignores
+            // `*.example.com` in `NO_PROXY`.
             if let Some(proxy) = ureq::Proxy::try_from_env() {
                 builder = builder.proxy(Proxy::custom(move |url| proxy_for(&proxy, url.as_str())));
             }
@@ -253,7 +254,8 @@ async fn send(http: reqwest::Client, request: HttpRequest) -> io::Result<HttpRes
     Ok(axum::http::Response::from(response).map(|_| body))
 }
 
-/// The library builds trees of a response, and of the parts of its ID token, which are JSON in Base64.
+/// The library builds trees of a response, and of the parts of its ID token, which are JSON in
+/// Base64.
 fn values_with_tokens(body: &[u8]) -> usize {
     #[derive(Deserialize)]
     struct Tokens {

@@ -1,5 +1,5 @@
-//! The names of what operators do. The audit log uses them, and so do proposals: changes that wait for a second
-//! operator's approval.
+//! The names of what operators do. The audit log uses them, and so do proposals: changes that wait
+//! for a second operator's approval.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

@@ -1,5 +1,5 @@
-//! API types for doubts: warnings that an operator's decision about a key may be unsafe, such as allowing a retry while
-//! the service may still be working.
+//! API types for doubts: warnings that an operator's decision about a key may be unsafe, such as
+//! allowing a retry while the service may still be working.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

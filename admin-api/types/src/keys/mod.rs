@@ -1,4 +1,5 @@
-//! Keys, as operators see and change them. These types know nothing of the audit log or of settlements.
+//! Keys, as operators see and change them. These types know nothing of the audit log or of
+//! settlements.
 
 pub mod actions;
 mod detail;

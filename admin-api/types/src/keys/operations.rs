@@ -1,5 +1,6 @@
-//! Requests and results of operators' changes to keys, such as release (let the next retry run) and resolve (record the
-//! result). Also validates the operator's reason, and limits the keys in a bulk change.
+//! Requests and results of operators' changes to keys, such as release (let the next retry run) and
+//! resolve (record the result). Also validates the operator's reason, and limits the keys in a bulk
+//! change.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

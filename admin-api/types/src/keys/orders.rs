@@ -1,5 +1,5 @@
-//! API types for orders. A rule with `once_per` stores one record per customer's order instead of one per key, so the
-//! order is paid at most once. Each key that is sent for the order is a try.
+//! API types for orders. A rule with `once_per` stores one record per customer's order instead of
+//! one per key, so the order is paid at most once. Each key that is sent for the order is a try.
 
 use serde::{Deserialize, Serialize};
 

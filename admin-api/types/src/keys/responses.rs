@@ -1,4 +1,5 @@
-//! API types with which an operator reads the encrypted response that is stored for a key's retries.
+//! API types with which an operator reads the encrypted response that is stored for a key's
+//! retries.
 
 use serde::{Deserialize, Serialize};
 

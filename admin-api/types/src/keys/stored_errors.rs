@@ -1,5 +1,6 @@
-//! API types for error responses that are stored as a key's result, so that each retry gets them again. After fixing
-//! the cause, an operator can delete such keys to let their requests run again: a rerun.
+//! API types for error responses that are stored as a key's result, so that each retry gets them
+//! again. After fixing the cause, an operator can delete such keys to let their requests run again:
+//! a rerun.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,6 @@
-//! Rows of the overview that show whether each rule protects its traffic: its requests of the last 15 minutes, and its
-//! misses, which are requests that almost matched the rule and passed unguarded.
+//! Rows of the overview that show whether each rule protects its traffic: its requests of the last
+//! 15 minutes, and its misses, which are requests that almost matched the rule and passed
+//! unguarded.
 
 use serde::{Deserialize, Serialize};
 

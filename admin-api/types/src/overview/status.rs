@@ -1,5 +1,5 @@
-//! Tells an operator whether to act. A finding is a problem that needs a person, and a note is only information. The
-//! overview, notifications and `latchkey status` all show this same status.
+//! Tells an operator whether to act. A finding is a problem that needs a person, and a note is only
+//! information. The overview, notifications and `latchkey status` all show this same status.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

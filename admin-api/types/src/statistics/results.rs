@@ -40,7 +40,8 @@ pub fn error_rows(wholes: &[Whole]) -> Vec<ErrorRow> {
     rows
 }
 
-/// The name that people see for the error `code`. It has no status, because that depends on the rule's profile.
+/// The name that people see for the error `code`. It has no status, because that depends on the
+/// rule's profile.
 #[must_use]
 pub fn label(code: &str) -> &'static str {
     use RequestResult::*;

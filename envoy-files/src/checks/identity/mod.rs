@@ -1,6 +1,8 @@
-//! `latchkey check`: whether a client can spoof its identity, and so get another client's stored responses.
+//! `latchkey check`: whether a client can spoof its identity, and so get another client's stored
+//! responses.
 //!
-//! A header is safe if a filter before Latchkey sets or verifies it, or if a declared proxy overwrites it.
+//! A header is safe if a filter before Latchkey sets or verifies it, or if a declared proxy
+//! overwrites it.
 
 mod namesakes;
 mod opaque;
@@ -77,7 +79,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         namesakes::check(case, rule, found);
-        // Includes the client settings in `previous`, because an old name still gives access to stored responses.
+        // Includes the client settings in `previous`, because an old name still gives access to
+        // stored responses.
         for client in rule.clients() {
             match &client.name {
                 ClientName::Header(name) if name == CERTIFICATE_HEADER => {
@@ -114,7 +117,8 @@ fn check_public_keys(case: &Case<'_>, found: &mut Findings) {
 }
 
 fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
-    // A declared proxy does not count if a filter writes the header: an incoming value is then untrusted.
+    // A declared proxy does not count if a filter writes the header: an incoming value is then
+    // untrusted.
     if !is_written_by_filter(case.guard.before(), name)
         && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
     {
@@ -178,8 +182,8 @@ fn check_certificate_header(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
     found.add(Lint::ClientForgeable, place, what, instead);
 }
 
-/// Whether the filters before Latchkey make a header safe on all routes of the rule. On each route the strongest filter
-/// counts, and the weakest route decides.
+/// Whether the filters before Latchkey make a header safe on all routes of the rule. On each route
+/// the strongest filter counts, and the weakest route decides.
 fn header_proof(
     case: &Case<'_>,
     header: &str,
@@ -206,7 +210,8 @@ fn header_proof(
     filters().map(without_routes).max().unwrap_or(Proof::None)
 }
 
-/// Whether a filter makes a header safe for the rule's requests. `own` is the route's configuration of it.
+/// Whether a filter makes a header safe for the rule's requests. `own` is the route's configuration
+/// of it.
 fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule) -> Proof {
     let Some(config) = filter.config() else { return Proof::Unknown };
     let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));

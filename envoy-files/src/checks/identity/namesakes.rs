@@ -1,5 +1,6 @@
-//! `latchkey check`: finds different callers that one rule takes for the same client, such as `alice` of two JWT
-//! issuers, or all users behind an Istio gateway. `sources` compares the clients of different rules.
+//! `latchkey check`: finds different callers that one rule takes for the same client, such as
+//! `alice` of two JWT issuers, or all users behind an Istio gateway. `sources` compares the clients
+//! of different rules.
 
 use std::collections::BTreeSet;
 
@@ -126,7 +127,8 @@ fn has_account_of(principal: &str, service: &str) -> bool {
         || principal.ends_with(&format!("/ns/{namespace}/.*"))
 }
 
-/// The workloads that RBAC lets in. `None` if there are no `ALLOW` rules, or if a principal names no certain workload.
+/// The workloads that RBAC lets in. `None` if there are no `ALLOW` rules, or if a principal names
+/// no certain workload.
 fn allowed_principals<'a>(case: &Case<'a>, rule: &Rule) -> Option<Vec<&'a str>> {
     let filters = case.guard.before().iter().filter(|filter| filter.kind == "RBAC");
     let mut all_rules = filters.filter_map(|filter| filter.config()?.get("rules"));
@@ -160,8 +162,8 @@ fn may_permit(permission: &Node<'_>, rule: &Rule) -> bool {
     permission.items("and_rules.rules").iter().all(|part| may_permit(part, rule))
 }
 
-/// Finds exact workloads, and whole namespaces in Istio's form `.*/ns/NAME/.*`. Skips prefixes and `not_id`, which name
-/// no certain workload.
+/// Finds exact workloads, and whole namespaces in Istio's form `.*/ns/NAME/.*`. Skips prefixes and
+/// `not_id`, which name no certain workload.
 fn collect_principals<'a>(value: &'a Value, all: &mut Vec<&'a str>) {
     for item in value.as_array().into_iter().flatten() {
         collect_principals(item, all);

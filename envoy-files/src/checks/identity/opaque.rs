@@ -1,5 +1,6 @@
-//! `latchkey check`: whether a filter such as Lua or `ext_authz` may set or verify the header that identifies clients.
-//! Only the filter's configuration is visible, so in doubt the answer is that it may.
+//! `latchkey check`: whether a filter such as Lua or `ext_authz` may set or verify the header that
+//! identifies clients. Only the filter's configuration is visible, so in doubt the answer is that
+//! it may.
 
 use regex_lite::Regex;
 use serde_json::Value;
@@ -12,8 +13,8 @@ const LUA_INDIRECT: [&str; 5] = ["pairs(", "require", "dofile", "load(", "loadst
 /// The methods of Lua's headers that take a name.
 const LUA_BY_NAME: [&str; 4] = [":get(", ":getAtIndex(", ":add(", ":replace("];
 
-/// Whether the file shows that a filter of this kind neither sets nor verifies the header. `own` is the
-/// route's configuration of the filter.
+/// Whether the file shows that a filter of this kind neither sets nor verifies the header. `own` is
+/// the route's configuration of the filter.
 pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, header: &str) -> bool {
     let mut texts = Vec::new();
     for settings in [Some(config), own].into_iter().flatten() {
@@ -48,7 +49,8 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
     }
 }
 
-/// Whether `ext_authz` takes the header from its service's response, and never sends the client's value to the service.
+/// Whether `ext_authz` takes the header from its service's response, and never sends the client's
+/// value to the service.
 pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
     let list = "http_service.authorization_response.allowed_upstream_headers";
     let added = config.items("http_service.authorization_request.headers_to_add");
@@ -57,7 +59,8 @@ pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
         && !added.iter().any(|entry| names(&entry.value().to_string(), header))
 }
 
-/// Whether `ext_authz` may send the header to its service. A gRPC service gets all headers by default.
+/// Whether `ext_authz` may send the header to its service. A gRPC service gets all headers by
+/// default.
 fn shows(config: &Node<'_>, header: &str) -> bool {
     let lists = ["allowed_headers", "http_service.authorization_request.allowed_headers"];
     config.get("http_service").is_none()

@@ -1,4 +1,5 @@
-//! `latchkey check`: handles a proxy in front of Envoy that authenticates clients, and names them in a header.
+//! `latchkey check`: handles a proxy in front of Envoy that authenticates clients, and names them
+//! in a header.
 //!
 //! Envoy's file cannot show such a proxy, so its owner declares it in the filter chain.
 
@@ -9,7 +10,8 @@ use crate::read::Manager;
 /// A filter chain's map from a header to the name of the proxy that overwrites it.
 pub(crate) const SET_BY: &str = "metadata.filter_metadata.latchkey.headers_set_by";
 
-/// The name of the proxy that overwrites `header`, if the manager's filter chain declares one, and lets the header in.
+/// The name of the proxy that overwrites `header`, if the manager's filter chain declares one, and
+/// lets the header in.
 pub(super) fn proxy_that_sets(manager: &Manager<'_>, header: &str) -> Option<String> {
     let declared = manager.chain.entries(SET_BY);
     let (_, proxy) = declared.iter().find(|(name, _)| name.eq_ignore_ascii_case(header))?;
@@ -31,7 +33,8 @@ pub(super) fn advice(manager: &Manager<'_>, header: &str) -> &'static str {
     }
 }
 
-/// Reports that the header is safe only if `proxy` always overwrites it, and no client can bypass `proxy`.
+/// Reports that the header is safe only if `proxy` always overwrites it, and no client can bypass
+/// `proxy`.
 pub(super) fn remind(case: &Case<'_>, header: &str, proxy: &str, found: &mut Findings) {
     let place = case.place(&format!("{}.{header}", case.guard.manager.chain.path_of(SET_BY)));
     let what = format!("Envoy trusts the proxy `{proxy}` to name the client in `{header}`");

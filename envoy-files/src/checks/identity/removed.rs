@@ -1,5 +1,5 @@
-//! `latchkey check`: finds a session cookie, token or other credential by which a rule tells callers apart, but which
-//! Envoy removes before the Latchkey filter sees it.
+//! `latchkey check`: finds a session cookie, token or other credential by which a rule tells
+//! callers apart, but which Envoy removes before the Latchkey filter sees it.
 
 use latchkey_core::config::{ClientName, Part, Rule};
 use latchkey_core::http::part::names_caller;
@@ -15,7 +15,8 @@ const JWT_FILTER: &str = "jwt_authn";
 const FORWARD: &str = "`forward: true` in each provider, which is `forwardOriginalToken` in Istio";
 const LATER: &str = "remove it after the Latchkey filter";
 
-/// Reports if Envoy removes the session that `one_at_a_time` reads. Requests without a session pass unguarded.
+/// Reports if Envoy removes the session that `one_at_a_time` reads. Requests without a session pass
+/// unguarded.
 pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let Some(part) = rule.one_at_a_time() else { return };
     let input = match part {
@@ -42,7 +43,8 @@ pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
     }
 }
 
-/// Returns whether Envoy removes a header that the rule compares. That is an error if nothing else tells callers apart.
+/// Returns whether Envoy removes a header that the rule compares. That is an error if nothing else
+/// tells callers apart.
 pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findings) -> bool {
     let compared = compared_headers(case, rule);
     let removal = |name: &&str| remover(case, rule, &Input::Header(name.to_ascii_lowercase()));
@@ -126,7 +128,8 @@ fn remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
     remover
 }
 
-/// Whether a filter with this `config` removes the header or parameter, or gives all callers one value.
+/// Whether a filter with this `config` removes the header or parameter, or gives all callers one
+/// value.
 fn removes(config: &Node<'_>, name: &str) -> bool {
     let is_named =
         |found: Option<&str>| found.is_some_and(|found| found.eq_ignore_ascii_case(name));

@@ -1,5 +1,6 @@
-//! `latchkey check`: finds rules that store their keys together, but take client names from different *sources*, such
-//! as two JWT issuers or CAs. `alice` of one source would get the stored responses of `alice` of the other.
+//! `latchkey check`: finds rules that store their keys together, but take client names from
+//! different *sources*, such as two JWT issuers or CAs. `alice` of one source would get the stored
+//! responses of `alice` of the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,8 @@ pub(crate) const DECLARE: &str = "If a name always means the same client, write 
 struct Source {
     /// For messages.
     label: String,
-    /// What identifies the source: issuers, CAs, services or API keys. Sources that share a value count as one source.
+    /// What identifies the source: issuers, CAs, services or API keys. Sources that share a value
+    /// count as one source.
     identifiers: BTreeSet<String>,
     /// All names with their API keys, if the file lists them.
     names: Option<BTreeMap<String, BTreeSet<String>>>,
@@ -118,7 +120,8 @@ impl Clients {
     fn collision(&self, other: &Self) -> Option<Collision<'_>> {
         let is_same_space = self.space == other.space;
         let shares_space = self.spaces().any(|own| other.spaces().any(|space| space == own));
-        // `crate::rules` already reports rules of one filter that read the client's name from different places.
+        // `crate::rules` already reports rules of one filter that read the client's name from
+        // different places.
         let is_reported = is_same_space && self.place == other.place && self.name != other.name;
         let is_declared = self.declared.is_some() && self.declared == other.declared;
         if !shares_space || is_reported || is_declared {
@@ -172,7 +175,8 @@ fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &
             "Under the previous settings, two with the same name can still share keys".to_owned(),
             "no `previous` or `previous_namespace`, once the old keys have expired".to_owned(),
         ),
-        // A realm would split the clients that are in both lists, and their retries would run again.
+        // A realm would split the clients that are in both lists, and their retries would run
+        // again.
         Collision::OtherApiKeys(name) => (
             Lint::ClientsMayCollide,
             format!("`{name}` has other API keys in each, and may be two clients"),
@@ -193,7 +197,8 @@ fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &
     found.add_after_switch(after_switch);
 }
 
-/// Finds what gives the rule's clients their names. `None` if the file does not show a source that could collide.
+/// Finds what gives the rule's clients their names. `None` if the file does not show a source that
+/// could collide.
 fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Source> {
     let issuers = || of_providers(&naming_providers(case, rule, routes));
     match &rule.client.name {
@@ -256,7 +261,8 @@ fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
         None => format!("the keys of the provider `{name}`"),
     };
 
-    // Identify each provider by its `issuer`. If it has no `issuer`, use its JWKS: the URI, or the local key set.
+    // Identify each provider by its `issuer`. If it has no `issuer`, use its JWKS: the URI, or the
+    // local key set.
     let mut identifiers = BTreeSet::new();
     for (_, provider) in providers {
         let keys = provider.at("remote_jwks.http_uri.uri").or(provider.get("local_jwks"));

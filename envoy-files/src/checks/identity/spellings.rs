@@ -1,6 +1,8 @@
-//! `latchkey check`: whether a client can skip authentication and spoof its identity by spelling a path differently.
+//! `latchkey check`: whether a client can skip authentication and spoof its identity by spelling a
+//! path differently.
 //!
-//! A rule guards `/V1/payments` and `/public/../v1/payments` too, while Envoy gives them other routes.
+//! A rule guards `/V1/payments` and `/public/../v1/payments` too, while Envoy gives them other
+//! routes.
 
 use latchkey_core::config::Rule;
 
@@ -44,7 +46,8 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
     found.add(Lint::ClientForgeable, case.place(route.node.path()), what, instead);
 }
 
-/// Whether a client's own header can get past `filters`, and honest clients lose nothing if Envoy removes it.
+/// Whether a client's own header can get past `filters`, and honest clients lose nothing if Envoy
+/// removes it.
 pub(crate) fn should_remove<'a>(
     gateway: &Gateway<'a>,
     manager: &Manager<'a>,
@@ -60,7 +63,8 @@ pub(crate) fn should_remove<'a>(
         && (fails_open || !open_routes(gateway, manager, filters, rule, header).is_empty())
 }
 
-/// The routes that only other spellings of the rule's paths take, and on which no filter sets or verifies the header.
+/// The routes that only other spellings of the rule's paths take, and on which no filter sets or
+/// verifies the header.
 fn open_routes<'a>(
     gateway: &Gateway<'a>,
     manager: &Manager<'a>,
@@ -95,8 +99,8 @@ fn open_routes<'a>(
     routes
 }
 
-/// Whether the route takes the rule's requests that earlier routes miss, even without a `..`. A client
-/// can send them with any method, and name the guarded one in `X-HTTP-Method-Override`.
+/// Whether the route takes the rule's requests that earlier routes miss, even without a `..`. A
+/// client can send them with any method, and name the guarded one in `X-HTTP-Method-Override`.
 fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
     let mut any_method = rule.clone();
     let method = Matcher::of(&route.node).and_then(|matcher| matcher.only_method());
@@ -125,7 +129,8 @@ pub(crate) fn is_written_by_filter(filters: &[Filter<'_>], header: &str) -> bool
     !is_credential(filters, header) && filters.iter().any(writes)
 }
 
-/// Whether the header holds the client's secret, such as an API key. Nobody else knows it, so it cannot be spoofed.
+/// Whether the header holds the client's secret, such as an API key. Nobody else knows it, so it
+/// cannot be spoofed.
 fn is_credential(filters: &[Filter<'_>], header: &str) -> bool {
     let has = |node: &Node<'_>, list: &str, field: &str| {
         let names_header = |source: &Node<'_>| {

@@ -20,7 +20,8 @@ pub(super) fn jwt_proves(provider: &Node<'_>, header: &str) -> bool {
     sets || reads || is_header(provider.text("forward_payload_header"))
 }
 
-/// Whether `jwt_authn` requires a token for the requests of `rule`. The first match in its own `rules` decides.
+/// Whether `jwt_authn` requires a token for the requests of `rule`. The first match in its own
+/// `rules` decides.
 pub(in crate::checks) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
     let weakest =
         rule.matches.paths.iter().map(|path| jwt_required_at(config, rule, Some(path))).min();
@@ -59,7 +60,8 @@ pub(in crate::checks) struct Uncovered {
     pub(in crate::checks) instead: String,
 }
 
-/// Finds a `jwt_authn` that has a provider that `fits`, but asks for no token on a path of the rule.
+/// Finds a `jwt_authn` that has a provider that `fits`, but asks for no token on a path of the
+/// rule.
 pub(in crate::checks) fn uncovered(
     case: &Case<'_>,
     rule: &Rule,

@@ -1,5 +1,5 @@
-//! `latchkey check`: finds settings of an internal listener that need the client's connection or metadata, or that time
-//! out too early, and filters that change a response twice.
+//! `latchkey check`: finds settings of an internal listener that need the client's connection or
+//! metadata, or that time out too early, and filters that change a response twice.
 
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::http::classify::OUTCOME_HEADER;
@@ -152,7 +152,8 @@ fn check_load_balancing(
     }
 }
 
-/// Whether a command has the client's value in the first listener, and none or a wrong one in `inner`.
+/// Whether a command has the client's value in the first listener, and none or a wrong one in
+/// `inner`.
 fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bool {
     let argument = command.argument.strip_prefix("DYNAMIC:").unwrap_or(command.argument);
     let name = argument.trim_start_matches(['[', '"']).split([':', '"']).next().unwrap_or_default();
@@ -177,14 +178,16 @@ fn has_restore(inner: &Manager<'_>) -> bool {
     inner.filters.iter().any(|filter| filter.name() == RESTORE)
 }
 
-/// Whether a filter of the listener may set this namespace of metadata, or this key of filter state.
+/// Whether a filter of the listener may set this namespace of metadata, or this key of filter
+/// state.
 fn sets(inner: &Manager<'_>, name: &str) -> bool {
     let mut writers =
         inner.filters.iter().filter(|filter| !filter.mutates_headers() && filter.name() != RESTORE);
     writers.any(|filter| filter.node.value().to_string().contains(name))
 }
 
-/// An internal listener takes the last address in `x-forwarded-for`, which an Envoy at the edge has added.
+/// An internal listener takes the last address in `x-forwarded-for`, which an Envoy at the edge has
+/// added.
 fn knows_address(case: &Case<'_>, inner: &Manager<'_>) -> bool {
     let outer = &case.guard.manager.node;
     let is_last = outer.is_true("use_remote_address")

@@ -1,12 +1,14 @@
-//! `latchkey check`: checks rules for which the filter sends requests upstream through an Envoy internal listener
-//! (`inner`). That listener has its own filters and routes, and does not see the client's connection.
+//! `latchkey check`: checks rules for which the filter sends requests upstream through an Envoy
+//! internal listener (`inner`). That listener has its own filters and routes, and does not see the
+//! client's connection.
 
 mod listener;
 mod routes;
 
 use super::{Case, Findings};
 
-/// The filter with which our manifests give the internal listener the metadata and the client's address.
+/// The filter with which our manifests give the internal listener the metadata and the client's
+/// address.
 const RESTORE: &str = "latchkey_context_restore";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {

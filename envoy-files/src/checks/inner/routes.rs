@@ -1,5 +1,5 @@
-//! `latchkey check`: compares the route that a client's request matches with the route that it takes in the internal
-//! listener, through which the filter sends it upstream.
+//! `latchkey check`: compares the route that a client's request matches with the route that it
+//! takes in the internal listener, through which the filter sends it upstream.
 
 use latchkey_core::config::{Host, PathMatch, Rule};
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
@@ -95,13 +95,14 @@ fn redirects_more(route: &Route<'_>, copy: &Route<'_>) -> bool {
     copy.host.get("require_tls").is_some() && route.host.get("require_tls").is_none()
 }
 
-/// Whether `inner` comes from our manifests for a control plane. Then no difference from the client's route is intended.
+/// Whether `inner` comes from our manifests for a control plane. Then no difference from the
+/// client's route is intended.
 fn is_under_control_plane(case: &Case<'_>, inner: &Manager<'_>) -> bool {
     case.gateway.control_plane().is_some() && inner.listener_name() == EXECUTE_CLUSTER
 }
 
-/// Whether some requests of `route` never reach `copy`: its virtual host lacks their domain, or has an earlier route
-/// for them that the client's listener does not have.
+/// Whether some requests of `route` never reach `copy`: its virtual host lacks their domain, or has
+/// an earlier route for them that the client's listener does not have.
 fn misses_requests(rule: &Rule, route: &Route<'_>, copy: &Route<'_>) -> bool {
     let domains = copy.host.texts("domains");
     let lacks_domain = !domains.contains(&"*")
@@ -232,7 +233,8 @@ fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
     let mut all = Vec::new();
     for (level, message) in messages(route) {
         for (name, node) in message.fields() {
-            // The first listener has redirected, and a client's own router counts no other attempts.
+            // The first listener has redirected, and a client's own router counts no other
+            // attempts.
             let is_done = matches!(name.as_str(), "require_tls" | "priority")
                 || name.contains("attempt_count");
             if level.role(&name) == Role::Changes && !is_done && node.value() != false {
@@ -255,7 +257,8 @@ fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
     all
 }
 
-/// What `prefix_rewrite` replaces by what. `/v1/` to `/` is the same as `/v1/payments` to `/payments`.
+/// What `prefix_rewrite` replaces by what. `/v1/` to `/` is the same as `/v1/payments` to
+/// `/payments`.
 fn rewrite(route: &Route<'_>) -> Value {
     let matched = ["match.prefix", "match.path", "match.path_separated_prefix"];
     let mut from =

@@ -1,5 +1,5 @@
-//! `latchkey check`: finds retry, hedge, mirror and internal redirect policies by which Envoy could send a request
-//! upstream twice, although Latchkey has allowed it to run once.
+//! `latchkey check`: finds retry, hedge, mirror and internal redirect policies by which Envoy could
+//! send a request upstream twice, although Latchkey has allowed it to run once.
 
 mod refused_streams;
 mod unkeyed;
@@ -13,11 +13,12 @@ use crate::execution::{Edit, HeaderChange, Side, header_changes, levels};
 use crate::node::Node;
 use crate::read::{Manager, Route, http_options};
 
-/// The `retry_on` conditions under which the upstream has not seen the request, so that a retry is safe.
-/// [`refused_streams`] reports the exception.
+/// The `retry_on` conditions under which the upstream has not seen the request, so that a retry is
+/// safe. [`refused_streams`] reports the exception.
 const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
 
-/// An internal listener must set `x-envoy-max-retries` again, because the first router consumes the filter's header.
+/// An internal listener must set `x-envoy-max-retries` again, because the first router consumes the
+/// filter's header.
 const SEND_ONCE: &str = "the header_mutation filter that `latchkey envoy-config` prints, which \
                          sets `x-envoy-max-retries: 0`. No route may change that header";
 
@@ -161,7 +162,8 @@ fn check_cluster_mirrors(case: &Case<'_>, route: &Route<'_>, found: &mut Finding
     });
 }
 
-/// Visits the HTTP options of the route's clusters. Since Envoy 1.37, they can have retry and mirror policies too.
+/// Visits the HTTP options of the route's clusters. Since Envoy 1.37, they can have retry and
+/// mirror policies too.
 fn each_cluster(case: &Case<'_>, route: &Route<'_>, mut visit: impl FnMut(&Node<'_>, PlaceOf<'_>)) {
     let place = |path: &str| case.gateway.place(path, None);
     for cluster in route.clusters().iter().filter_map(|name| case.gateway.cluster(name)) {

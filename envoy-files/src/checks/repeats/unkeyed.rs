@@ -1,5 +1,5 @@
-//! Judges Envoy's retries of requests without a key. `envoy-config` keeps them if they are safe, and `latchkey check`
-//! reports a rule that keeps unsafe ones.
+//! Judges Envoy's retries of requests without a key. `envoy-config` keeps them if they are safe,
+//! and `latchkey check` reports a rule that keeps unsafe ones.
 
 use latchkey_core::config::{Rule, UnkeyedRetries};
 use serde_json::Value;
@@ -17,7 +17,8 @@ pub(crate) enum Retries<'a> {
     Unsent,
     /// This setting can repeat a request that the service has got.
     Sent(Node<'a>),
-    /// The routes repeat only unsent requests, but a cluster that we cannot see may replace their policy.
+    /// The routes repeat only unsent requests, but a cluster that we cannot see may replace their
+    /// policy.
     Unknown,
 }
 
@@ -48,7 +49,8 @@ impl<'a> Retries<'a> {
         }
     }
 
-    /// The retries that requests without a key would lose, unless the `written` rule has made its own choice.
+    /// The retries that requests without a key would lose, unless the `written` rule has made its
+    /// own choice.
     pub(crate) fn at_stake(
         gateway: &Gateway<'a>,
         routes: &[Route<'a>],

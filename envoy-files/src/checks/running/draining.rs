@@ -1,5 +1,5 @@
-//! `latchkey check` on a running Envoy: finds draining listeners that still serve connections without the filter, or
-//! with rules that cover fewer requests.
+//! `latchkey check` on a running Envoy: finds draining listeners that still serve connections
+//! without the filter, or with rules that cover fewer requests.
 
 use latchkey_core::config::{Config, Rule, RuleMode};
 
@@ -63,8 +63,8 @@ fn passes_unguarded<'a>(
     routes.iter().any(|route| route.runs(new_filter) && is_open(route))
 }
 
-/// Whether the filter of an old listener guards the requests of `rule`, which is one of `new_rules`. A filter that has
-/// not loaded rejects them.
+/// Whether the filter of an old listener guards the requests of `rule`, which is one of
+/// `new_rules`. A filter that has not loaded rejects them.
 fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
     let Some(rules) = filter.our_rules() else { return filter.is_ours_without_plugin() };
     let Ok(config) = Config::from_json(rules.to_string().as_bytes()) else { return false };
@@ -82,8 +82,8 @@ fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
             return true;
         }
 
-        // The first rule that matches applies. So a weaker rule may take requests of `rule`, unless the new listener
-        // gives those requests to an earlier rule too.
+        // The first rule that matches applies. So a weaker rule may take requests of `rule`, unless
+        // the new listener gives those requests to an earlier rule too.
         let mut earlier_rules = new_rules.iter().take_while(|earlier| earlier.name != rule.name);
         if is_weaker && !earlier_rules.any(|earlier| includes(earlier, old)) {
             return false;
@@ -104,8 +104,9 @@ fn active_connections(manager: &Manager<'_>, statistics: Option<&Statistics>) ->
     statistics?.get(&format!("listener.{ip}_{port}.downstream_cx_active"))
 }
 
-/// Whether an old version of this manager may drain unseen. A dump has only the oldest draining version of each
-/// listener, and no filter chain that was replaced on its own (`ListenerManagerImpl::dumpListenerConfigs` in Envoy).
+/// Whether an old version of this manager may drain unseen. A dump has only the oldest draining
+/// version of each listener, and no filter chain that was replaced on its own
+/// (`ListenerManagerImpl::dumpListenerConfigs` in Envoy).
 fn has_hidden_drain(gateway: &Gateway<'_>, manager: &Manager<'_>, statistics: &Statistics) -> bool {
     let count = |name: &str| {
         statistics.get(&format!("listener_manager.total_{name}_draining")).unwrap_or_default()

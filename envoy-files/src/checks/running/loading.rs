@@ -1,4 +1,5 @@
-//! `latchkey check` on a running Envoy: whether the Wasm filter has loaded, and reaches a Latchkey server.
+//! `latchkey check` on a running Envoy: whether the Wasm filter has loaded, and reaches a Latchkey
+//! server.
 
 use latchkey_core::config::checksum;
 
@@ -81,9 +82,10 @@ pub(super) fn check<'a>(
     }
 }
 
-/// Finds an update that Envoy has rejected, so that the old filter still runs. The dump shows a rejected listener as
-/// such, but shows a rejected filter from `config_discovery` as if it ran. Under Istio, one update has two copies of
-/// the filter, and only the copy that Envoy has tried first shows the new rules.
+/// Finds an update that Envoy has rejected, so that the old filter still runs. The dump shows a
+/// rejected listener as such, but shows a rejected filter from `config_discovery` as if it ran.
+/// Under Istio, one update has two copies of the filter, and only the copy that Envoy has tried
+/// first shows the new rules.
 fn check_rejected_update(
     gateway: &Gateway<'_>,
     guard: &Guard<'_>,
@@ -170,7 +172,8 @@ fn check_undelivered(gateway: &Gateway<'_>, found: &mut Findings) {
     }
 }
 
-/// Finds the routes for guarded requests that Envoy Gateway fails with 500. Without a filter, any route may be one.
+/// Finds the routes for guarded requests that Envoy Gateway fails with 500. Without a filter, any
+/// route may be one.
 fn check_rejected_routes<'a>(gateway: &'a Gateway<'a>, found: &mut Findings) {
     let configs = gateway.running_configs();
     for manager in gateway

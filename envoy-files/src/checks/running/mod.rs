@@ -1,5 +1,5 @@
-//! `latchkey check` on a running Envoy: runs the checks that need a `/config_dump`. Under Istio or Envoy Gateway, it
-//! also replaces advice about files with advice about manifests.
+//! `latchkey check` on a running Envoy: runs the checks that need a `/config_dump`. Under Istio or
+//! Envoy Gateway, it also replaces advice about files with advice about manifests.
 
 mod draining;
 mod loading;
@@ -11,7 +11,8 @@ use crate::lint::Severity;
 use crate::read::{ControlPlane, Gateway};
 use crate::source::Statistics;
 
-/// What today's manifests fix. The usual advice is about files, which a control plane's user does not have.
+/// What today's manifests fix. The usual advice is about files, which a control plane's user does
+/// not have.
 const FIXED_BY_MANIFESTS: [Lint; 8] = [
     Lint::BufferTooSmall,
     Lint::BufferTooSmallToStore,

@@ -1,5 +1,5 @@
-//! `latchkey check` under a control plane: finds routes that match a rule's requests but do not run the filter, such as
-//! routes that were added after Latchkey's manifests were generated.
+//! `latchkey check` under a control plane: finds routes that match a rule's requests but do not run
+//! the filter, such as routes that were added after Latchkey's manifests were generated.
 
 use latchkey_core::config::{PathMatch, RuleMode};
 

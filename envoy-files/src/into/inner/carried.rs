@@ -1,10 +1,12 @@
-//! `envoy-config --into`: passes values that only the client's listener (the *first*) knows to the internal listener,
-//! in request headers. The filters that add and remove these headers are the *carriers*.
+//! `envoy-config --into`: passes values that only the client's listener (the *first*) knows to the
+//! internal listener, in request headers. The filters that add and remove these headers are the
+//! *carriers*.
 //!
-//! Suppose that a route sets `x-user` to `%DYNAMIC_METADATA(…:sub)%`. A filter before Latchkey removes
-//! the client's `latchkey-carried-1`, and writes the claim into that header. The internal listener
-//! moves the header into its filter state, which its copy of the route reads. A filter after Latchkey
-//! removes the header from all other requests. So no client can set it, and no service sees it.
+//! Suppose that a route sets `x-user` to `%DYNAMIC_METADATA(…:sub)%`. A filter before Latchkey
+//! removes the client's `latchkey-carried-1`, and writes the claim into that header. The internal
+//! listener moves the header into its filter state, which its copy of the route reads. A filter
+//! after Latchkey removes the header from all other requests. So no client can set it, and no
+//! service sees it.
 
 use serde_json::{Value, json};
 

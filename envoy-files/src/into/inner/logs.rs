@@ -1,8 +1,10 @@
-//! `envoy-config --into`: gives the internal listener a copy of each access log that reports on the upstream.
+//! `envoy-config --into`: gives the internal listener a copy of each access log that reports on the
+//! upstream.
 //!
-//! Only that listener knows the host and the flags of a call. It cannot hand them to the client's line, because a call
-//! to a frozen host ends after that line is written. So each call gets a line of its own, in the user's format. That
-//! line has no method, path, status or size, so that nobody counts it as a second payment.
+//! Only that listener knows the host and the flags of a call. It cannot hand them to the client's
+//! line, because a call to a frozen host ends after that line is written. So each call gets a line
+//! of its own, in the user's format. That line has no method, path, status or size, so that nobody
+//! counts it as a second payment.
 
 use serde_json::{Value, json};
 
@@ -42,7 +44,8 @@ pub(super) fn copies(manager: &Manager<'_>) -> Vec<Value> {
     logs.filter_map(|log| copy(log.value())).collect()
 }
 
-/// `None` also for a log whose lines we cannot mark: one of the gRPC service, or with its format in another file.
+/// `None` also for a log whose lines we cannot mark: one of the gRPC service, or with its format in
+/// another file.
 fn copy(log: &Value) -> Option<Value> {
     let mut copy = log.clone();
     let log = Node::root(log);

@@ -1,5 +1,6 @@
-//! `envoy-config --into`: generates an Envoy internal listener with copies of the user's routes. The filter's own HTTP
-//! calls skip the user's router, so they go through this listener to get the same rewrites and headers.
+//! `envoy-config --into`: generates an Envoy internal listener with copies of the user's routes.
+//! The filter's own HTTP calls skip the user's router, so they go through this listener to get the
+//! same rewrites and headers.
 
 mod carried;
 pub(super) mod ejection;
@@ -194,8 +195,8 @@ fn hash_policies<'a>(routes: &[Route<'a>], clusters: &[&Node<'a>]) -> Vec<Node<'
     of_routes.chain(options.flat_map(|options| options.items("hash_policy"))).collect()
 }
 
-/// Envoy makes a new session's cookie from the addresses of the connection. With one address for the internal
-/// listener, all new sessions would get the same cookie, and so the same host.
+/// Envoy makes a new session's cookie from the addresses of the connection. With one address for
+/// the internal listener, all new sessions would get the same cookie, and so the same host.
 fn vary_addresses(cluster: &mut Value) {
     let endpoints = &mut cluster["load_assignment"]["endpoints"][0]["lb_endpoints"];
     let mut all = vec![endpoints[0].take(); COOKIES];
@@ -263,7 +264,8 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
     }
 }
 
-/// Lets through every response that the services' clusters let through, with the listener's own headers.
+/// Lets through every response that the services' clusters let through, with the listener's own
+/// headers.
 fn follow_limits(services: &[&Node<'_>], cluster: &mut Value) {
     let options = cluster["typed_extension_protocol_options"].as_object_mut();
     let Some(options) = options.and_then(|options| options.values_mut().next()) else { return };

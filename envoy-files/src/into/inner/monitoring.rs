@@ -1,5 +1,6 @@
-//! `envoy-config --into`: keeps what Envoy learns from its router: which hosts time out, the counters of routes, and
-//! the facts for access logs. A payment is safe without these, but a direct call loses them.
+//! `envoy-config --into`: keeps what Envoy learns from its router: which hosts time out, the
+//! counters of routes, and the facts for access logs. A payment is safe without these, but a direct
+//! call loses them.
 
 use serde_json::{Value, json};
 
@@ -64,7 +65,8 @@ fn timeout_ms(route: &Route<'_>) -> Option<u64> {
     per_try.into_iter().chain([whole]).filter(|ms| *ms != 0).min()
 }
 
-/// If a route of the `manager` hedges, stops each second try. Somebody may give its cluster a retry policy later.
+/// If a route of the `manager` hedges, stops each second try. Somebody may give its cluster a retry
+/// policy later.
 pub(super) fn forbid_second_tries(manager: &mut Value) {
     let hedges = manager["route_config"].to_string().contains(HEDGE);
     let router = manager["http_filters"].as_array_mut().and_then(|filters| filters.last_mut());

@@ -1,4 +1,5 @@
-//! `envoy-config --into`: builds the `header_mutation` filters that pass values to and from the internal listener.
+//! `envoy-config --into`: builds the `header_mutation` filters that pass values to and from the
+//! internal listener.
 
 use serde_json::{Value, json};
 

@@ -1,16 +1,18 @@
-//! `envoy-config --into`: divides a route's changes to response headers between the client's listener and the internal
-//! listener, through which the filter calls the upstream.
+//! `envoy-config --into`: divides a route's changes to response headers between the client's
+//! listener and the internal listener, through which the filter calls the upstream.
 //!
-//! The filter responds with a local reply. Envoy applies the client's route to that reply while it is
-//! still empty, and the filter then adds the service's headers. So the client's route still adds its
-//! headers, but removes and overwrites nothing. The internal listener removes these headers instead.
+//! The filter responds with a local reply. Envoy applies the client's route to that reply while it
+//! is still empty, and the filter then adds the service's headers. So the client's route still adds
+//! its headers, but removes and overwrites nothing. The internal listener removes these headers
+//! instead.
 //!
-//! That is not enough where the result depends on the service, as with `ADD_IF_ABSENT`. The internal
-//! listener then decides the header, and sends a copy. A filter before Latchkey overwrites the header
-//! with that copy.
+//! That is not enough where the result depends on the service, as with `ADD_IF_ABSENT`. The
+//! internal listener then decides the header, and sends a copy. A filter before Latchkey overwrites
+//! the header with that copy.
 //!
-//! With `runtime_fraction`, a replay can take another route than its payment, and get a header that the
-//! payment did not. A mark in the stored response then says that a missing copy means no header.
+//! With `runtime_fraction`, a replay can take another route than its payment, and get a header that
+//! the payment did not. A mark in the stored response then says that a missing copy means no
+//! header.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! `envoy-config --into`: copies the user's routes into the internal listener, through which the filter calls the
-//! upstream. Routes keep their order, and settings keep their *level*, such as virtual host or route.
+//! `envoy-config --into`: copies the user's routes into the internal listener, through which the
+//! filter calls the upstream. Routes keep their order, and settings keep their *level*, such as
+//! virtual host or route.
 
 use latchkey_core::request::headers::{RETRY_CONTROLS, SENT_ONCE};
 use serde_json::{Map, Value, json};
@@ -151,8 +152,9 @@ impl<'r, 'a> Routes<'r, 'a> {
             copies.push(copy);
         }
 
-        // The filter guards `/public/../v1/payments`. The first listener has authorised it as `/public`,
-        // so it must not take a later route here, only because that of `/public` is left out.
+        // The filter guards `/public/../v1/payments`. The first listener has authorised it as
+        // `/public`, so it must not take a later route here, only because that of `/public` is left
+        // out.
         if follows_gap {
             let conditions = json!({ "safe_regex": { "regex": DOT_SEGMENT } });
             let name = "latchkey_dot_segments";
@@ -257,8 +259,8 @@ impl<'r, 'a> Routes<'r, 'a> {
         copy
     }
 
-    /// The route's match. If the internal listener could judge one of its conditions differently, it
-    /// asks instead whether the first listener has chosen this route.
+    /// The route's match. If the internal listener could judge one of its conditions differently,
+    /// it asks instead whether the first listener has chosen this route.
     fn conditions(&mut self, route: &Route<'_>) -> Value {
         let Some(conditions) = route.node.get("match") else { return json!({}) };
         let is_same = |header: &Node<'_>| {

@@ -1,5 +1,5 @@
-//! `envoy-config --into`: builds the Latchkey filter's JSON configuration from `--config`, from flags, and from the
-//! rules that Envoy's file already has.
+//! `envoy-config --into`: builds the Latchkey filter's JSON configuration from `--config`, from
+//! flags, and from the rules that Envoy's file already has.
 
 pub(super) mod inherited;
 pub(super) mod summary;
@@ -26,7 +26,8 @@ const NAME_FIELDS: [&str; 4] = ["header", "jwt_claim", "uri_san", "fixed"];
 const SEVERAL_RULES: &str = "it has several rules, and the flags do not tell which one to change. \
                              Change the rule in rules.json, and pass `--config rules.json`";
 
-/// The configuration for a manager: the requested one, or else that of its own filter or of another.
+/// The configuration for a manager: the requested one, or else that of its own filter or of
+/// another.
 pub(super) fn for_manager(
     own: Option<&Guard<'_>>,
     all: &[Guard<'_>],
@@ -86,7 +87,8 @@ pub(super) fn ensure_removable<'g>(
     Err(InputError::whole(&envoy.name, format!("{missing}. `latchkey check --envoy` lists them")))
 }
 
-/// The indexes of the rule's paths that have this text. The list of routes shows a prefix with a `*`.
+/// The indexes of the rule's paths that have this text. The list of routes shows a prefix with a
+/// `*`.
 fn path_indexes(rule: &Rule, path: &str) -> Vec<usize> {
     let is_same =
         |own: &str| own == path || (rule.matches.ignore_case && own.eq_ignore_ascii_case(path));
@@ -98,8 +100,8 @@ fn path_indexes(rule: &Rule, path: &str) -> Vec<usize> {
     (0..rule.matches.paths.len()).filter(is_meant).collect()
 }
 
-/// The rules of the file, without the paths and rules that the request removes. A rule goes with its
-/// last path.
+/// The rules of the file, without the paths and rules that the request removes. A rule goes with
+/// its last path.
 fn without_removed(existing: &Document, request: &IntoRequest) -> Result<Document, InputError> {
     if request.removed_paths.is_empty() && request.removed_rules.is_empty() {
         return Ok(existing.clone());
@@ -137,7 +139,8 @@ pub(super) fn paths_of(rule: &Rule) -> String {
     if paths.is_empty() { "the routes that name it".to_owned() } else { paths.join(" and ") }
 }
 
-/// The rules of the file, in which one rule has the `paths` and the `client` of `flags`, and the `order`.
+/// The rules of the file, in which one rule has the `paths` and the `client` of `flags`, and the
+/// `order`.
 fn with_flags(
     existing: &Document,
     flags: &Value,
@@ -212,8 +215,8 @@ pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
     rules.filter_map(execute_cluster).map(|(cluster, _)| cluster.to_owned()).collect()
 }
 
-/// A reason for each rule whose paths share their orders. `--path` never adds a second rule, so a user
-/// who names payments and refunds would block the refund of each paid order.
+/// A reason for each rule whose paths share their orders. `--path` never adds a second rule, so a
+/// user who names payments and refunds would block the refund of each paid order.
 pub(super) fn shared_orders(config: &Config) -> impl Iterator<Item = String> {
     let rules =
         config.rules.iter().filter(|rule| rule.once_per.is_some() && rule.matches.paths.len() > 1);

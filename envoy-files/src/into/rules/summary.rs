@@ -1,4 +1,5 @@
-//! `envoy-config --into`: tells the user what a new rule does, and which fields of the other rules change.
+//! `envoy-config --into`: tells the user what a new rule does, and which fields of the other rules
+//! change.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,9 @@
-//! `envoy-config --for`: reads the Gateway, routes and policies from the `/config_dump` of Envoy Gateway's proxy.
+//! `envoy-config --for`: reads the Gateway, routes and policies from the `/config_dump` of Envoy
+//! Gateway's proxy.
 //!
-//! Sources in Envoy Gateway 1.7 to 1.9: `irRoutePrefix` and `irConfigName` in `internal/gatewayapi/helpers.go`,
-//! `buildListenerMetadata` in `listener.go` there, and `BuildProxyArgs` in `internal/infrastructure/common`.
+//! Sources in Envoy Gateway 1.7 to 1.9: `irRoutePrefix` and `irConfigName` in
+//! `internal/gatewayapi/helpers.go`, `buildListenerMetadata` in `listener.go` there, and
+//! `BuildProxyArgs` in `internal/infrastructure/common`.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +19,13 @@ use crate::write::platform::{Platform, RouteName, Target};
 use crate::write::site::{Backends, Enabled, Policies, Routes, Site, earlier_filters};
 use crate::write::surroundings::{Surroundings, first_execute_cluster};
 
-/// The minor versions of the Envoys that come with Envoy Gateway 1.8 and 1.9. If a user runs a newer Envoy
-/// than that, Kubernetes rejects the fields that we add, and nothing changes.
+/// The minor versions of the Envoys that come with Envoy Gateway 1.8 and 1.9. If a user runs a
+/// newer Envoy than that, Kubernetes rejects the fields that we add, and nothing changes.
 const WITH_1_8: u64 = 38;
 const WITH_1_9: u64 = 39;
 
-/// The values in our `BackendTrafficPolicy`. A cluster keeps the 4 s that 0.7.0 wrote, because a change would replace
-/// the cluster, and cut direct calls.
+/// The values in our `BackendTrafficPolicy`. A cluster keeps the 4 s that 0.7.0 wrote, because a
+/// change would replace the cluster, and cut direct calls.
 const IDLE_TIMEOUTS_S: [u64; 2] = [1, 4];
 const CONNECTIONS_MAX: u64 = 16_384;
 
@@ -84,7 +86,8 @@ fn add_enabled_routes(scope: &Scope<'_>, filtered: &BTreeSet<RouteName>, policie
     }
 }
 
-/// A policy targets a whole `HTTPRoute`, so the filter runs on all its rules, and in all its listeners.
+/// A policy targets a whole `HTTPRoute`, so the filter runs on all its rules, and in all its
+/// listeners.
 fn scope<'a>(
     question: &Question<'_>,
     gateway: &'a Gateway<'a>,
@@ -147,8 +150,8 @@ fn extensions<'a>(scope: &Scope<'a>) -> Vec<(RouteName, &'a Filter<'a>)> {
     all
 }
 
-/// `filterOrder` can only move all Wasm filters together. One of the user's might set a header that a rate
-/// limit reads, so only the user can decide to move it.
+/// `filterOrder` can only move all Wasm filters together. One of the user's might set a header that
+/// a rate limit reads, so only the user can decide to move it.
 fn check_wasm_order(
     question: &Question<'_>,
     gateway: &Gateway<'_>,
@@ -186,7 +189,8 @@ fn target(question: &Question<'_>, scope: &Scope<'_>) -> Result<Target, InputErr
     let names: BTreeSet<_> =
         sources.filter_map(|source| source.text("namespace").zip(source.text("name"))).collect();
 
-    // The Envoys' own cluster is `NAMESPACE/NAME` for a Gateway, and only `NAME` for a GatewayClass.
+    // The Envoys' own cluster is `NAMESPACE/NAME` for a Gateway, and only `NAME` for a
+    // GatewayClass.
     let own = gateway
         .bootstrap
         .as_ref()
@@ -227,7 +231,8 @@ fn backends(scope: &Scope<'_>, names: &BTreeSet<RouteName>) -> Backends {
     Backends { routes, idle_timeout_s, sets_circuit_breaker }
 }
 
-/// Adds what depends on the final `rules`, and returns the first part of stage 1 that has not reached this Envoy.
+/// Adds what depends on the final `rules`, and returns the first part of stage 1 that has not
+/// reached this Envoy.
 pub(super) fn finish(
     scope: &Scope<'_>,
     rules: &Document,

@@ -1,4 +1,5 @@
-//! `envoy-config --for`: reads the workload, port and settings from the `/config_dump` of an Istio gateway or sidecar.
+//! `envoy-config --for`: reads the workload, port and settings from the `/config_dump` of an Istio
+//! gateway or sidecar.
 
 use latchkey_core::config::Config;
 
@@ -17,7 +18,8 @@ use crate::write::platform::{Platform, Stage, Target};
 use crate::write::site::{Inbound, Site};
 use crate::write::surroundings::first_execute_cluster;
 
-/// Stage 1 lists the names of the secrets' variables in `ISTIO_META_LATCHKEY`, because no dump shows variables.
+/// Stage 1 lists the names of the secrets' variables in `ISTIO_META_LATCHKEY`, because no dump
+/// shows variables.
 const VARIABLES: &str = "LATCHKEY";
 
 /// An internal listener has this metadata if it comes from stage 1.
@@ -112,7 +114,8 @@ fn target(
     Ok((platform, question.confirm(namespace, workload)?))
 }
 
-/// Adds what depends on the final `rules`, and returns the first part of stage 1 that has not reached this Envoy.
+/// Adds what depends on the final `rules`, and returns the first part of stage 1 that has not
+/// reached this Envoy.
 pub(super) fn finish(
     question: &Question<'_>,
     scope: &Scope<'_>,
@@ -211,8 +214,9 @@ fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Opti
     Some(MissingPart { what, needs_new_pod: true })
 }
 
-/// A gateway's internal listener needs two more filters around ours. A draining listener lacks them, so it must
-/// not get the new rules. It keeps the old ones if the new filter has another name.
+/// A gateway's internal listener needs two more filters around ours. A draining listener lacks
+/// them, so it must not get the new rules. It keeps the old ones if the new filter has another
+/// name.
 fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str {
     const NAMES: [&str; 2] = ["latchkey", "latchkey-2"];
     let Some(manager) = scope.managers.first() else { return NAMES[0] };
@@ -228,7 +232,8 @@ fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str 
     NAMES[(current + usize::from(changes)) % NAMES.len()]
 }
 
-/// A patch can only replace all HTTP options of the service's cluster, so it repeats those that the cluster has.
+/// A patch can only replace all HTTP options of the service's cluster, so it repeats those that the
+/// cluster has.
 fn inbound_settings(question: &Question<'_>, cluster: &Node<'_>) -> Result<Inbound, InputError> {
     let is_patched = removes_mark(cluster);
     let mut options = Vec::new();

@@ -1,11 +1,14 @@
-//! `envoy-config --for` with `--envoy`: reads what the Kubernetes manifests need from a running Envoy's `/config_dump`.
-//! Users apply them in two stages: stage 1 prepares Envoy, and stage 2 switches the filter on.
+//! `envoy-config --for` with `--envoy`: reads what the Kubernetes manifests need from a running
+//! Envoy's `/config_dump`. Users apply them in two stages: stage 1 prepares Envoy, and stage 2
+//! switches the filter on.
 //!
-//! `envoy_gateway` and `istio` find the names, and `mode` lists the ways in which the rules can execute. `preview`
-//! puts Latchkey into a copy of the dump, and the first way that `latchkey check` accepts there is chosen.
+//! `envoy_gateway` and `istio` find the names, and `mode` lists the ways in which the rules can
+//! execute. `preview` puts Latchkey into a copy of the dump, and the first way that
+//! `latchkey check` accepts there is chosen.
 //!
 //! The dump may already have Latchkey. The result must then be the same as before, because the user
-//! applies it over the earlier one. If the rules have changed, stage 1 keeps what the running filter needs.
+//! applies it over the earlier one. If the rules have changed, stage 1 keeps what the running
+//! filter needs.
 
 mod envoy_gateway;
 mod istio;
@@ -132,7 +135,8 @@ fn running<'a>(gateway: &'a Gateway<'a>) -> Running {
     }
 }
 
-/// Adds what depends on the final `rules`, and refuses to switch the filter on in an Envoy that is not ready for it.
+/// Adds what depends on the final `rules`, and refuses to switch the filter on in an Envoy that is
+/// not ready for it.
 fn finish(
     question: &Question<'_>,
     scope: &Scope<'_>,

@@ -1,8 +1,9 @@
-//! `envoy-config --for`: lists the ways in which the filter can send a request upstream as its route would: through an
-//! internal listener, or straight to the route's cluster (*direct*).
+//! `envoy-config --for`: lists the ways in which the filter can send a request upstream as its
+//! route would: through an internal listener, or straight to the route's cluster (*direct*).
 //!
-//! Envoy ends a direct call when the control plane replaces its cluster, as it does for a new backend. So the
-//! internal listener comes first, unless a filter already calls directly: its user has to ask for the change.
+//! Envoy ends a direct call when the control plane replaces its cluster, as it does for a new
+//! backend. So the internal listener comes first, unless a filter already calls directly: its user
+//! has to ask for the change.
 
 use std::collections::BTreeSet;
 
@@ -80,7 +81,8 @@ fn can_call_directly(platform: Platform, scope: &Scope<'_>, rule: &Rule) -> bool
     match platform {
         Platform::EnvoyGateway => missed_setting(scope, rule).is_none(),
         Platform::IstioSidecar => true,
-        // To remove `x-envoy-internal`, a patch would replace all HTTP options that Istio gives the service's cluster.
+        // To remove `x-envoy-internal`, a patch would replace all HTTP options that Istio gives the
+        // service's cluster.
         Platform::IstioGateway | Platform::IstioGatewayApi => false,
     }
 }
@@ -100,8 +102,8 @@ fn missed_setting<'a>(scope: &Scope<'a>, rule: &Rule) -> Option<Node<'a>> {
     routes.iter().find_map(first_effect).or_else(of_managers).or_else(of_clusters)
 }
 
-/// The routes with the filter that the rule's requests can take, also in another spelling, or with a header
-/// that overrides their method.
+/// The routes with the filter that the rule's requests can take, also in another spelling, or with
+/// a header that overrides their method.
 fn possible_routes<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<Route<'a>> {
     let mut any_method = rule.clone();
     any_method.matches.methods = ANY_METHOD.map(str::to_owned).to_vec();
@@ -128,8 +130,8 @@ fn own_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
 
 /// The clusters that these rules call directly. Empty unless we can patch all of them.
 ///
-/// While the running filter calls directly, each patched cluster stays in the list. Without its patch, Envoy would
-/// replace the cluster, and cut the calls.
+/// While the running filter calls directly, each patched cluster stays in the list. Without its
+/// patch, Envoy would replace the cluster, and cut the calls.
 pub(super) fn direct_clusters<'a>(
     scope: &Scope<'_>,
     rules: impl Iterator<Item = &'a Rule>,
@@ -158,7 +160,8 @@ pub(super) fn direct_clusters<'a>(
     all
 }
 
-/// Whether our manifests have made this cluster remove `x-envoy-internal`. A sidecar of 0.5.0 has the shorter name.
+/// Whether our manifests have made this cluster remove `x-envoy-internal`. A sidecar of 0.5.0 has
+/// the shorter name.
 pub(super) fn removes_mark(cluster: &Node<'_>) -> bool {
     let filters =
         http_options(cluster).map(|options| options.items("http_filters")).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! `envoy-config --for`: adds Latchkey to a copy of the `/config_dump`, and refuses manifests that `latchkey check`
-//! would find unsafe once the filter is switched on (*stage 2*).
+//! `envoy-config --for`: adds Latchkey to a copy of the `/config_dump`, and refuses manifests that
+//! `latchkey check` would find unsafe once the filter is switched on (*stage 2*).
 
 use latchkey_core::config::Config;
 use serde_json::{Value, json};
@@ -27,7 +27,8 @@ pub(in crate::write) const NAME_THE_SETTER: &str = "--client-header-set-by with 
 
 const FILTER: &str = "latchkey";
 
-/// Errors that the manifests fix with parts that the copy does not get, and those about the earlier filter.
+/// Errors that the manifests fix with parts that the copy does not get, and those about the earlier
+/// filter.
 const FIXED: [Lint; 6] = [
     Lint::BufferTooSmallToStore,
     Lint::ClusterMissing,

@@ -1,4 +1,5 @@
-//! `envoy-config --for`: the connection managers and routes of a `/config_dump` on which the filter will run.
+//! `envoy-config --for`: the connection managers and routes of a `/config_dump` on which the filter
+//! will run.
 
 use latchkey_core::config::{Config, Rule};
 
@@ -75,7 +76,8 @@ pub(super) fn guarded_routes<'a>(
     all.filter(|route| route.forwards_in(manager)).collect()
 }
 
-/// Fails if a rule has no route, because its requests would stay unguarded after their route appears.
+/// Fails if a rule has no route, because its requests would stay unguarded after their route
+/// appears.
 pub(super) fn check_reached(question: &Question<'_>, scope: &Scope<'_>) -> Result<(), InputError> {
     for rule in &question.config.rules {
         let managers = scope.gateway.managers_of_control_plane().into_iter();

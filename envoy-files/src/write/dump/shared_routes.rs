@@ -1,5 +1,5 @@
-//! `envoy-config --for`: chooses which of a gateway's route configurations to reuse in the internal listener, through
-//! which the filter calls upstreams.
+//! `envoy-config --for`: chooses which of a gateway's route configurations to reuse in the internal
+//! listener, through which the filter calls upstreams.
 
 use std::collections::BTreeSet;
 

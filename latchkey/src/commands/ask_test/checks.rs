@@ -1,9 +1,11 @@
-//! The checks of `latchkey ask-test`: race payments against questions ("did it take effect?"), and judge the service.
-//! Each attempt at a payment has a rising number, its *fence*. The answer `not_done` *closes* the attempt: from then
-//! on, the service must refuse that key's attempts up to and including that fence.
+//! The checks of `latchkey ask-test`: race payments against questions ("did it take effect?"), and
+//! judge the service. Each attempt at a payment has a rising number, its *fence*. The answer
+//! `not_done` *closes* the attempt: from then on, the service must refuse that key's attempts up to
+//! and including that fence.
 //!
-//! A refusal alone proves nothing, because the service may refuse the sample for any other reason. So a refusal
-//! counts only if the same request then pays with a higher fence, as a client's retry would.
+//! A refusal alone proves nothing, because the service may refuse the sample for any other reason.
+//! So a refusal counts only if the same request then pays with a higher fence, as a client's retry
+//! would.
 
 use std::time::{Duration, Instant};
 
@@ -188,7 +190,8 @@ impl<'a> Checks<'a> {
         Ok(())
     }
 
-    /// `not_done` speaks for all attempts up to its fence, so it must not overlook an earlier attempt's payment.
+    /// `not_done` speaks for all attempts up to its fence, so it must not overlook an earlier
+    /// attempt's payment.
     async fn ask_about_next_attempt(
         &mut self,
         paid: &SampleAttempt,
@@ -363,7 +366,8 @@ impl<'a> Checks<'a> {
         self.follow_closed(asked.first().unwrap_or(&sent), &payment).await
     }
 
-    /// Finds out whether `payment` has had an effect, although the question about `asked` got `not_done`.
+    /// Finds out whether `payment` has had an effect, although the question about `asked` got
+    /// `not_done`.
     async fn follow_closed(
         &mut self,
         asked: &SampleAttempt,

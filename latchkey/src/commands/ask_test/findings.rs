@@ -1,6 +1,7 @@
-//! The checks of `latchkey ask-test`, their verdicts, and the mistakes that they can name in a user's service.
-//! A *question* asks the service whether a payment took effect. Before it answers `not_done`, the service must *close*
-//! the attempt: refuse it and all earlier ones. It knows them by their *fence*, a number that rises with each attempt.
+//! The checks of `latchkey ask-test`, their verdicts, and the mistakes that they can name in a
+//! user's service. A *question* asks the service whether a payment took effect. Before it answers
+//! `not_done`, the service must *close* the attempt: refuse it and all earlier ones. It knows them
+//! by their *fence*, a number that rises with each attempt.
 
 use std::collections::BTreeMap;
 

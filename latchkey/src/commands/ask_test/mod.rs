@@ -1,8 +1,9 @@
-//! `latchkey ask-test`: tests the endpoint at which a user's service tells Latchkey whether a request took effect.
-//! This file has the arguments, and asks for consent to the test's real payments.
+//! `latchkey ask-test`: tests the endpoint at which a user's service tells Latchkey whether a
+//! request took effect. This file has the arguments, and asks for consent to the test's real
+//! payments.
 //!
-//! `sample` makes requests, and `service` sends them. `checks` plays the races, `findings` has the words for
-//! what they show, and `report` prints that.
+//! `sample` makes requests, and `service` sends them. `checks` plays the races, `findings` has the
+//! words for what they show, and `report` prints that.
 
 mod checks;
 mod findings;

@@ -1,4 +1,5 @@
-//! Prints the result of `latchkey ask-test`: each check's verdict on the user's service, and the payments to refund.
+//! Prints the result of `latchkey ask-test`: each check's verdict on the user's service, and the
+//! payments to refund.
 
 use std::fmt::Write as _;
 
@@ -11,7 +12,8 @@ use crate::commands::shared::table::Table;
 use crate::output::{print, print_json};
 use crate::text;
 
-/// Exit code if no check has failed, but one has proved nothing. That includes a service that cannot be reached.
+/// Exit code if no check has failed, but one has proved nothing. That includes a service that
+/// cannot be reached.
 const EXIT_NOT_PROVEN: u8 = 3;
 
 const RESPONSE_CHARACTERS_MAX: usize = 60;

@@ -1,5 +1,6 @@
-//! Builds the test payments of `latchkey ask-test` from the user's sample request, as a gateway would send them.
-//! Each has a key, and a *fence*: a number that rises with each attempt, so that the service can refuse stale ones.
+//! Builds the test payments of `latchkey ask-test` from the user's sample request, as a gateway
+//! would send them. Each has a key, and a *fence*: a number that rises with each attempt, so that
+//! the service can refuse stale ones.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

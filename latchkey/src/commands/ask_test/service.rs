@@ -1,5 +1,5 @@
-//! The HTTP client of `latchkey ask-test`. It sends the user's service payments, and *questions* about whether a
-//! payment took effect. It remembers each payment for the report.
+//! The HTTP client of `latchkey ask-test`. It sends the user's service payments, and *questions*
+//! about whether a payment took effect. It remembers each payment for the report.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -63,7 +63,8 @@ pub(super) struct Reply {
 pub(super) enum Effect {
     Paid,
     Refused,
-    /// The response can hide a success, or does not show that the service has looked at the request.
+    /// The response can hide a success, or does not show that the service has looked at the
+    /// request.
     Unclear,
     NotSent,
 }
@@ -158,7 +159,8 @@ impl Service {
 
     /// Sends the attempt at once, also if you await the result later.
     pub(super) fn pay(&self, attempt: &SampleAttempt) -> impl Future<Output = Payment> {
-        // The payment is in the list before it is sent, because Ctrl-C can come before its response.
+        // The payment is in the list before it is sent, because Ctrl-C can come before its
+        // response.
         let mut payment = Payment {
             key: attempt.operation.key.clone(),
             attempt: attempt.number,

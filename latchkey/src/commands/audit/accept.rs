@@ -1,4 +1,5 @@
-//! `latchkey audit accept`: signs the entries that `audit verify` reports as not covered by a signature.
+//! `latchkey audit accept`: signs the entries that `audit verify` reports as not covered by a
+//! signature.
 
 use clap::Args;
 use latchkey_admin_api::{Integrity, audit_entry};

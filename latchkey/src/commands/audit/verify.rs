@@ -1,5 +1,5 @@
-//! `latchkey audit verify`: checks the audit log against its signed hash chain, whose blocks users know as links.
-//! It reads the store itself, so that you need not trust a server.
+//! `latchkey audit verify`: checks the audit log against its signed hash chain, whose blocks users
+//! know as links. It reads the store itself, so that you need not trust a server.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 

@@ -1,5 +1,5 @@
-//! `latchkey check --requests`: shows what the filter's rules would do to a purchase that a browser has recorded in a
-//! HAR file. The crate `latchkey-recordings` does the work.
+//! `latchkey check --requests`: shows what the filter's rules would do to a purchase that a browser
+//! has recorded in a HAR file. The crate `latchkey-recordings` does the work.
 
 use std::fmt::Display;
 use std::path::Path;

@@ -23,7 +23,8 @@ pub(super) fn folder_of_output() -> Option<PathBuf> {
     Some(if file.starts_with("/dev/fd") { Path::new(".") } else { file.parent()? }.to_owned())
 }
 
-/// Writes the filter under the name `filter`, and values for these variables, and returns what it did.
+/// Writes the filter under the name `filter`, and values for these variables, and returns what it
+/// did.
 ///
 /// # Errors
 /// Which file could not be written, and why.
@@ -58,7 +59,8 @@ pub(super) fn write(
     Ok(notes)
 }
 
-/// Returns what it did. A gateway may be using the file, and servers are upgraded first, so it stays.
+/// Returns what it did. A gateway may be using the file, and servers are upgraded first, so it
+/// stays.
 fn write_filter(file: &Path) -> io::Result<String> {
     let name = file.display();
     if is_taken(file) {

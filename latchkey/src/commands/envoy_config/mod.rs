@@ -1,4 +1,5 @@
-//! `latchkey envoy-config`: prints an Envoy configuration with Latchkey in it, and writes the files that it needs.
+//! `latchkey envoy-config`: prints an Envoy configuration with Latchkey in it, and writes the files
+//! that it needs.
 
 mod files;
 mod into;

@@ -1,8 +1,9 @@
-//! Lets `latchkey envoy-config` pair a configuration with a build of the Wasm filter that is new enough for it.
+//! Lets `latchkey envoy-config` pair a configuration with a build of the Wasm filter that is new
+//! enough for it.
 //!
 //! A filter rejects a field that it does not know, and then Envoy does not start. It is worse if it
-//! accepts the file: before 0.4.0, filters relied on Envoy to normalise paths, and new files do not ask
-//! for that. `/pay%6Dents` would then run on each retry.
+//! accepts the file: before 0.4.0, filters relied on Envoy to normalise paths, and new files do not
+//! ask for that. `/pay%6Dents` would then run on each retry.
 //!
 //! A running gateway may still need the old file. So the new filter gets a name with its version.
 
@@ -49,8 +50,8 @@ pub(super) struct Replacement {
     pub(super) note: String,
 }
 
-/// Judges the file that a configuration in `folder` loads as `filter`. `None` if that file fits, or if this
-/// machine does not have it.
+/// Judges the file that a configuration in `folder` loads as `filter`. `None` if that file fits, or
+/// if this machine does not have it.
 pub(super) fn replacement(
     folder: &Path,
     filter: &str,
@@ -135,8 +136,8 @@ pub(super) fn is_own_name(filter: &str) -> bool {
     filter == FILTER_FILE || versioned_names().iter().any(|name| name == filter)
 }
 
-/// Whether a release writes its filter under the name `filter`. A script that passes this name to `--filter`
-/// expects the file from later versions too.
+/// Whether a release writes its filter under the name `filter`. A script that passes this name to
+/// `--filter` expects the file from later versions too.
 pub(super) fn is_name_of_a_release(filter: &str) -> bool {
     let version =
         filter.strip_prefix("latchkey_plugin-").and_then(|rest| rest.strip_suffix(".wasm"));

@@ -1,5 +1,6 @@
-//! `latchkey envoy-config --for` generates Kubernetes manifests for Envoy Gateway or Istio. This file has the flags
-//! that say which gateway the manifests must fit, and writes the manifests to `--output`.
+//! `latchkey envoy-config --for` generates Kubernetes manifests for Envoy Gateway or Istio. This
+//! file has the flags that say which gateway the manifests must fit, and writes the manifests to
+//! `--output`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -23,8 +23,9 @@ pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> 
     Ok(copy)
 }
 
-/// Like [`replace`], for a file that Envoy watches. Envoy loads a file that is moved there at once, and
-/// would then have the filter without its cluster and its secret. It ignores a write until it restarts.
+/// Like [`replace`], for a file that Envoy watches. Envoy loads a file that is moved there at once,
+/// and would then have the filter without its cluster and its secret. It ignores a write until it
+/// restarts.
 pub(super) fn overwrite(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
     let copy = create_next_to(file, "bak", old, &fs::metadata(file)?)?;
     let write = |text: &str| {

@@ -1,5 +1,5 @@
-//! Reads and writes the settings and secrets files for `latchkey init`. New lines are appended with one write, so a
-//! killed run leaves no half line, and loses no old one.
+//! Reads and writes the settings and secrets files for `latchkey init`. New lines are appended with
+//! one write, so a killed run leaves no half line, and loses no old one.
 
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write as _};

@@ -1,9 +1,10 @@
-//! `latchkey init`: sets up a production server with its settings, its secrets and the first operator's token.
-//! It also creates the store and its *stamp*, the entry with the store's id and the time of the last write.
+//! `latchkey init`: sets up a production server with its settings, its secrets and the first
+//! operator's token. It also creates the store and its *stamp*, the entry with the store's id and
+//! the time of the last write.
 //!
-//! It looks first, and writes only if nothing stands in the way. Each step then adds what is missing, so a run that
-//! was killed needs only another run. The order matters: a store with a stamp always has its secrets saved, and
-//! settings never demand a store that has no stamp yet.
+//! It looks first, and writes only if nothing stands in the way. Each step then adds what is
+//! missing, so a run that was killed needs only another run. The order matters: a store with a
+//! stamp always has its secrets saved, and settings never demand a store that has no stamp yet.
 
 mod files;
 mod obstacles;

@@ -1,6 +1,8 @@
-//! Stops `latchkey init` before it switches to a store that lacks the existing keys, whose retries would run again.
+//! Stops `latchkey init` before it switches to a store that lacks the existing keys, whose retries
+//! would run again.
 //!
-//! A copy has the id of its original. So the target must also include what is at each former address today.
+//! A copy has the id of its original. So the target must also include what is at each former
+//! address today.
 
 use std::path::PathBuf;
 
@@ -113,7 +115,8 @@ pub(super) async fn examine(
     Ok(is_in_use)
 }
 
-/// The stores that the settings name and were prepared for, or else the one that `latchkey serve` would use today.
+/// The stores that the settings name and were prepared for, or else the one that `latchkey serve`
+/// would use today.
 fn former_stores(
     settings: &Settings,
     data_dir: Option<PathBuf>,

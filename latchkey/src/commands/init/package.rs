@@ -1,5 +1,6 @@
-//! Root runs `init` for the Debian package, whose server has its own user and a sandbox. So a URL that works for `init`
-//! can fail for the server. `deploy/systemd/latchkey.service` defines the folders below.
+//! Root runs `init` for the Debian package, whose server has its own user and a sandbox. So a URL
+//! that works for `init` can fail for the server. `deploy/systemd/latchkey.service` defines the
+//! folders below.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;

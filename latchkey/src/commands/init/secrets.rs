@@ -1,7 +1,9 @@
-//! The server needs the same secret and token as its gateways. `init` makes new ones only if nobody has any.
+//! The server needs the same secret and token as its gateways. `init` makes new ones only if nobody
+//! has any.
 //!
-//! The first of these places that has a value wins: the file that `secret_file` or `token_file` names, `server.env`,
-//! the package's `environment`, this terminal, and the gateways' `latchkey.env`.
+//! The first of these places that has a value wins: the file that `secret_file` or `token_file`
+//! names, `server.env`, the package's `environment`, this terminal, and the gateways'
+//! `latchkey.env`.
 
 use std::path::{Path, PathBuf};
 
@@ -96,7 +98,8 @@ impl Secrets {
         )))
     }
 
-    /// Gives each missing variable a random value, saves all for the server, and returns the secret.
+    /// Gives each missing variable a random value, saves all for the server, and returns the
+    /// secret.
     pub(super) fn save(mut self, settings: &Settings) -> Result<String, Failure> {
         let file = &self.gateways_file;
         let mut lines = String::new();

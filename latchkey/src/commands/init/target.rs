@@ -25,8 +25,8 @@ impl Target {
         Ok(Self { url: parse_url(&text)?, text })
     }
 
-    /// Creates the store, and returns its random id. The id stands in the store's `StoreStamp`, which the first check for
-    /// lost data (`watch`) writes.
+    /// Creates the store, and returns its random id. The id stands in the store's `StoreStamp`,
+    /// which the first check for lost data (`watch`) writes.
     pub(super) async fn create(&self) -> Result<(Arc<Driver>, u64), Failure> {
         self.open_and_stamp().await.map_err(|error| self.failure(&error))
     }

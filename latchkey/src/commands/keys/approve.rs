@@ -1,4 +1,5 @@
-//! `latchkey keys approve`: a second operator confirms and applies the change that another has proposed for a key.
+//! `latchkey keys approve`: a second operator confirms and applies the change that another has
+//! proposed for a key.
 
 use clap::Args;
 use latchkey_api::keys::operations::{Proposal, Selected};

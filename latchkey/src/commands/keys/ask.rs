@@ -1,4 +1,5 @@
-//! `latchkey keys ask`: makes the server ask the upstream service again, now, whether these keys' requests took effect.
+//! `latchkey keys ask`: makes the server ask the upstream service again, now, whether these keys'
+//! requests took effect.
 
 use clap::Args;
 use latchkey_api::questions::{ASK_AGAIN_MAX, AskAgain, AskedKeys};

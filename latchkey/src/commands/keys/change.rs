@@ -1,8 +1,9 @@
-//! The steps that `latchkey keys release`, `resolve`, `delete` and `approve` share to change keys in the admin API.
-//! A *doubt* is the server's warning against a change, for example because the request may still be running.
+//! The steps that `latchkey keys release`, `resolve`, `delete` and `approve` share to change keys
+//! in the admin API. A *doubt* is the server's warning against a change, for example because the
+//! request may still be running.
 //!
-//! The keys are shown first, with what will happen. After you confirm, the server changes each of them
-//! if it is still as it was shown.
+//! The keys are shown first, with what will happen. After you confirm, the server changes each of
+//! them if it is still as it was shown.
 
 use std::collections::BTreeSet;
 
@@ -202,7 +203,8 @@ pub(super) fn change_keys(
 /// Fails for a viewer, who should not read a preview and confirm it first.
 fn check_role(client: &Client) -> Result<(), Failure> {
     if client.get::<Me>("/me", &())?.body.role == Role::Viewer {
-        // Scripts read the server's own 403. A release without keys gets it, and can change nothing.
+        // Scripts read the server's own 403. A release without keys gets it, and can change
+        // nothing.
         let nothing = BulkRelease { keys: Vec::new(), reason: String::new(), force: false };
         client.post::<BulkOperated>("/keys/release", &nothing)?;
     }

@@ -1,4 +1,5 @@
-//! `latchkey keys delete`: removes a finished key, so that the next request with that key runs as a new one.
+//! `latchkey keys delete`: removes a finished key, so that the next request with that key runs as a
+//! new one.
 
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;

@@ -1,5 +1,5 @@
-//! What scripts for 0.1.0 pass to `latchkey keys`, and read from it. `--help` leaves these flags out, and
-//! `docs/from-0.1.0.md` lists them.
+//! What scripts for 0.1.0 pass to `latchkey keys`, and read from it. `--help` leaves these flags
+//! out, and `docs/from-0.1.0.md` lists them.
 
 use clap::Args;
 use latchkey_api::keys::operations::Operated;

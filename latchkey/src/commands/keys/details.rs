@@ -1,5 +1,6 @@
-//! Formats all that is known about one key, for `latchkey keys show` and for the preview before a change.
-//! Under `once_per`, that is a customer's order with its *tries*, such as a declined card and the card that then paid.
+//! Formats all that is known about one key, for `latchkey keys show` and for the preview before a
+//! change. Under `once_per`, that is a customer's order with its *tries*, such as a declined card
+//! and the card that then paid.
 
 use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::operations::Proposal;
@@ -226,7 +227,8 @@ fn facts(detail: &KeyDetail) -> String {
 fn why_rejected(detail: &KeyDetail) -> &'static str {
     let key = &detail.summary;
     let is_resolved = detail.response.as_ref().is_some_and(|response| response.by_operator);
-    // An order also rejects requests after its result, and so does a session, which has no upstream key.
+    // An order also rejects requests after its result, and so does a session, which has no upstream
+    // key.
     let is_plain = !key.is_order && !key.upstream_key.is_empty();
     if key.observed && key.state == KeyState::Completed && !is_resolved {
         "The request ran while its rule only observed, so retries cannot get a replay."

@@ -1,5 +1,5 @@
-//! `latchkey keys withdraw` and `keys decline`: cancel a proposed change of a key that waits for a second operator's
-//! approval. Its author withdraws it, and another operator declines it.
+//! `latchkey keys withdraw` and `keys decline`: cancel a proposed change of a key that waits for a
+//! second operator's approval. Its author withdraws it, and another operator declines it.
 
 use clap::Args;
 use latchkey_api::keys::operations::{EndProposal, Proposal};

@@ -1,4 +1,5 @@
-//! Looks up the keys that a `latchkey keys` command works on: by name, or by filters such as `--rule`.
+//! Looks up the keys that a `latchkey keys` command works on: by name, or by filters such as
+//! `--rule`.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! `latchkey keys keep`: postpones the expiry of stuck keys while an operator finds out whether their requests ran.
+//! `latchkey keys keep`: postpones the expiry of stuck keys while an operator finds out whether
+//! their requests ran.
 
 use clap::Args;
 use latchkey_api::keys::operations::{BULK_MAX, BulkOperated, OperationOutcome, Selected};

@@ -1,5 +1,6 @@
-//! The advice that `latchkey keys` prints for a key: what the operator should do next. At a terminal, this advice and
-//! the *headline* (whether it was paid, such as Succeeded or Unknown) replace the key's state.
+//! The advice that `latchkey keys` prints for a key: what the operator should do next. At a
+//! terminal, this advice and the *headline* (whether it was paid, such as Succeeded or Unknown)
+//! replace the key's state.
 
 use latchkey_api::keys::{Headline, KeyState, KeySummary};
 

@@ -1,4 +1,5 @@
-//! `latchkey keys release`: unblocks a key whose request did not take effect, so that the client's next retry runs.
+//! `latchkey keys release`: unblocks a key whose request did not take effect, so that the client's
+//! next retry runs.
 
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;

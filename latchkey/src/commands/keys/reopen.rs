@@ -1,5 +1,6 @@
-//! `latchkey keys reopen`: lets an order be paid again whose payment failed after its response, as with 3-D Secure.
-//! Under `once_per`, an order succeeds only once. This marks one *try* (a payment with its retries) as declined.
+//! `latchkey keys reopen`: lets an order be paid again whose payment failed after its response, as
+//! with 3-D Secure. Under `once_per`, an order succeeds only once. This marks one *try* (a payment
+//! with its retries) as declined.
 
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
@@ -60,7 +61,8 @@ pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
         )));
     };
 
-    // A mistyped number or key can be that of another order. Nobody hits an upstream key by mistake.
+    // A mistyped number or key can be that of another order. Nobody hits an upstream key by
+    // mistake.
     let is_named_by_upstream_key =
         upstream_key.eq_ignore_ascii_case(&name) && name != detail.summary.label;
     let has_paid = orders::with_upstream_key(&detail.tries, &upstream_key)

@@ -1,4 +1,5 @@
-//! `latchkey keys resolve`: records by hand the result of a request whose outcome is unknown. Retries then do not run.
+//! `latchkey keys resolve`: records by hand the result of a request whose outcome is unknown.
+//! Retries then do not run.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,6 @@
-//! `latchkey keys errors` lists the stored errors and redirects that retries keep getting, as after a bad deploy.
-//! `latchkey keys rerun` deletes their keys, so that the retries reach the service again.
+//! `latchkey keys errors` lists the stored errors and redirects that retries keep getting, as after
+//! a bad deploy. `latchkey keys rerun` deletes their keys, so that the retries reach the service
+//! again.
 
 use clap::Args;
 use latchkey_api::keys::stored_errors::{

@@ -1,4 +1,5 @@
-//! `latchkey budgets`: shows the retry budgets, which limit how many retries reach a service, or raises them.
+//! `latchkey budgets`: shows the retry budgets, which limit how many retries reach a service, or
+//! raises them.
 
 use clap::Args;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};

@@ -1,5 +1,5 @@
-//! `latchkey report` prints how one API client has used its keys, for that client's developer, or shares it as a link.
-//! `latchkey report-link` lists and revokes these links.
+//! `latchkey report` prints how one API client has used its keys, for that client's developer, or
+//! shares it as a link. `latchkey report-link` lists and revokes these links.
 
 use clap::{Args, Subcommand};
 use latchkey_admin_api::report_link_id;

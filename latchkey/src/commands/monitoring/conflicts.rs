@@ -1,4 +1,5 @@
-//! `latchkey conflicts`: shows the requests that gateways have rejected, and the clients that cause conflicts.
+//! `latchkey conflicts`: shows the requests that gateways have rejected, and the clients that cause
+//! conflicts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! `latchkey duplicates`: lists or exports the requests that may have run twice, or marks them as checked.
+//! `latchkey duplicates`: lists or exports the requests that may have run twice, or marks them as
+//! checked.
 
 use clap::{Args, Subcommand};
 use latchkey_api::duplicates::{

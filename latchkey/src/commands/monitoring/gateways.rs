@@ -1,4 +1,5 @@
-//! `latchkey gateways`: lists the Envoy workers that have called this server, and whether their rules are enforced.
+//! `latchkey gateways`: lists the Envoy workers that have called this server, and whether their
+//! rules are enforced.
 
 use latchkey_api::gateways::{GatewayList, GatewayRule};
 use latchkey_core::time::SECOND_US;

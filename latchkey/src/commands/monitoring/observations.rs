@@ -1,4 +1,5 @@
-//! `latchkey observations`: shows what rules in observe mode, a dry run, would have done to the last day's requests.
+//! `latchkey observations`: shows what rules in observe mode, a dry run, would have done to the
+//! last day's requests.
 
 use latchkey_api::observations::{ObservationList, ObservedAs};
 

@@ -1,4 +1,5 @@
-//! `latchkey outages`: shows when upstream services were failing, and which clients' keys still wait for a retry.
+//! `latchkey outages`: shows when upstream services were failing, and which clients' keys still
+//! wait for a retry.
 
 use latchkey_api::outages::{Outage, OutageList, OutageQuery};
 

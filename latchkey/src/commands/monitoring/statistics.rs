@@ -1,4 +1,5 @@
-//! `latchkey stats`: prints the outcomes of recent requests by rule or client, and how many keys are unfinished.
+//! `latchkey stats`: prints the outcomes of recent requests by rule or client, and how many keys
+//! are unfinished.
 
 use clap::Args;
 use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, KeyState};

@@ -1,5 +1,6 @@
-//! `latchkey status`: says whether an operator must act. A *finding* is a problem that needs action, and makes the
-//! command fail. A *note* only informs. A *miss* is a request that passed the gateway unguarded.
+//! `latchkey status`: says whether an operator must act. A *finding* is a problem that needs
+//! action, and makes the command fail. A *note* only informs. A *miss* is a request that passed the
+//! gateway unguarded.
 
 use latchkey_api::Named as _;
 use latchkey_api::overview::status::Status;

@@ -1,4 +1,5 @@
-//! The arguments of `latchkey keys settle`, which decides keys with unknown outcomes from a payment provider's export.
+//! The arguments of `latchkey keys settle`, which decides keys with unknown outcomes from a payment
+//! provider's export.
 
 use std::path::PathBuf;
 

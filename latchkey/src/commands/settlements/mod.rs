@@ -1,5 +1,6 @@
-//! `latchkey keys settle`: uploads a payment provider's export, to decide many keys whose outcome is unknown.
-//! It shows the server's preview, starts that job (a *settlement*) on the server, and waits for it.
+//! `latchkey keys settle`: uploads a payment provider's export, to decide many keys whose outcome
+//! is unknown. It shows the server's preview, starts that job (a *settlement*) on the server, and
+//! waits for it.
 
 mod arguments;
 mod preview;
@@ -221,7 +222,8 @@ fn selection(conditions: &[Condition]) -> Result<Option<LineSelection>, Failure>
     Ok(Some(LineSelection { column: first.column.clone(), values }))
 }
 
-/// Waits until the settlement ends, and reports it. `sent_file` is in Base64, and empty without a file.
+/// Waits until the settlement ends, and reports it. `sent_file` is in Base64, and empty without a
+/// file.
 fn finish(
     client: &Client,
     arguments: &SettleArguments,

@@ -1,5 +1,5 @@
-//! Formats the preview of `latchkey keys settle`: how the server has read a payment provider's export, and what each
-//! line would do to its key.
+//! Formats the preview of `latchkey keys settle`: how the server has read a payment provider's
+//! export, and what each line would do to its key.
 
 use std::path::Path;
 use std::time::Duration;

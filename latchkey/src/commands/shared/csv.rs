@@ -1,4 +1,5 @@
-//! The CSV exports of `latchkey audit` and `duplicates`, for auditors: the flags for a range of days, and the printing.
+//! The CSV exports of `latchkey audit` and `duplicates`, for auditors: the flags for a range of
+//! days, and the printing.
 
 use std::sync::atomic::Ordering;
 

@@ -1,7 +1,8 @@
-//! Lets commands use a running `latchkey up`, the local all-in-one gateway, if nothing names another server or store.
+//! Lets commands use a running `latchkey up`, the local all-in-one gateway, if nothing names
+//! another server or store.
 //!
-//! A server at the default address and a store in the default directory come first, because commands
-//! without flags have always used them.
+//! A server at the default address and a store in the default directory come first, because
+//! commands without flags have always used them.
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream};
 use std::time::Duration;
@@ -39,8 +40,8 @@ pub(crate) fn server() -> String {
     format!("http://{address}")
 }
 
-/// `variables`, with the data directory and the secrets of the running `up`. For a command without flags
-/// for its store.
+/// `variables`, with the data directory and the secrets of the running `up`. For a command without
+/// flags for its store.
 pub(crate) fn store_variables(mut variables: Variables) -> Variables {
     if STORE_VARIABLES.iter().any(|name| variables.contains_key(*name)) {
         return variables;

@@ -1,5 +1,5 @@
-//! Finds the keys that a switch to another store, the *target*, would leave behind at a former address.
-//! It follows the marks of moves from that address to the store that has the keys today.
+//! Finds the keys that a switch to another store, the *target*, would leave behind at a former
+//! address. It follows the marks of moves from that address to the store that has the keys today.
 
 use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
 use latchkey_state::open::connect;
@@ -22,7 +22,8 @@ pub(crate) enum Former {
     Unreadable,
     /// It has moved to this address, which cannot be read.
     Moved(String),
-    /// It has moved to this address, which has no keys or cannot be read. The target may be that store.
+    /// It has moved to this address, which has no keys or cannot be read. The target may be that
+    /// store.
     Gone(String),
 }
 
@@ -85,7 +86,8 @@ impl Former {
         moves: usize,
     ) -> Result<Self, StoreError> {
         let store = wait_for_store(connect(&url.clone().patient().existing())).await?;
-        // This waits for a server's next stamp, which a second address of the store gets, and a copy does not.
+        // This waits for a server's next stamp, which a second address of the store gets, and a
+        // copy does not.
         let is_served = is_served(&*store).await?;
         let old = find(&*store).await?;
         let new = contents_of(target).await?.found;
@@ -102,7 +104,8 @@ impl Former {
                 None => return Ok(Self::Moved(address)),
             };
 
-            // A mark has no login. The target may be a second address of that store, or its restored backup.
+            // A mark has no login. The target may be a second address of that store, or its
+            // restored backup.
             let may_be_next = is_included && next.file().is_some() == target.file().is_some();
             let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
             return Ok(match Box::pin(Self::at(&next, target, ours, moves + 1)).await {

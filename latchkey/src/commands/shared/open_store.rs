@@ -132,7 +132,8 @@ pub(crate) async fn wait_for_store<T>(opening: impl Future<Output = T>) -> T {
 pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Located, Failure> {
     let GuardedStore { url, must_exist, prepared } =
         resolve_guards(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;
-    // A backup may run as a user who cannot read the server's stamp file. The store's id still counts.
+    // A backup may run as a user who cannot read the server's stamp file. The store's id still
+    // counts.
     let expected = stamp_file::expected(prepared.as_ref()).unwrap_or_else(|why| {
         print_aside(&format!("latchkey: {why}.\n"));
         prepared.map(|prepared| Expected { id: prepared.id, seen: None })

@@ -1,4 +1,5 @@
-//! Reads `--body-file` and `--header`, with which you supply the response that retries get, as in `keys resolve`.
+//! Reads `--body-file` and `--header`, with which you supply the response that retries get, as in
+//! `keys resolve`.
 
 use std::fs::File;
 use std::io::Read as _;

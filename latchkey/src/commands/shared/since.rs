@@ -1,4 +1,5 @@
-//! `--since` takes a time or an age in each command. The admin API wants microseconds, minutes or a day.
+//! `--since` takes a time or an age in each command. The admin API wants microseconds, minutes or a
+//! day.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

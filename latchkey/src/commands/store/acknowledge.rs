@@ -1,5 +1,5 @@
-//! `latchkey store acknowledge`: records that an operator knows that the store has lost keys. The alert then ends,
-//! and rules that reject requests after a loss accept them again.
+//! `latchkey store acknowledge`: records that an operator knows that the store has lost keys. The
+//! alert then ends, and rules that reject requests after a loss accept them again.
 
 use latchkey_admin_api::acknowledge_loss;
 use serde_json::json;

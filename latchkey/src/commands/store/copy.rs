@@ -1,5 +1,6 @@
-//! `latchkey store copy` and `store backup`: copy all data into an empty store or a new SQLite file. An incomplete copy
-//! is never used. The last step writes the source's *stamp*: its id, and the time of its last write.
+//! `latchkey store copy` and `store backup`: copy all data into an empty store or a new SQLite
+//! file. An incomplete copy is never used. The last step writes the source's *stamp*: its id, and
+//! the time of its last write.
 
 use std::path::{Path, PathBuf};
 

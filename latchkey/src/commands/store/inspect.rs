@@ -1,4 +1,5 @@
-//! `latchkey store check` scans the store for damage and lost data. `store size` shows what takes its space.
+//! `latchkey store check` scans the store for damage and lost data. `store size` shows what takes
+//! its space.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Decides whether `store copy --move` may open a moved store again. Servers that still name that store would start
-//! on it, so only the store with the latest keys may move back.
+//! Decides whether `store copy --move` may open a moved store again. Servers that still name that
+//! store would start on it, so only the store with the latest keys may move back.
 
 use latchkey_core::data_loss::{SeenStamp, StoreStamp};
 use latchkey_state::transfer::find;
@@ -56,7 +56,8 @@ pub(super) async fn is_successor(
     Ok(true)
 }
 
-/// The last stamps that this machine's servers have saved of the store with this `id`, at whichever address.
+/// The last stamps that this machine's servers have saved of the store with this `id`, at whichever
+/// address.
 fn saved_stamps(id: u64) -> Result<Vec<(Prepared, SeenStamp)>, Failure> {
     let mut saved = Vec::new();
     for prepared in prepared_stores()? {

@@ -1,4 +1,5 @@
-//! A database or backup that a `latchkey store` command reads or fills. Errors name it, and long work shows progress.
+//! A database or backup that a `latchkey store` command reads or fills. Errors name it, and long
+//! work shows progress.
 
 use std::fmt::Display;
 use std::path::Path;

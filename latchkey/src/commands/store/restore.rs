@@ -1,5 +1,6 @@
-//! `latchkey store restore`: merges a backup into the store, without undoing newer changes. Each of the two has a
-//! *stamp*, with its id and the time of its last write. The stamps show which period is still lost.
+//! `latchkey store restore`: merges a backup into the store, without undoing newer changes. Each of
+//! the two has a *stamp*, with its id and the time of its last write. The stamps show which period
+//! is still lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -83,7 +84,8 @@ pub(super) async fn restore(
         ))
     };
 
-    // An emptied store has no id to compare. After a fresh start, our own older backups have the former id.
+    // An emptied store has no id to compare. After a fresh start, our own older backups have the
+    // former id.
     let is_predecessor = expected
         .and_then(|expected| expected.seen)
         .is_none_or(|seen| seen.began_after(&stamp.as_seen()));
@@ -285,7 +287,8 @@ pub(super) fn record(entry: &Entry) -> Option<Record> {
     decode_record(&entry.value.bytes).ok()
 }
 
-/// The order that 0.5.0 has observed, if `entry` is its placeholder. The `present` record says whose order that is.
+/// The order that 0.5.0 has observed, if `entry` is its placeholder. The `present` record says
+/// whose order that is.
 fn observed_order(entry: &Entry, present: &Record) -> Option<Record> {
     let Ok(Stored::Mark(placeholder)) = decode_stored(&entry.value.bytes) else { return None };
     // A try that was observed may be this very placeholder.

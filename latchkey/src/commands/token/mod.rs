@@ -1,4 +1,5 @@
-//! `latchkey token`: manages operators' tokens for the admin API and the dashboard. It opens the store itself.
+//! `latchkey token`: manages operators' tokens for the admin API and the dashboard. It opens the
+//! store itself.
 //!
 //! If you can open the store, you may create tokens: the first one has to come from somewhere.
 //! Creating and revoking leave an entry in the audit log.

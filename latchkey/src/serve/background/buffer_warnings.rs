@@ -1,5 +1,5 @@
-//! Logs how much the server's write buffers for reports and searches have dropped. A full buffer drops with each
-//! request, so the log gets sums.
+//! Logs how much the server's write buffers for reports and searches have dropped. A full buffer
+//! drops with each request, so the log gets sums.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Detects that the store has lost data, as after a failover, and reports that in the log and the metrics.
-//! Each run writes the time into one entry, the *stamp*. A stamp that has vanished or gone back proves a loss.
+//! Detects that the store has lost data, as after a failover, and reports that in the log and the
+//! metrics. Each run writes the time into one entry, the *stamp*. A stamp that has vanished or gone
+//! back proves a loss.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

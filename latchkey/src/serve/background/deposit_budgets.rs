@@ -1,5 +1,5 @@
-//! Adds this server's counts of first attempts to the retry budgets in the store, which allow retries in proportion
-//! to first attempts. Lost counts make budgets smaller for a while.
+//! Adds this server's counts of first attempts to the retry budgets in the store, which allow
+//! retries in proportion to first attempts. Lost counts make budgets smaller for a while.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,8 +39,8 @@ impl Task for DepositBudgets {
         Ok(deposited?)
     }
 
-    /// While an old snapshot is open, Postgres keeps every version of an account, and each write makes the next
-    /// one slower. Fewer, larger deposits leave the store's time to claims.
+    /// While an old snapshot is open, Postgres keeps every version of an account, and each write
+    /// makes the next one slower. Fewer, larger deposits leave the store's time to claims.
     async fn wait(&mut self, timer: &mut Timer) {
         sleep((self.store_time * PAUSE_FACTOR).min(PAUSE_MAX)).await;
         timer.wait().await;

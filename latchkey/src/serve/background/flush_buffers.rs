@@ -1,6 +1,6 @@
-//! Flushes the server's write buffers to the store: statistics, reports, the search index, the results of keys with a
-//! label (such as an invoice number), and the eviction queues for keys of unauthenticated senders.
-//! After an error, the next run writes them.
+//! Flushes the server's write buffers to the store: statistics, reports, the search index, the
+//! results of keys with a label (such as an invoice number), and the eviction queues for keys of
+//! unauthenticated senders. After an error, the next run writes them.
 
 use latchkey_state::endpoint::Endpoint;
 

@@ -1,7 +1,8 @@
 //! The list of all background tasks of a server, and how often each one runs.
 //!
-//! To add a task, write a file that implements [`runner::Task`], and add its row to [`TASKS`] and to the table in
-//! this crate's README. The [`runner`] repeats the task, logs its failures and counts its runs for the metrics.
+//! To add a task, write a file that implements [`runner::Task`], and add its row to [`TASKS`] and
+//! to the table in this crate's README. The [`runner`] repeats the task, logs its failures and
+//! counts its runs for the metrics.
 
 mod buffer_warnings;
 mod context;

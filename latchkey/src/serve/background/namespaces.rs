@@ -1,5 +1,6 @@
-//! Writes the namespaces of this server's gateways to the store, so that any server can find their keys.
-//! A namespace names a deployment, such as staging, and is part of the digest under which a key is stored.
+//! Writes the namespaces of this server's gateways to the store, so that any server can find their
+//! keys. A namespace names a deployment, such as staging, and is part of the digest under which a
+//! key is stored.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Posts notifications for operators, such as about stuck keys, if the server has a webhook in `notify_url`.
+//! Posts notifications for operators, such as about stuck keys, if the server has a webhook in
+//! `notify_url`.
 
 use std::time::Duration;
 

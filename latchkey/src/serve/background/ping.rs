@@ -17,7 +17,8 @@ use crate::serve::health::{Change, READY, StoreHealth};
 /// A ping waits this much longer than the store's own time limit, to get the store's error.
 const PING_MARGIN: Duration = Duration::from_millis(100);
 
-/// How many different reasons for one outage are logged. The first reason is often only that the store is late.
+/// How many different reasons for one outage are logged. The first reason is often only that the
+/// store is late.
 const REASONS_MAX: usize = 5;
 
 pub(super) struct Ping {

@@ -1,4 +1,5 @@
-//! Asks upstream services whether a request took effect, for keys whose outcome is unknown, as after a timeout.
+//! Asks upstream services whether a request took effect, for keys whose outcome is unknown, as
+//! after a timeout.
 //!
 //! A run finds the keys that are due. The questions go out between two runs.
 

@@ -1,7 +1,8 @@
-//! Runs the next part of a *settlement*: an operator's bulk job that decides many keys whose outcome is unknown,
-//! usually from a payment provider's export.
+//! Runs the next part of a *settlement*: an operator's bulk job that decides many keys whose
+//! outcome is unknown, usually from a payment provider's export.
 //!
-//! A settlement that starts on this server wakes the task. Its period is for settlements that other servers have left.
+//! A settlement that starts on this server wakes the task. Its period is for settlements that other
+//! servers have left.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! Re-signs the audit log with the first of the gateways' secrets after a rotation.
 //!
-//! The task runs whenever the secrets change. Its period is for entries of servers that still sign with another secret.
+//! The task runs whenever the secrets change. Its period is for entries of servers that still sign
+//! with another secret.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! After a rotation of the gateways' secret, re-signs operators' tokens with the new secret, the first in the list.
-//! The task repeats, because the file of secrets can change at any time.
+//! After a rotation of the gateways' secret, re-signs operators' tokens with the new secret, the
+//! first in the list. The task repeats, because the file of secrets can change at any time.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Adapts the store's timeout to the gateways' timeouts, and logs if the store's latency is too high for them.
+//! Adapts the store's timeout to the gateways' timeouts, and logs if the store's latency is too
+//! high for them.
 
 use std::sync::Arc;
 

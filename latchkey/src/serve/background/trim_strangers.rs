@@ -7,7 +7,8 @@ use latchkey_state::Driver;
 use super::context::Context;
 use super::runner::{Task, TaskError};
 
-/// The first run, and then one in so many, reads all queues. The other runs read only the queues that have grown.
+/// The first run, and then one in so many, reads all queues. The other runs read only the queues
+/// that have grown.
 const RUNS_PER_FULL_TRIM: u64 = 60;
 
 pub(super) struct TrimStrangers {

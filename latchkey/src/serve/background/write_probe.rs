@@ -1,7 +1,8 @@
 //! Finds out whether the store takes new keys, and tells the readiness probe.
 //!
 //! Slow stores get probes too, so probes must be rare. But the period must be shorter than
-//! [`READY`](crate::serve::health::READY), so that a second probe runs before one failure makes the server unready.
+//! [`READY`](crate::serve::health::READY), so that a second probe runs before one failure makes the
+//! server unready.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +14,8 @@ use super::context::Context;
 use super::runner::{Task, TaskError};
 use crate::serve::health::{StoreHealth, Writes};
 
-/// How often a healthy store has to take a new entry. Without that, an idle server would miss a full disk.
+/// How often a healthy store has to take a new entry. Without that, an idle server would miss a
+/// full disk.
 const PROOF_INTERVAL: Duration = Duration::from_secs(20);
 
 pub(super) struct WriteProbe {

@@ -27,8 +27,8 @@ use super::certificate::{Certificate, revoked};
 use super::http2;
 use super::served::{FIRST_REQUEST, Served, stopped};
 
-/// The time limit for later requests. Gateways should close idle connections earlier, so that they never
-/// use one that is closing.
+/// The time limit for later requests. Gateways should close idle connections earlier, so that they
+/// never use one that is closing.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How long a client may read nothing of a response.
@@ -119,8 +119,9 @@ async fn serve_http1(
     let service = service_fn(async |request| {
         has_request.store(true, Ordering::Relaxed);
         let mut response = routes.call(request).await?;
-        // An unauthenticated caller gets only one request, so `FIRST_REQUEST` limits how long it stays.
-        // And a gateway whose certificate was replaced must connect again to show the new one.
+        // An unauthenticated caller gets only one request, so `FIRST_REQUEST` limits how long it
+        // stays. And a gateway whose certificate was replaced must connect again to show the new
+        // one.
         if !caller.is_known() || response.status() == StatusCode::UNAUTHORIZED {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }

@@ -25,7 +25,8 @@ pub(super) const ALPN: &[u8] = b"h2";
 /// The most requests at once. Browsers queue further ones.
 const STREAMS_MAX: u32 = 32;
 
-/// How much of the bodies a client can send before they are read, and how much of a response waits for it.
+/// How much of the bodies a client can send before they are read, and how much of a response waits
+/// for it.
 const WINDOW_BYTES: u32 = 128 << 10;
 
 /// A connection ends if its client does not answer a ping.
@@ -50,7 +51,8 @@ pub(super) async fn serve(
         let head_budget = head_budget.clone();
         let routes = routes.clone();
         async move {
-            // Without authentication, all requests together get the memory of one request with HTTP/1.1.
+            // Without authentication, all requests together get the memory of one request with
+            // HTTP/1.1.
             let Ok(_permit) = head_budget.try_acquire_many(bytes) else {
                 let why = "Too many requests at once without a token. Send fewer.";
                 return Ok(problem(StatusCode::TOO_MANY_REQUESTS, why));

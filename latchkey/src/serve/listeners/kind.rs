@@ -1,4 +1,5 @@
-//! What differs between the three listeners: the size of headers, HTTP/2, and the limit of unauthenticated connections.
+//! What differs between the three listeners: the size of headers, HTTP/2, and the limit of
+//! unauthenticated connections.
 
 use crate::config::table;
 
@@ -36,8 +37,8 @@ impl ListenerKind {
         matches!(self, Self::Admin)
     }
 
-    /// The maximum number of connections without an authenticated request. An unfinished TLS handshake takes
-    /// 90 kB, and a connection with HTTP/2 up to 250 kB.
+    /// The maximum number of connections without an authenticated request. An unfinished TLS
+    /// handshake takes 90 kB, and a connection with HTTP/2 up to 250 kB.
     pub(super) const fn unauthenticated_max(self) -> usize {
         match self {
             Self::State | Self::Metrics => 768,
@@ -45,8 +46,9 @@ impl ListenerKind {
         }
     }
 
-    /// Whether a new connection can replace an authenticated one. Operators replace each other, so that one of
-    /// them cannot keep the others out. Gateways wait instead, because they need their connections.
+    /// Whether a new connection can replace an authenticated one. Operators replace each other, so
+    /// that one of them cannot keep the others out. Gateways wait instead, because they need their
+    /// connections.
     pub(super) const fn replaces_authenticated(self) -> bool {
         matches!(self, Self::Admin)
     }

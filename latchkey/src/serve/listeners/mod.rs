@@ -1,4 +1,5 @@
-//! The server's listeners and their connections. They serve any routes, and know neither the store nor the tasks.
+//! The server's listeners and their connections. They serve any routes, and know neither the store
+//! nor the tasks.
 
 pub(super) mod certificate;
 mod connection;

@@ -1,6 +1,8 @@
-//! Chooses the connection that a full listener closes: the oldest one without an authenticated request.
+//! Chooses the connection that a full listener closes: the oldest one without an authenticated
+//! request.
 //!
-//! An address that floods the listener only replaces its own connections, and delays no other address.
+//! An address that floods the listener only replaces its own connections, and delays no other
+//! address.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::IpAddr;
@@ -12,12 +14,12 @@ use tokio::task::AbortHandle;
 
 use super::limits::GATEWAYS_MAX;
 
-/// An address with more unauthenticated connections floods the listener, unless a gateway or an operator has
-/// used that address.
+/// An address with more unauthenticated connections floods the listener, unless a gateway or an
+/// operator has used that address.
 const FLOOD_CONNECTIONS: usize = 64;
 
-/// How long an unauthenticated connection keeps its place. When a fleet connects at once, gateways must not
-/// replace each other before their first request.
+/// How long an unauthenticated connection keeps its place. When a fleet connects at once, gateways
+/// must not replace each other before their first request.
 const GRACE: Duration = Duration::from_millis(250);
 
 /// How often a full listener is logged.
@@ -26,7 +28,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The connections of one listener that have not sent an authenticated request.
 #[derive(Debug, Default)]
 pub(super) struct Unauthenticated {
-    /// The oldest connection comes first. A connection that authenticates or ends stays until the next `prune`.
+    /// The oldest connection comes first. A connection that authenticates or ends stays until the
+    /// next `prune`.
     queue: VecDeque<Connection>,
     /// The connections that left the queue because they authenticated, and their addresses.
     authenticated: VecDeque<AbortHandle>,
@@ -79,10 +82,12 @@ impl Unauthenticated {
         });
     }
 
-    /// Whether the queue has `max` connections, so that its first connection must make room for a new one.
+    /// Whether the queue has `max` connections, so that its first connection must make room for a
+    /// new one.
     ///
-    /// If an address floods the listener, its oldest connection moves to the front, and must go at once.
-    /// Otherwise this waits until the oldest connection has had its [`GRACE`], or until the queue has room.
+    /// If an address floods the listener, its oldest connection moves to the front, and must go at
+    /// once. Otherwise this waits until the oldest connection has had its [`GRACE`], or until the
+    /// queue has room.
     pub(super) async fn must_close_one(&mut self, max: usize) -> bool {
         while self.queue.len() >= max {
             self.prune();
@@ -120,8 +125,9 @@ impl Unauthenticated {
         Some(largest_flood.oldest_position)
     }
 
-    /// Closes the first unauthenticated connection of the queue. If there is none, closes the oldest
-    /// authenticated connection, if that is allowed. Returns whether it has closed a connection.
+    /// Closes the first unauthenticated connection of the queue. If there is none, closes the
+    /// oldest authenticated connection, if that is allowed. Returns whether it has closed a
+    /// connection.
     pub(super) fn close_first(&mut self, may_close_authenticated: bool) -> bool {
         while let Some(Connection { caller, task, .. }) = self.queue.pop_front() {
             if caller.is_known() {

@@ -9,8 +9,8 @@ use tokio::time::timeout;
 /// How old the value may be. Prometheus usually asks every 15 s or more.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// How old it may be if reading takes longer than [`READ_TIMEOUT`]. That happens with a far store, and until the sweep
-/// has unlisted a flood of keys that wait for a retry.
+/// How old it may be if reading takes longer than [`READ_TIMEOUT`]. That happens with a far store,
+/// and until the sweep has unlisted a flood of keys that wait for a retry.
 const STALE: Duration = Duration::from_secs(90);
 const READ_TIMEOUT: Duration = Duration::from_millis(1_500);
 

@@ -1,4 +1,5 @@
-//! The names, types and help texts of the server's metrics. `docs/metrics.md` is generated from them.
+//! The names, types and help texts of the server's metrics. `docs/metrics.md` is generated from
+//! them.
 
 use latchkey_core::record::counter::Counter;
 

@@ -1,4 +1,5 @@
-//! Collects the values of the server's metrics for each scrape. `families.rs` has their names and help texts.
+//! Collects the values of the server's metrics for each scrape. `families.rs` has their names and
+//! help texts.
 
 mod cached;
 mod expiries;
@@ -256,7 +257,8 @@ impl Metrics {
     }
 }
 
-/// Without `findings`, the store is too slow or too damaged for a status, so nothing is known to be all right.
+/// Without `findings`, the store is too slow or too damaged for a status, so nothing is known to be
+/// all right.
 fn write_status(text: &mut Text, findings: Option<&[Finding]>) {
     let must_act = findings.is_none_or(|findings| !findings.is_empty());
     text.value(&families::MUST_ACT, must_act.into());

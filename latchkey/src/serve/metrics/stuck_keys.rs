@@ -12,7 +12,8 @@ use super::cached::Cached;
 
 type ByRule = BTreeMap<String, u64>;
 
-/// The numbers of the first [`RULES_MAX`] rules by name. [`NO_RULE`] has those of all others, and is always there.
+/// The numbers of the first [`RULES_MAX`] rules by name. [`NO_RULE`] has those of all others, and
+/// is always there.
 #[derive(Clone)]
 pub(super) struct StuckCounts {
     pub(super) held: ByRule,
@@ -43,7 +44,8 @@ impl StuckKeys {
 async fn count(driver: &Driver, asked: &AskedRules) -> Result<StuckCounts, StoreError> {
     let mut held = ByRule::new();
     let mut out_of_attempts = ByRule::new();
-    // The alerts see by these series that the server asks, also if the service answers between two scrapes.
+    // The alerts see by these series that the server asks, also if the service answers between two
+    // scrapes.
     let mut asking: ByRule = asked.deciding_rules().map(|rule| (rule.to_owned(), 0)).collect();
 
     let mut records = driver.open_records(ReadLimits::STUCK);

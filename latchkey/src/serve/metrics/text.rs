@@ -1,7 +1,7 @@
 //! Writes Prometheus' text format.
 //!
-//! The values come from existing counters and from the store at each scrape. So only this formatting is needed, and
-//! not the registry and metric types of `prometheus-client`.
+//! The values come from existing counters and from the store at each scrape. So only this
+//! formatting is needed, and not the registry and metric types of `prometheus-client`.
 
 use std::fmt::Write as _;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Sends events one after the other, by one process at a time.
 //!
-//! The process that sends has a lease, which is a row of the table `inbox`. So this needs no migration, and no
-//! transaction stays open during a send: in SQLite, that would stop all payments.
+//! The process that sends has a lease, which is a row of the table `inbox`. So this needs no
+//! migration, and no transaction stays open during a send: in SQLite, that would stop all payments.
 
 use sqlx::{Encode, Executor, FromRow, IntoArguments, Type};
 use uuid::Uuid;
@@ -12,7 +12,8 @@ use crate::{BoxError, Database, Inbox, retry_conflicts};
 /// The key of the lease. No header can contain its first character, so no request has this key.
 const LEASE_KEY: &str = "\u{1}outbox";
 
-/// Takes or renews the lease, and returns a row if it did. `fence` is its end, and `response` its owner.
+/// Takes or renews the lease, and returns a row if it did. `fence` is its end, and `response` its
+/// owner.
 const TAKE_LEASE: &str = "INSERT INTO inbox (key, response, fence) VALUES ($1, $2, $3) \
      ON CONFLICT (key) DO UPDATE SET response = excluded.response, fence = excluded.fence \
      WHERE inbox.response = excluded.response OR inbox.fence <= $4 RETURNING key";
@@ -33,19 +34,20 @@ where
     for<'r> (String,): FromRow<'r, DB::Row>,
     for<'r> (String, String, String): FromRow<'r, DB::Row>,
 {
-    /// Like [`deliver`](Self::deliver), but no event overtakes an earlier one: "refunded" waits until "paid"
-    /// was sent. So an event that always fails stops the outbox, until you delete its row. With
-    /// [`MIGRATION`](crate::MIGRATION), [`failures`](Self::failures) lists that event.
+    /// Like [`deliver`](Self::deliver), but no event overtakes an earlier one: "refunded" waits
+    /// until "paid" was sent. So an event that always fails stops the outbox, until you delete its
+    /// row. With [`MIGRATION`](crate::MIGRATION), [`failures`](Self::failures) lists that event.
     ///
-    /// Several processes can call it, if none of them calls `deliver`. One sends, and the others return 0. If
-    /// that one stops or drops this call, the others wait for up to 1 minute. If a `send` takes longer than
-    /// that, its copy of the event can arrive after later events.
+    /// Several processes can call it, if none of them calls `deliver`. One sends, and the others
+    /// return 0. If that one stops or drops this call, the others wait for up to 1 minute. If a
+    /// `send` takes longer than that, its copy of the event can arrive after later events.
     ///
-    /// The order is that of the calls to [`publish`](Self::publish), by the clocks of their machines. An event
-    /// counts only once its transaction has committed.
+    /// The order is that of the calls to [`publish`](Self::publish), by the clocks of their
+    /// machines. An event counts only once its transaction has committed.
     ///
     /// # Errors
-    /// If the database or `send` fails. The event stays in the outbox, and the next call begins with it.
+    /// If the database or `send` fails. The event stays in the outbox, and the next call begins
+    /// with it.
     pub async fn deliver_in_order(
         &self,
         send: impl AsyncFnMut(Event) -> Result<(), BoxError>,

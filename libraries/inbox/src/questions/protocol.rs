@@ -1,5 +1,6 @@
-//! The JSON of Latchkey's signed question to a service, "Did this request take effect?", and of the service's answer. A
-//! question names attempts by their fence, a number that rises with each attempt of a key.
+//! The JSON of Latchkey's signed question to a service, "Did this request take effect?", and of the
+//! service's answer. A question names attempts by their fence, a number that rises with each
+//! attempt of a key.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;

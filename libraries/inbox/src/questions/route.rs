@@ -22,7 +22,8 @@ where
     for<'r> (String,): FromRow<'r, DB::Row>,
     for<'r> (String, String, String): FromRow<'r, DB::Row>,
 {
-    /// [`answer`](Self::answer) as a POST route of axum. `respond` can return what your handler returns.
+    /// [`answer`](Self::answer) as a POST route of axum. `respond` can return what your handler
+    /// returns.
     pub fn questions_route<T, R, S>(
         &self,
         settings: QuestionSettings,

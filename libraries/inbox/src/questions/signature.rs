@@ -11,10 +11,12 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use http::HeaderMap;
 use sha2::Sha256;
 
-/// How far a call's timestamp may be from our clock. The specification's own libraries allow the same.
+/// How far a call's timestamp may be from our clock. The specification's own libraries allow the
+/// same.
 pub(super) const TOLERANCE: Duration = Duration::from_secs(5 * 60);
 
-/// The secret with which Latchkey signs its calls. Parse it from `whsec_BASE64`, or from several with spaces between.
+/// The secret with which Latchkey signs its calls. Parse it from `whsec_BASE64`, or from several
+/// with spaces between.
 #[derive(Clone)]
 pub struct WebhookSecret(Vec<Hmac<Sha256>>);
 

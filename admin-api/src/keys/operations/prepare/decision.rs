@@ -113,7 +113,8 @@ impl PendingDecision<'_> {
     }
 }
 
-/// Another key with the label has paid, or may have. The operator has seen that, or no doubt has objected to it.
+/// Another key with the label has paid, or may have. The operator has seen that, or no doubt has
+/// objected to it.
 fn note_taken_order(event: &mut OperatorEvent) {
     if let OperatorEvent::Release { accepts_other_keys, .. } = event {
         *accepts_other_keys = true;
@@ -122,8 +123,8 @@ fn note_taken_order(event: &mut OperatorEvent) {
     }
 }
 
-/// An answer overrides no doubt, but it ends some. A person still meets those, and can approve only a
-/// proposal that names them.
+/// An answer overrides no doubt, but it ends some. A person still meets those, and can approve only
+/// a proposal that names them.
 fn weigh_answer(admin: &Admin, case: &Case<'_>) -> Weighed {
     let overridden =
         if case.record.terms.second_person { of_case(admin, case) } else { Vec::new() };

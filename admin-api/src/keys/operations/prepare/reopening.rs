@@ -16,8 +16,8 @@ use crate::keys::view::View;
 
 /// Prepares that the try with `upstream_key` counts as declined.
 ///
-/// With `second_person`, the call is a proposal, as a service's answer to a question is. A service repeats
-/// its calls, so this one never replaces a different proposal.
+/// With `second_person`, the call is a proposal, as a service's answer to a question is. A service
+/// repeats its calls, so this one never replaces a different proposal.
 pub(super) async fn prepare_reopening(
     admin: &Admin,
     Requester { actor, reason }: Requester<'_>,

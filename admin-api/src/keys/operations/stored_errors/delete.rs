@@ -1,5 +1,5 @@
-//! Deletes keys that replay a stored error, so that their next retry runs. It takes the keys of an operator's preview
-//! that still qualify. Rights, approvals and the audit log work as for one key.
+//! Deletes keys that replay a stored error, so that their next retry runs. It takes the keys of an
+//! operator's preview that still qualify. Rights, approvals and the audit log work as for one key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -103,7 +103,8 @@ async fn delete_chunk(
     Ok(())
 }
 
-/// How long it takes until the youngest of these keys can be deleted. `None` if all can be deleted now.
+/// How long it takes until the youngest of these keys can be deleted. `None` if all can be deleted
+/// now.
 fn rest_left(admin: &Admin, verdicts: &[RerunVerdict]) -> Option<Duration> {
     let now = admin.driver.moment().now;
     let mut left_us = 0;

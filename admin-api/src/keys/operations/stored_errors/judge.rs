@@ -1,5 +1,5 @@
-//! An operator has selected keys that replay a stored error. This file reads what `core` needs to know about them, and
-//! asks it whether their requests may run again.
+//! An operator has selected keys that replay a stored error. This file reads what `core` needs to
+//! know about them, and asks it whether their requests may run again.
 
 use futures_util::StreamExt as _;
 use latchkey_api::keys::operations::SeenKey;

@@ -1,7 +1,7 @@
 //! Shows the stored errors that clients keep getting, and lets their requests run again.
 //!
-//! A preview stores nothing. It returns the keys that qualify, and the change checks each of them again.
-//! [`latchkey_core::transition::stored_error`] says which keys qualify.
+//! A preview stores nothing. It returns the keys that qualify, and the change checks each of them
+//! again. [`latchkey_core::transition::stored_error`] says which keys qualify.
 
 mod delete;
 mod judge;

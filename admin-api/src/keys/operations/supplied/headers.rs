@@ -1,7 +1,8 @@
 //! Which headers an operator may supply.
 //!
-//! The response comes from your own address, so browsers and proxies obey it. It may describe the result, also
-//! with your API's own headers. It must not set cookies, grant access, run scripts or lead to another host.
+//! The response comes from your own address, so browsers and proxies obey it. It may describe the
+//! result, also with your API's own headers. It must not set cookies, grant access, run scripts or
+//! lead to another host.
 //!
 //! For the security headers of browsers, see <https://owasp.org/www-project-secure-headers/>.
 
@@ -10,7 +11,8 @@ use latchkey_core::http::classify::{OUTCOME_HEADER, Word};
 use latchkey_core::http::syntax::is_valid;
 use latchkey_core::request::headers::{is_ours_in_responses, stored};
 
-/// Headers that give orders, and what they do. A final `-` stands for all names that begin like this.
+/// Headers that give orders, and what they do. A final `-` stands for all names that begin like
+/// this.
 const FORBIDDEN: [(&str, &[&str]); 6] = [
     (
         "it changes the client's session",
@@ -74,8 +76,8 @@ const FORBIDDEN: [(&str, &[&str]); 6] = [
     ),
 ];
 
-/// Gateways do not store these only because they describe one moment or one trace. All else that gateways do
-/// not store has credentials.
+/// Gateways do not store these only because they describe one moment or one trace. All else that
+/// gateways do not store has credentials.
 const MOMENTARY: [&str; 16] = [
     "age",
     "b3",
@@ -176,7 +178,8 @@ fn why_forbidden(name: &str) -> Option<&'static str> {
     }
 }
 
-/// The addresses in a header that clients follow. Client libraries also follow names such as `operation-location`.
+/// The addresses in a header that clients follow. Client libraries also follow names such as
+/// `operation-location`.
 fn addresses<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     if name == "link" {
         // Each target stands between `<` and `>` (RFC 8288 §3).

@@ -1,4 +1,5 @@
-//! The response that an operator supplies for a key, with the limits for its body and its number of headers.
+//! The response that an operator supplies for a key, with the limits for its body and its number of
+//! headers.
 
 use latchkey_api::audit::RecordedResponse;
 use latchkey_api::keys::HeaderLine;

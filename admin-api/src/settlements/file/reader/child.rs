@@ -8,7 +8,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use super::COMMAND;
 use crate::settlements::file;
 
-/// Reads a file, if a server has started this process for that. Returns `None` in any other process.
+/// Reads a file, if a server has started this process for that. Returns `None` in any other
+/// process.
 #[must_use]
 pub fn run_as_file_reader() -> Option<ExitCode> {
     let arguments: Vec<_> = std::env::args_os().collect();

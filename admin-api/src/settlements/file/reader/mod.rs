@@ -1,8 +1,10 @@
-//! Parses an upload in a child process with resource limits, so that a malicious file cannot crash the server.
+//! Parses an upload in a child process with resource limits, so that a malicious file cannot crash
+//! the server.
 //!
-//! The server starts its own program as `latchkey read-upload MEMORY_MIB PROCESSOR_S`. That reader
-//! limits itself, takes the file in Base64 from standard input, and writes the file's cells as records
-//! to standard output. If it exceeds a limit, the kernel ends it, and the server rejects the file.
+//! The server starts its own program as `latchkey read-upload MEMORY_MIB
+//! PROCESSOR_S`. That reader limits itself, takes the file in Base64 from standard input, and
+//! writes the file's cells as records to standard output. If it exceeds a limit, the kernel ends
+//! it, and the server rejects the file.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
@@ -30,8 +32,8 @@ const EXIT_PANIC: i32 = 101;
 /// busy machine does not reject an ordinary file.
 const WALL_TIME_MAX: Duration = Duration::from_secs(40);
 
-/// The programs of this crate's tests and of the simulation are not `latchkey`, so they cannot start a reader.
-/// The tests of the command line do.
+/// The programs of this crate's tests and of the simulation are not `latchkey`, so they cannot
+/// start a reader. The tests of the command line do.
 static IS_READ_IN_THIS_PROCESS: AtomicBool = AtomicBool::new(cfg!(test));
 
 #[cfg(feature = "simulated")]
@@ -96,9 +98,9 @@ async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
 fn start(limits: Limits) -> io::Result<Child> {
     let mut command = command(limits)?;
     match command.spawn() {
-        // After `prlimit --data` on a running server, the allocator's reserve alone exceeds the limit,
-        // and `posix_spawn` cannot map its stack. With a group, Rust forks instead, which maps
-        // nothing. It is the second choice, because a fork pauses the server's threads.
+        // After `prlimit --data` on a running server, the allocator's reserve alone exceeds the
+        // limit, and `posix_spawn` cannot map its stack. With a group, Rust forks instead, which
+        // maps nothing. It is the second choice, because a fork pauses the server's threads.
         Err(why) if why.kind() == io::ErrorKind::OutOfMemory => {
             command.gid(getegid().as_raw()).spawn()
         }
@@ -112,8 +114,9 @@ fn command(limits: Limits) -> io::Result<Command> {
     command.args([limits.memory_mib.to_string(), limits.processor_s.to_string()]);
     // The server's variables have its secrets.
     command.env_clear();
-    // Otherwise the allocator maps an arena of 1 GiB before `main` runs, and no later limit applies to
-    // it. Also, memory that is freed in an arena would still count, and reject an xls file of 8 MiB.
+    // Otherwise the allocator maps an arena of 1 GiB before `main` runs, and no later limit applies
+    // to it. Also, memory that is freed in an arena would still count, and reject an xls file of
+    // 8 MiB.
     command.env("MIMALLOC_DISALLOW_ARENA_ALLOC", "1").env("MIMALLOC_ARENA_EAGER_COMMIT", "0");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
     Ok(command)

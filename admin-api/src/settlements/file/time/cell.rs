@@ -1,7 +1,7 @@
 //! Parses the date and time formats of providers and spreadsheets.
 //!
-//! `jiff` does the calendar arithmetic. Its parsers need to know the format, but a cell's format is unknown and can
-//! be ambiguous, as in `03/04/2026`.
+//! `jiff` does the calendar arithmetic. Its parsers need to know the format, but a cell's format is
+//! unknown and can be ambiguous, as in `03/04/2026`.
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;

@@ -1,8 +1,8 @@
-//! Reads when each line of a payment provider's export was written, and when the file was exported. An old line must
-//! not decide a newer request.
+//! Reads when each line of a payment provider's export was written, and when the file was exported.
+//! An old line must not decide a newer request.
 //!
-//! Nothing here is guessed in the line's favour. Whatever a cell leaves open, such as the zone or the
-//! order of day and month, widens the range in which its time can lie.
+//! Nothing here is guessed in the line's favour. Whatever a cell leaves open, such as the zone or
+//! the order of day and month, widens the range in which its time can lie.
 
 use std::collections::HashMap;
 
@@ -192,8 +192,8 @@ impl LineTimes {
         readings.filter(|reading| reading.earliest <= self.now).reduce(union)
     }
 
-    /// Whether each line has the time at which its payment was created. In a log of events, a column with such a
-    /// name has several times for one id.
+    /// Whether each line has the time at which its payment was created. In a log of events, a
+    /// column with such a name has several times for one id.
     pub(crate) fn are_creation_times(&self, table: &Table, id_column: Option<usize>) -> bool {
         let mut time_by_id = HashMap::new();
         let mut has_one_time = |line: &Line| {
@@ -257,7 +257,8 @@ impl LineTimes {
         WrittenTime::parse(&format!("{day} {clock}")).or_else(|| WrittenTime::parse(date))
     }
 
-    /// Your choice settles what the file leaves open. Against a zone that the file names, it is only a second opinion.
+    /// Your choice settles what the file leaves open. Against a zone that the file names, it is
+    /// only a second opinion.
     fn zone(&self, line: &Line, written: &WrittenTime) -> LineZone {
         let clear = |zone| LineZone { zone, is_disputed: false };
         let in_column = self.zone_column.map_or("", |column| line.cell(column));
@@ -295,8 +296,8 @@ pub(crate) fn is_exported_now(choices: &SettleChoices) -> bool {
     choices.exported_at.trim().eq_ignore_ascii_case(EXPORTED_NOW)
 }
 
-/// The stated time of the export, which replaces the choice. `now` stays, because it counts for less
-/// than a time. It is later at the start, but a start makes only the changes of its preview.
+/// The stated time of the export, which replaces the choice. `now` stays, because it counts for
+/// less than a time. It is later at the start, but a start makes only the changes of its preview.
 pub(crate) fn fix_export_time(
     choices: &mut SettleChoices,
     now: StoreTime,

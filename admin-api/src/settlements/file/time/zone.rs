@@ -1,11 +1,13 @@
-//! Parses the time zones in payment providers' exports. A name such as `CST` can mean several zones.
+//! Parses the time zones in payment providers' exports. A name such as `CST` can mean several
+//! zones.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 use latchkey_core::time::StoreTime;
 
-/// Names that are not in the tz database, or mean something else there, with all that they can mean.
+/// Names that are not in the tz database, or mean something else there, with all that they can
+/// mean.
 ///
 /// People write `CET` in summer too, so such a name has its region next to its offset. Square uses
 /// the long names.
@@ -77,7 +79,8 @@ impl Zone {
         }
     }
 
-    /// Whether a column's name ends with what may be a zone, as `Created (WIB)` and `created_wib` do.
+    /// Whether a column's name ends with what may be a zone, as `Created (WIB)` and `created_wib`
+    /// do.
     pub(super) fn may_be_in_header(name: &str, is_known_word: impl Fn(&str) -> bool) -> bool {
         let last_word = name.rsplit_once([' ', '_']).map_or("", |(_, word)| word);
         let is_short = (3..=4).contains(&last_word.len())

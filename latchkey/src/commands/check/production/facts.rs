@@ -1,4 +1,5 @@
-//! Gathers what `latchkey check --production` judges: Envoy's configuration, and what the running servers report.
+//! Gathers what `latchkey check --production` judges: Envoy's configuration, and what the running
+//! servers report.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,7 +22,8 @@ use crate::output::{is_for_people, print_aside};
 /// A server that has not renewed its entry for this long has stopped.
 const SILENCE_US: u64 = 3 * RENEWED_EVERY_S * SECOND_US;
 
-/// Each request to the server can fail alone, and then affects only the items that need its response.
+/// Each request to the server can fail alone, and then affects only the items that need its
+/// response.
 pub(super) struct Facts<'a> {
     filters: &'a [Filter<'a>],
     /// With only the servers that run right now.
@@ -91,7 +93,8 @@ fn get<T: DeserializeOwned>(
     Ok(client.get(path, query).map_err(|failure| failure.to_string())?.body)
 }
 
-/// A server that was killed a moment ago still has a fresh entry. So each server must renew its entry while we wait.
+/// A server that was killed a moment ago still has a fresh entry. So each server must renew its
+/// entry while we wait.
 fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
     let first: Setup = get(client, "/setup", &())?;
     let began = Instant::now();

@@ -21,7 +21,8 @@ pub(super) enum ItemResult {
     Pass,
 }
 
-/// Replaces an item's usual remedy. The field is private, so that a test finds all such remedies here, and runs them.
+/// Replaces an item's usual remedy. The field is private, so that a test finds all such remedies
+/// here, and runs them.
 #[derive(Clone, Copy)]
 pub(super) struct Remedy(&'static str);
 

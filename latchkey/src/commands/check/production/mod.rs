@@ -1,5 +1,6 @@
-//! `latchkey check --production`: goes through a readiness checklist on the running system, and prints the results.
-//! An item passes only if the configuration or the servers show that it holds, and fails only for what they show.
+//! `latchkey check --production`: goes through a readiness checklist on the running system, and
+//! prints the results. An item passes only if the configuration or the servers show that it holds,
+//! and fails only for what they show.
 
 mod facts;
 mod judgement;

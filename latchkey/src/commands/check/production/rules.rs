@@ -1,4 +1,5 @@
-//! Judges the checklist items of `latchkey check --production` that need only Envoy's configuration.
+//! Judges the checklist items of `latchkey check --production` that need only Envoy's
+//! configuration.
 
 use latchkey_core::config::{OnStateFailure, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;

@@ -1,4 +1,5 @@
-//! Judges the checklist items of `latchkey check --production` about the servers, their store, and who is on call.
+//! Judges the checklist items of `latchkey check --production` about the servers, their store, and
+//! who is on call.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -133,7 +134,8 @@ pub(super) fn access(facts: &Facts<'_>) -> Judgement {
     Ok(())
 }
 
-/// Gateways do not sign off. So another configuration counts only if it has called since this one began.
+/// Gateways do not sign off. So another configuration counts only if it has called since this one
+/// began.
 pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
     let hashes: Vec<_> = facts.filters()?.iter().map(hash).collect();
     let now_us = known(&facts.setup)?.now_us;

@@ -1,4 +1,5 @@
-//! Judges the checklist items of `latchkey check --production` that compare the rules with the last hour's requests.
+//! Judges the checklist items of `latchkey check --production` that compare the rules with the last
+//! hour's requests.
 
 use latchkey_api::overview::status::FindingKind;
 use latchkey_api::results::RequestResult;
@@ -29,7 +30,8 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
             sums.unknown_results
         );
 
-        // Retries of one stuck key get this error too, so count only as many as there were attempts without a result.
+        // Retries of one stuck key get this error too, so count only as many as there were attempts
+        // without a result.
         let lost = sums.count_of(RequestResult::OutcomeUnknown).min(sums.unknown_results);
         let are_mostly_errors = 2 * sums.unknown > sums.unknown_results;
         if are_many(lost, &sums) && are_mostly_errors {

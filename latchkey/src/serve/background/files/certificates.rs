@@ -25,7 +25,8 @@ impl Task for FollowCertificates {
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
-        // An invalid authority for gateways must not keep a new certificate from the other listeners.
+        // An invalid authority for gateways must not keep a new certificate from the other
+        // listeners.
         let mut result = Ok(());
         for WatchedCertificate { source, watched } in &mut self.certificates {
             let read_again = || source.read_again().map_err(|error| error.to_string());

@@ -1,4 +1,5 @@
-//! The tasks for local files: the settings that operators replace while the server runs, and the store's last stamp.
+//! The tasks for local files: the settings that operators replace while the server runs, and the
+//! store's last stamp.
 
 pub(super) mod certificates;
 pub(super) mod save_stamp;

@@ -1,4 +1,5 @@
-//! Keeps the [`StampFile`] up to date. This is a task of its own, so that a slow disk delays no check for lost data.
+//! Keeps the [`StampFile`] up to date. This is a task of its own, so that a slow disk delays no
+//! check for lost data.
 
 use std::sync::Arc;
 

@@ -52,8 +52,8 @@ impl WatchedFiles {
         self.known_contents.clear();
     }
 
-    /// Calls `apply` if a file has changed. After an error, the old content stays in use, and each call returns
-    /// that error until a file changes again.
+    /// Calls `apply` if a file has changed. After an error, the old content stays in use, and each
+    /// call returns that error until a file changes again.
     pub(super) async fn apply_if_changed(
         &mut self,
         apply: impl FnOnce() -> Result<(), String>,

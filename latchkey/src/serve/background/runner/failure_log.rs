@@ -1,8 +1,9 @@
 //! Logs when a task begins to fail, and when it works again.
 //!
-//! While the store is down, nearly all tasks fail, and the ping reports that once for all of them. A task often
-//! notices the outage before the ping does. So an error of the store gets a warning only when the task fails
-//! twice in a row although the store has answered its pings in between. The level `debug` shows every failure.
+//! While the store is down, nearly all tasks fail, and the ping reports that once for all of them.
+//! A task often notices the outage before the ping does. So an error of the store gets a warning
+//! only when the task fails twice in a row although the store has answered its pings in between.
+//! The level `debug` shows every failure.
 
 use tracing::{debug, info, warn};
 

@@ -1,4 +1,5 @@
-//! Repeats background tasks, and records the result of each run. It does not depend on a specific task.
+//! Repeats background tasks, and records the result of each run. It does not depend on a specific
+//! task.
 
 mod error;
 mod failure_log;
@@ -30,7 +31,8 @@ pub(crate) trait Task: Sized + Send + 'static {
     /// Does the work once. After an error, the next run tries again.
     fn run(&mut self) -> impl Future<Output = Result<(), TaskError>> + Send;
 
-    /// Waits until the next run is due. A task overrides this to run earlier or later than its period says.
+    /// Waits until the next run is due. A task overrides this to run earlier or later than its
+    /// period says.
     fn wait(&mut self, timer: &mut Timer) -> impl Future<Output = ()> + Send {
         timer.wait()
     }
@@ -64,7 +66,8 @@ fn prepare<T: Task>(context: &Context, runner: Runner) -> Option<EndlessLoop> {
     Some(Box::pin(runner.repeat(T::new(context)?)))
 }
 
-/// Starts the tasks in `rows` that this server needs, and adds them to `running`. Call this on the state runtime.
+/// Starts the tasks in `rows` that this server needs, and adds them to `running`. Call this on the
+/// state runtime.
 pub(crate) fn start(
     rows: &[Row],
     context: &Context,

@@ -7,8 +7,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep};
 /// How often a task runs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Period {
-    /// From the start of one run to the start of the next. After a longer run, the next one starts at once, and
-    /// missed runs are left out.
+    /// From the start of one run to the start of the next. After a longer run, the next one starts
+    /// at once, and missed runs are left out.
     Every(Duration),
     /// From the end of one run to the start of the next. For work that can take long.
     After(Duration),

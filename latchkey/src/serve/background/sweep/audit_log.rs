@@ -1,5 +1,5 @@
-//! Deletes the entries of the audit log that are older than `audit_retention_days`, and those of requests that
-//! may have run twice.
+//! Deletes the entries of the audit log that are older than `audit_retention_days`, and those of
+//! requests that may have run twice.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The tasks that delete what has expired. They are separate, so a list that fails or is long holds up no other task.
+//! The tasks that delete what has expired. They are separate, so a list that fails or is long holds
+//! up no other task.
 
 pub(super) mod audit_log;
 pub(super) mod clock_doubt;

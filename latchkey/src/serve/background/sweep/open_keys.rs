@@ -1,5 +1,6 @@
-//! Sweeps the store's list of unfinished keys: deletes expired keys, and moves keys that only wait for a retry to a
-//! separate index. Then writes an audit entry for each key that expired while its outcome was unknown and undecided.
+//! Sweeps the store's list of unfinished keys: deletes expired keys, and moves keys that only wait
+//! for a retry to a separate index. Then writes an audit entry for each key that expired while its
+//! outcome was unknown and undecided.
 
 use std::sync::Arc;
 

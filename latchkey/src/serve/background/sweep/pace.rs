@@ -1,4 +1,5 @@
-//! Throttles the deletion of expired keys, so that it does not delay the gateways' batches of store operations.
+//! Throttles the deletion of expired keys, so that it does not delay the gateways' batches of store
+//! operations.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Deletes keys that expired while they waited for a retry. The task `sweep_open_keys` has moved them from the list of
-//! unfinished keys to an index of pointers. This task walks that index, and also deletes its stale pointers.
+//! Deletes keys that expired while they waited for a retry. The task `sweep_open_keys` has moved
+//! them from the list of unfinished keys to an index of pointers. This task walks that index, and
+//! also deletes its stale pointers.
 
 use std::sync::Arc;
 
