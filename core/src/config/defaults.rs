@@ -1,5 +1,9 @@
 //! Fills in a rule's defaults: those of its API `profile`, its webhook `source`, `once_per` and
 //! `one_at_a_time`.
+//!
+//! The functions get a rule twice. `rule` is the parsed form, which they only read. `written` is
+//! the user's JSON, which shows what the user left out, and gets the defaults. The caller then
+//! parses that JSON again.
 
 use serde_json::{Value, json};
 
@@ -76,7 +80,9 @@ fn apply_defaults(rule: &raw::Rule, written: &mut Value, mut defaults: Value) {
 }
 
 fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
-    // The fingerprint of 0.6.0. Each request adds its own `identifying_headers`.
+    // Only requests with the same credentials share a response. If the session's id is no secret,
+    // as with a cart's number, the cookies must match too. These are the headers that 0.6.0
+    // compared. The filter adds each request's other credentials (`identifying_headers`).
     let is_secret = part.parse().is_ok_and(|part: Part| part.is_credential());
     let credentials: &[&str] =
         if is_secret { &["authorization"] } else { &["authorization", "cookie"] };
@@ -127,8 +133,7 @@ fn complete_previous(
     for (name, current) in current_fields {
         let field = entry.remove(name).or(current).filter(|field| !field.is_null());
         if name == "client" && field.is_none() {
-            // Leave `client` unset in this entry of the rule's `previous` settings: it defaults to
-            // the name of the entry's webhook `source`.
+            // Leave `client` unset: it defaults to the name of the entry's webhook `source`.
             continue;
         }
 
@@ -179,7 +184,7 @@ fn keep_own_key(own: &Value, defaults: &mut Value, source: Option<Source>) {
     default_key.remove("fallback");
 
     // Keep the webhook sender's id header: `key.also` adds further headers, and does not replace
-    // it.
+    // it. An id with a colon, such as `body:id`, is not in a header.
     if let Some(source) = source
         && let Some(header) = source.sender().first_id
         && is_set(own, "also")

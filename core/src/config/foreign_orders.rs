@@ -27,6 +27,7 @@ impl Config {
             possible_sets.extend(orders_of(named));
         }
 
+        // No current rule explains the order, so it is unclear whose it is.
         if possible_sets.is_empty() {
             return false;
         }
@@ -69,11 +70,13 @@ fn stored_target(request: &str) -> Option<Target<'_>> {
     Some(Target::new(vec![method.as_bytes()], b"", path.as_bytes()))
 }
 
+/// Whether `rule` has the method and the path of `target`. False if the target is unknown.
 fn has_endpoint(rule: &Rule, target: Option<&Target<'_>>) -> bool {
     target.is_some_and(|target| rule.matches.has_endpoint(target))
 }
 
-/// The rule's `orders` setting. `None` if the rule has no `once_per`.
+/// The name of the rule's set of orders. `None` if the rule has no `once_per`, and `Some(None)` if
+/// it has `once_per` without `orders`.
 fn orders_of(rule: &Rule) -> Option<&Option<String>> {
     rule.once_per.as_ref().map(|once_per| &once_per.orders)
 }

@@ -156,6 +156,7 @@ impl Config {
             Ok(config) if errors.is_empty() => return Ok(config),
             Ok(_) => {}
             Err(mut invalid) => {
+                // `shape::read` has removed each mistyped field. Do not also report it as missing.
                 invalid.retain(|later| {
                     !errors.iter().any(|earlier| shape::follows_from(later, earlier))
                 });

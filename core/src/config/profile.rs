@@ -12,6 +12,9 @@ use crate::http::classify::status::may_hide_success;
 use crate::key::KEY_LENGTH_MAX_BYTES;
 use crate::time::DAY_S;
 
+/// How long the events of an unknown sender are kept.
+const EVENTS_KEPT_DAYS: u64 = 7;
+
 /// What the clients of a known API expect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -75,7 +78,7 @@ impl Profile {
                 "ttl_s": 2 * DAY_S,
                 "responses": { "errors": "ucp" },
             }),
-            Self::Events => source.map_or_else(|| events(7), Source::defaults),
+            Self::Events => source.map_or_else(|| events(EVENTS_KEPT_DAYS), Source::defaults),
         }
     }
 }
@@ -83,6 +86,8 @@ impl Profile {
 impl Source {
     pub(super) fn defaults(self) -> Value {
         let Sender { forms, without_id, body_max_bytes, days, .. } = self.sender();
+        // `forms` has the ways to find an event's id, and the first is the usual one. `without_id`
+        // is set if the sender also posts requests without an id, which must pass.
         let (parts, fallback) = forms.split_first().unzip();
         let mut defaults = json!({
             "key": { "parts": parts, "fallback": fallback, "required": without_id.is_none() },
@@ -113,7 +118,8 @@ fn events(days: u64) -> Value {
         // after a few.
         "on_conflict": { "wait": { "timeout_ms": EXECUTE_TIMEOUT_DEFAULT_MS } },
         // Store only a success as final. Otherwise the rejection of a forged webhook would be
-        // replayed to the real one.
+        // replayed to the real one. So `ambiguous` covers 501, 505 and 510, which are usually
+        // final.
         "outcomes": {
             "retryable": retryable,
             "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>(),

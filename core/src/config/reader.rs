@@ -51,6 +51,8 @@ struct Child<'de> {
 /// Reads a configuration. The caller has parsed `json` as a [`Value`], which limits its depth.
 pub(super) fn parse(json: &[u8]) -> Result<raw::Config, ParseError> {
     deserialize(json).map_err(|error| {
+        // A field's path begins with a dot, as in `.rules[0]`. Any other error is about the whole
+        // document.
         let path = error.path.strip_prefix('.').unwrap_or(WHOLE).to_owned();
         ParseError { path, ..*error }
     })
@@ -71,6 +73,7 @@ impl de::Error for Error {
 // === impl Reader ===
 
 impl<'de> Reader<'de> {
+    /// The value is valid JSON, so its first character gives its type.
     fn starts_with(self, first: char) -> bool {
         self.0.get().starts_with(first)
     }
@@ -176,6 +179,7 @@ impl Children<'_> {
         let (in_path, in_pointer) = match self.name() {
             None => (format!("[{}]", self.position), self.position.to_string()),
             Some("") => (".\"\"".to_owned(), String::new()),
+            // A JSON pointer escapes `~` and `/` (RFC 6901 §3).
             Some(name) => {
                 (format!(".{}", name.escape_debug()), name.replace('~', "~0").replace('/', "~1"))
             }

@@ -390,7 +390,8 @@ impl Rule {
             (None, false) => 2,
             (None, true) => 0,
         };
-        PLAIN_ROUND_TRIPS + for_history + u64::from(self.heeds_loss)
+        let for_loss_check = u64::from(self.heeds_loss);
+        PLAIN_ROUND_TRIPS + for_history + for_loss_check
     }
 
     /// The request part, such as a cookie, that identifies a customer's session under `one_at_a_time`.
@@ -418,6 +419,8 @@ impl Rule {
             return session::meaning(for_key, status);
         }
 
+        // Anyone can forge a webhook. So the service's refusal of one is final only if the rule's
+        // `outcomes` say so.
         let is_event_declared_final =
             terms.allows_forged_events() && self.statuses.calls_final(response);
         terms.meaning(for_key, response.status, is_event_declared_final)

@@ -56,7 +56,8 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
     }
 
     // Report a duplicate field from the first parse of the JSON text, because the parsed `value`
-    // keeps only the field's last occurrence.
+    // keeps only the field's last occurrence. Likewise report any other error that only the first
+    // parse has found.
     if errors.is_empty() || first_error.message.starts_with("duplicate field") {
         errors.insert(0, ConfigError { path: first_error.path, reason: first_error.message });
     }
@@ -70,6 +71,7 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
 /// Removes the field at which serde has stopped. Returns what is wrong with the field.
 fn take_out(config: &mut Value, error: &ParseError) -> String {
     if error.message.starts_with("unknown field") {
+        // An unknown field is never a list item, so the placeholder is not used.
         remove(config, &error.pointer, Value::Null);
         return format!("unknown field. Use {}", choices(&error.message));
     }
@@ -90,6 +92,7 @@ fn take_out(config: &mut Value, error: &ParseError) -> String {
 fn remove(config: &mut Value, pointer: &str, placeholder: Value) {
     let Some((parent, name)) = pointer.rsplit_once('/') else { return };
     if let Some(Value::Object(fields)) = config.pointer_mut(parent) {
+        // Undo the escapes of a JSON pointer (RFC 6901 §4).
         fields.remove(&name.replace("~1", "/").replace("~0", "~"));
     } else if let Some(item) = config.pointer_mut(pointer) {
         *item = placeholder;
@@ -103,7 +106,8 @@ fn expected(message: &str) -> Expected {
         let fields = choices.trim_start_matches("one of ");
         (format!("an object with fields such as {fields}"), json!({}))
     } else if message.starts_with("unknown variant") {
-        (choices.to_owned(), json!(choices.split('`').nth(1)))
+        let first_variant = choices.split('`').nth(1);
+        (choices.to_owned(), json!(first_variant))
     } else {
         let (description, placeholder) = match choices {
             "a string" => ("a string in quotes", json!("")),
@@ -118,6 +122,7 @@ fn expected(message: &str) -> Expected {
     Expected { description, placeholder }
 }
 
+/// The end of serde's `message`: `a boolean` in `invalid type: map, expected a boolean`.
 fn choices(message: &str) -> &str {
     message.rsplit_once(", expected ").map_or(message, |(_, choices)| choices)
 }

@@ -1,4 +1,5 @@
-//! Which requests of a rule count as [unauthenticated](crate::retention::strangers).
+//! Which requests of a rule come from *strangers*: callers without authentication, as with
+//! webhooks. The store [limits their keys](crate::retention::strangers).
 
 use super::{ClientName, MissingClient, Rule};
 use crate::record::{Strangers, Terms};
@@ -10,6 +11,7 @@ impl Rule {
         Terms { strangers: self.strangers(client), ..self.terms }
     }
 
+    /// The limits for the keys of `client`. `None` if no limit applies.
     fn strangers(&self, client: &str) -> Option<Strangers> {
         // Exempt the keys of customer sessions (`one_at_a_time`) from the cap on unauthenticated
         // senders' keys, so that a flood of requests cannot evict a session's key.
@@ -27,9 +29,12 @@ impl Rule {
             Some(realm) => client.strip_prefix(realm).and_then(|rest| rest.strip_prefix(':')),
             None => Some(client),
         };
+        // Under `missing: anonymous`, a request without a client's name gets the empty name.
         let is_anonymous =
             self.client.missing == MissingClient::Anonymous && name_without_realm == Some("");
 
+        // Whether the caller surely has no authentication. A rule for payments with one shared
+        // client may be behind an authentication that the filter cannot see.
         let is_certain = match self.open_to_strangers {
             Some(true) => true,
             None if is_fixed || is_anonymous => are_events,

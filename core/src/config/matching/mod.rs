@@ -59,7 +59,7 @@ pub struct PathRegex {
     pattern: String,
     template: Option<String>,
     regex: Regex,
-    /// The fixed texts with which the pattern begins and ends.
+    /// The fixed texts with which the pattern begins and ends, such as `/carts/` and `/complete`.
     ends: [String; 2],
 }
 
@@ -163,6 +163,7 @@ impl Match {
         let bare = path.strip_suffix(b"/").unwrap_or(path);
         self.paths.iter().find(|listed| match listed {
             PathMatch::Regex(PathRegex { ends: [start, end], .. }) => {
+                // Every path would look like a pattern whose only fixed text is `/`.
                 start.len() + end.len() > 1
                     && path.starts_with(start.as_bytes())
                     && bare.ends_with(end.as_bytes())
@@ -282,8 +283,9 @@ impl PathRegex {
             return Err(INVALID.to_owned());
         }
 
-        // Rails and Django REST framework take `/7/pay.js` for `/7/pay`. But an id may have a dot
-        // of its own.
+        // Allow a final slash and a format suffix: Rails and Django REST framework take `/7/pay.js`
+        // for `/7/pay`. If the template ends with a name, its group `[^/]+` ends the pattern. Then
+        // only `.json` and `.xml` are suffixes, because an id may have a dot of its own.
         pattern = match pattern.strip_suffix("]+)") {
             Some(start) => format!(r"{start}]+?)(?:\.json|\.xml)?/?"),
             None => pattern + r"(?:\.[^/.]+)?/?",
@@ -309,7 +311,8 @@ impl PathRegex {
         self.regex.capture_names().flatten()
     }
 
-    /// Whether `path` has the fixed text before the template's first name.
+    /// Whether `path` has the fixed text before the template's first name. Always true for a
+    /// `path_regex`, which has no template.
     fn has_start_of(&self, path: &[u8]) -> bool {
         let start =
             self.template().and_then(|template| template.split('{').next()).unwrap_or_default();
@@ -323,6 +326,7 @@ impl PathRegex {
     }
 }
 
+/// The texts before the first and after the last special character of `pattern`.
 fn fixed_ends(pattern: &str) -> [String; 2] {
     let pattern = pattern.trim_start_matches('^').trim_end_matches(['$', '?', '/']);
     let pieces = || pattern.split(|character| r"\.+*?()|[]{}".contains(character));

@@ -31,6 +31,7 @@ enum Removes {
 
 /// The distinct normalizations of `path`, apart from `path` itself. There are fewer than 20.
 pub(super) fn readings(path: &[u8]) -> Vec<Vec<u8>> {
+    // Without escapes, backslashes, dot segments and empty segments, there is nothing to try.
     let has_special_byte = path.iter().any(|byte| matches!(byte, b'%' | b'\\'));
     if !has_special_byte && !path.windows(2).any(|pair| matches!(pair, b"/." | b"//")) {
         return Vec::new();
@@ -67,6 +68,7 @@ pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
 
+    // `normalize_path` decodes and resolves dots. Then `merge_slashes` drops empty segments.
     let decoded = decode_if(path, is_unreserved, true);
     let normal = resolve(&resolve(&decoded, Removes::Nothing), Removes::EmptySegments);
     (normal != path).then_some(normal)
@@ -110,6 +112,7 @@ fn decode(path: &[u8], slashes: Slashes) -> Vec<u8> {
     decode_if(path, is_decoded, slashes.backslash)
 }
 
+/// Decodes each escape whose byte `is_decoded`. With `is_backslash_slash`, `\` becomes `/`.
 fn decode_if(path: &[u8], is_decoded: impl Fn(&u8) -> bool, is_backslash_slash: bool) -> Vec<u8> {
     let mut decoded = Vec::with_capacity(path.len());
     let mut rest = path;
@@ -129,6 +132,7 @@ fn leading_escape(text: &[u8]) -> Option<(u8, &[u8])> {
     Some((u8::try_from(byte).ok()?, after))
 }
 
+/// Resolves `.` and `..`: `/a/b/../c` becomes `/a/c`, and `/a/b/..` becomes `/a/`.
 fn resolve(path: &[u8], removes: Removes) -> Vec<u8> {
     let mut segments: Vec<&[u8]> = Vec::new();
     let mut ends_with_slash = true;

@@ -174,6 +174,12 @@ impl Config {
 }
 
 impl Default for State {
+    /// Applies if `state` is missing. The user has then not named a token's variable, so the filter
+    /// tries the usual one, and starts without it too. Validation does the same for a `state` with
+    /// neither `cluster` nor `token_env`.
+    ///
+    /// In any other `state`, `token_optional` defaults to `false`: a variable that the user has
+    /// named must exist.
     fn default() -> Self {
         Self {
             cluster: Some(Self::CLUSTER.to_owned()),
@@ -200,8 +206,8 @@ impl State {
 }
 
 impl Default for Limits {
-    /// A worker of a busy gateway: some thousand slow payments, and an eighth of the memory
-    /// that Envoy's VM may have.
+    /// Enough for a worker of a busy gateway: a few thousand slow payments, and an eighth of the
+    /// 1 GiB that Envoy gives a VM.
     fn default() -> Self {
         Self {
             executions_max: 4096,

@@ -656,7 +656,7 @@ impl Rule {
         OnAmbiguous::Hold
     }
 
-    /// Renewed every third of it; long enough that a pause of a few seconds loses nothing.
+    /// A gateway renews its lease every 5 s then, so a pause of a few seconds loses nothing.
     fn lease_ms() -> u64 {
         15_000
     }
@@ -731,7 +731,7 @@ impl Wait {
 }
 
 impl Default for OnMismatch {
-    /// Draft §2.7.
+    /// As in the IETF Idempotency-Key draft, §2.7.
     fn default() -> Self {
         Self { status: 422 }
     }

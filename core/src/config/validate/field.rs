@@ -14,6 +14,7 @@ use crate::config::errors::ERRORS_MAX;
 use crate::http::condition::Mistake;
 use crate::http::part::{check_name, is_header_name};
 
+/// A place in the configuration, such as `rules[0].lease_ms`. All fields share one list of errors.
 pub(super) struct Field<'a> {
     path: String,
     errors: &'a RefCell<Vec<ConfigError>>,
@@ -40,6 +41,7 @@ impl<'a> Field<'a> {
     /// Notes an error, unless this field already has one.
     #[inline(never)]
     pub(super) fn error(&self, reason: impl Into<String>) {
+        // One error more than `ERRORS_MAX` is kept, which shows that the list was cut.
         if let Ok(mut errors) = self.errors.try_borrow_mut()
             && errors.len() <= ERRORS_MAX
             && errors.iter().all(|error| error.path != self.path)
@@ -82,6 +84,7 @@ impl<'a> Field<'a> {
         self.require(count <= max, || format!("has {count} entries; at most {max} are allowed"))
     }
 
+    /// Checks that `name` is printable ASCII without spaces, and neither empty nor too long.
     #[inline(never)]
     pub(super) fn name(&self, name: &str) -> bool {
         self.valid(check_name(name)).is_some()

@@ -19,12 +19,12 @@ use field::Field;
 /// discarded.
 pub(super) fn config(raw: raw::Config) -> Result<Config, Vec<ConfigError>> {
     let errors = RefCell::default();
-    let config = unchecked_config(&Field::root(&errors), raw);
+    let config = build_noting_errors(&Field::root(&errors), raw);
     let errors = errors.into_inner();
     if errors.is_empty() { Ok(config) } else { Err(errors) }
 }
 
-fn unchecked_config(root: &Field<'_>, raw: raw::Config) -> Config {
+fn build_noting_errors(root: &Field<'_>, raw: raw::Config) -> Config {
     root.at("namespace").name(&raw.namespace);
     if let Some(old) = &raw.previous_namespace {
         root.at("previous_namespace").name(old);
@@ -80,8 +80,8 @@ fn unchecked_config(root: &Field<'_>, raw: raw::Config) -> Config {
     }
 }
 
-/// Fills in `other_realms` for each client without a realm, so that none of its names can pass for
-/// a name in a realm.
+/// Fills in `other_realms` for each client without a realm. A realm is a prefix of clients' names,
+/// as in `partners:acme`, and a caller of another rule must not get to use such a name.
 fn keep_realms_apart(rules: &mut [Rule]) {
     // `collect` would add a copy of the standard sort to the filter.
     let mut realms = BTreeSet::new();
@@ -160,6 +160,7 @@ fn limits(field: &Field<'_>, raw: &raw::Limits) -> Limits {
 fn check_lease(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
     let lease_ms = rule.terms.lease_us / 1_000;
     let least_ms = u64::from(state.timeout_ms) * LEASE_MIN_STATE_TIMEOUTS;
+    // A timeout that is out of range already has its own error.
     if lease_ms < least_ms && state.timeout_ms <= STATE_TIMEOUT_MAX_MS {
         field.at("lease_ms").error(format!(
             "{lease_ms} ms is too short, because one timeout of the server would end the lease. \
@@ -171,6 +172,7 @@ fn check_lease(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
 /// Limits the number of fingerprints in a claim, which has one for each pair of fingerprint
 /// settings and secret.
 fn check_fingerprint_count(field: &Field<'_>, rule: &Rule, secrets: usize) {
+    // `recipes` leaves out duplicates, but the rule's own list counts as it is written.
     let recipes = rule.recipes().len().max(rule.fingerprints.len());
     if recipes * secrets > CANDIDATES_MAX {
         field.at("fingerprint.previous").error(format!(

@@ -50,6 +50,7 @@ pub(super) fn client(
         }
         _ => {
             field.error(CLIENT_CHOICES);
+            // Any value will do, because a configuration with errors is discarded.
             ClientName::UriSan
         }
     };
@@ -63,5 +64,6 @@ pub(super) fn client(
 
     let missing = raw.missing.unwrap_or_default();
     let is_credential = matches!(&name, ClientName::Header(header) if is_credential_header(header));
+    // `keep_realms_apart` fills in `other_realms` once all rules are known.
     ClientRule { name, is_credential, missing, realm: raw.realm, other_realms: Vec::new() }
 }

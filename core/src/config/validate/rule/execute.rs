@@ -1,4 +1,8 @@
 //! Checks how a rule calls the upstream.
+//!
+//! In *detached* mode, the filter makes its own call, which outlives the client's connection. After
+//! the timeout, it *listens* for a late answer for `listen_ms`. In *attached* mode, Envoy's router
+//! sends the request.
 
 use super::Field;
 use crate::bounds::{

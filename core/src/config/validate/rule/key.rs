@@ -1,4 +1,8 @@
 //! Checks how a rule reads keys.
+//!
+//! A *part* is one place in a request, such as `header:x-depot` or `body:event.id`. A *form* is a
+//! list of parts that together make a key, with the id last. `key.parts` is a rule's first form,
+//! and `key.fallback` has the others.
 
 use super::Field;
 use crate::bounds::{HEADERS_MAX, PARTS_MAX};
@@ -38,6 +42,7 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
         headers.clear();
     }
 
+    // The one part from which 0.2.0 read this sender's event id. It finds the keys of that version.
     let first_id = match source {
         Some(source) if !forms.is_empty() => source.sender().first_id,
         Some(_) | None => None,
@@ -49,10 +54,11 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
         || forms.iter().filter_map(|form| form.last()).any(Part::is_credential);
 
     KeyRule {
+        // `sessions::apply` sets this for a rule with `one_at_a_time`.
         is_session: false,
         is_credential,
         headers,
-        body: raw.body.as_deref().map(steps),
+        body: raw.body.as_deref().map(path_segments),
         forms,
         first_id: first_id.map(|id| part(&rule.at("source"), id)),
         scope: raw.scope,
@@ -63,6 +69,7 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
     }
 }
 
+/// The parts in which a request's label, such as an order number, is looked for.
 pub(super) fn label(field: &Field<'_>, text: &str) -> Vec<Part> {
     let lower = text.to_ascii_lowercase();
     if ["authorization", "proxy-authorization", "cookie"].contains(&lower.as_str()) {
@@ -127,6 +134,7 @@ pub(super) fn form(field: &Field<'_>, parts: Vec<String>) -> Vec<Part> {
     form
 }
 
+/// Parses a part. A bare name is a header. After an error, the result is a dummy header.
 pub(super) fn part(field: &Field<'_>, text: &str) -> Part {
     if text == "body" {
         return Part::Body;
@@ -145,6 +153,6 @@ pub(super) fn part(field: &Field<'_>, text: &str) -> Part {
     Part::Header(text.to_ascii_lowercase())
 }
 
-fn steps(field: &str) -> Vec<String> {
+fn path_segments(field: &str) -> Vec<String> {
     field.split('.').map(str::to_owned).collect()
 }

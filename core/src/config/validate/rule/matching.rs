@@ -5,16 +5,22 @@ use crate::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATHS_MAX, PATTERN_B
 use crate::config::{Host, Match, Part, PathMatch, PathRegex, Rule, raw};
 use crate::http::condition::Condition;
 
-/// Validates a rule's `match` together with its `paths`, which are passed as `prefixes`.
+/// Validates a rule's `match` together with its `paths`, which are passed as `prefixes`. An entry
+/// of `paths` is a plain prefix, or a template for a whole path, such as `/carts/{cart}/complete`.
 pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<String>>) -> Match {
     let field = rule.at("match");
     check_methods(&field.at("methods"), &raw.methods);
 
-    match (raw.path_count(), &prefixes) {
+    // A rule has either `paths`, or one of the three path fields of `match`, or no path at all.
+    let path_fields_in_match = raw.path_count();
+    match (path_fields_in_match, &prefixes) {
         (0, None) if !raw.hosts.is_empty() => {
             field.error("hosts need a path. Use `\"paths\": [\"/\"]` for all paths");
         }
-        (0, _) | (1, None) => {}
+        // Only `paths`, or no path: the rule then guards the Envoy routes that name it.
+        (0, _) => {}
+        // Only one field of `match`.
+        (1, None) => {}
         (_, None) => field.error("use at most one of `path_prefix`, `path_exact` and `path_regex`"),
         (_, Some(_)) => {
             rule.at("paths").error("does not work with a path in `match`. Remove one of them");
@@ -30,7 +36,8 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
         for (item, prefix) in rule.at("paths").non_empty_items(prefixes, PATHS_MAX) {
             check_path(&item, &prefix);
             check_plain_prefix(&item, &prefix);
-            if prefix.contains('{') {
+            let is_template = prefix.contains('{');
+            if is_template {
                 let pattern = item.valid(PathRegex::from_template(&prefix, raw.ignore_case));
                 paths.extend(pattern.map(PathMatch::Regex));
             } else {
@@ -58,6 +65,7 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
 /// reads.
 pub(super) fn check_path_parts(field: &Field<'_>, rule: &Rule) {
     let key_setting = if rule.key.is_session { "one_at_a_time" } else { "key.parts" };
+    // With `key.fallback`, a request to a path without the parameter can have its key elsewhere.
     let has_fallback = rule.key.forms.len() > 1;
     let for_key = if has_fallback { Needed::InOnePath } else { Needed::InEachPath };
     for part in rule.key.forms.iter().flatten() {

@@ -67,6 +67,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         once_per: once_per(field, raw.once_per, raw.orders),
         label: raw.label.map(|text| label(&field.at("label"), &text)).unwrap_or_default(),
         client: client(&field.at("client"), raw.client, raw.source),
+        // Set below, once the rule is complete.
         is_label_credential: false,
         cooldown_s: raw.cooldown_s.unwrap_or(0),
         open_to_strangers: raw.open_to_strangers,
@@ -99,6 +100,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         *listen_ms = written_listen_ms.unwrap_or(default_ms);
     }
     if rule.once_per.is_some() || rule.mode == RuleMode::Observe {
+        // Orders and observed requests record under which `outcomes` they were classified.
         rule.terms.outcomes = rule.statuses.checksum();
     }
     if let Some(part) = session {
@@ -198,6 +200,7 @@ fn on_conflict(field: &Field<'_>, raw: &raw::OnConflict) -> OnConflict {
         }
         (Some(_), Some(_)) | (None, None) => {
             field.error("use exactly one of `reject` and `wait`");
+            // Any value will do, because a configuration with errors is discarded.
             return OnConflict { wait_ms: 0, retry_after_s: 0 };
         }
     };
@@ -216,6 +219,8 @@ fn statuses(field: &Field<'_>, raw: &raw::Outcomes) -> Statuses {
         lists.insert(word.name().to_owned(), raw.list(word).into());
     }
 
+    // Servers do not know the rules. If a status alone does not tell them what a success is, each
+    // claim carries the lists as JSON.
     if statuses.redefines_success() {
         statuses.json = serde_json::Value::Object(lists).to_string();
     }

@@ -1,4 +1,7 @@
 //! Checks `once_per`, and rejects each setting that could pay an order twice or block it.
+//!
+//! `once_per` says where a request has its order's id, such as `body:order.id`. Each order then
+//! succeeds only once, whatever keys its client sends.
 
 use super::Field;
 use super::key::{form, part};
@@ -59,6 +62,7 @@ pub(in crate::config::validate) fn check_other_settings(field: &Field<'_>, rule:
              one's receipt. Compare the body",
         );
     }
+    // Without a `label`, the order's id is the label.
     if rule.terms.label_repeats && rule.label.is_empty() {
         field.at("label_repeats").error(
             "says that an order has several payments, and once_per allows one. Remove it, and add \
@@ -77,6 +81,8 @@ pub(in crate::config::validate) fn check_other_settings(field: &Field<'_>, rule:
 
     let shares_client = matches!(rule.client.name, ClientName::Fixed(_))
         || rule.client.missing == MissingClient::Anonymous;
+    // Strangers are callers without authentication. Unless the rule says otherwise, assume them
+    // where callers share a client's name.
     if rule.open_to_strangers.unwrap_or(shares_client) {
         field.at("open_to_strangers").error(
             "must be `false` with once_per. Where callers share a client's name, whoever guesses \

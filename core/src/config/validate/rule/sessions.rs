@@ -20,6 +20,8 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
     }
 
     let text = raw.one_at_a_time.as_ref()?;
+    // A setting counts as set if it differs from its default. Under `one_at_a_time`, the default of
+    // `key.required` is `false`.
     let incompatible = [
         ("key", raw.key != raw::Key { required: false, ..raw::Key::default() }),
         ("once_per", raw.once_per.is_some()),
@@ -67,6 +69,7 @@ pub(super) fn apply(rule: &mut Rule, part: Part) {
         is_credential: true,
         ..rule.key.clone()
     };
+    // The default `Budget` has no limits, so a session's requests need no retry tokens.
     rule.retry.budget = Budget::default();
     rule.terms.ttl_us = KEPT_US.max(rule.terms.lease_us);
     rule.terms.held_ttl_us = rule.terms.ttl_us;
