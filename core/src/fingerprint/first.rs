@@ -3,8 +3,10 @@
 
 use super::{Candidate, Framed, VERSION_JSON, VERSION_LARGE, VERSION_RAW, json};
 
+/// The first release's fingerprint version for JSON, which hashed each value of the tree.
 const VERSION_JSON_TREE: u32 = 2;
 
+/// The version that the first release used in place of `present`. `None` if nothing has changed.
 const fn first_version(present: u32) -> Option<u32> {
     match present {
         VERSION_LARGE => Some(VERSION_RAW),
@@ -18,6 +20,7 @@ impl Candidate {
     /// fingerprint's format has replaced. The two may then differ even for the same request.
     pub(crate) fn has_replaced(&self, stored: &Self) -> bool {
         let is_older = first_version(self.fingerprint.version) == Some(stored.fingerprint.version);
+        // `recipe` is the checksum of the fingerprint's settings, and 0 from older versions.
         is_older && stored.recipe == 0 && self.recipe != 0
     }
 }

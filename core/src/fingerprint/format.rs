@@ -1,5 +1,11 @@
 //! Normalizes bodies: removes what differs between two encodings of the same content, such as a
 //! multipart boundary.
+//!
+//! The setting `normalize: ["multipart"]` covers every multipart body, and the comment on
+//! [`Format::Multipart`] describes that setting for users. In the code, it takes two formats, and a
+//! request gets a fingerprint with each. `Multipart` only strips the boundary from the lines of a
+//! `multipart/form-data` body (an *upload*), as 0.3.0 did. [`Format::MultipartByParts`] parses the
+//! parts, so it also handles nesting, other subtypes and excluded fields.
 
 use super::json::media_type;
 use super::query::{decoded, field_names};
@@ -58,13 +64,23 @@ impl Format {
 
 /// The gzip stream with a blank header (RFC 1952 §2.3). Inflating it would let a small body keep a worker busy.
 fn gzip(body: &[u8]) -> Option<Vec<u8>> {
+    // The header has ten bytes: two magic bytes, the compression method, flags, four bytes of time,
+    // extra flags, and the operating system.
+    const ID1: u8 = 0x1f;
+    const ID2: u8 = 0x8b;
+    const DEFLATE: u8 = 8;
+    const NO_FLAGS: u8 = 0;
     const HAS_NAME: u8 = 8;
+    const UNKNOWN_OS: u8 = 0xff;
+    const BLANK_HEADER: [u8; 10] = [ID1, ID2, DEFLATE, NO_FLAGS, 0, 0, 0, 0, 0, UNKNOWN_OS];
+
     let stream = match body.split_first_chunk::<10>()? {
-        ([0x1f, 0x8b, 8, 0, ..], rest) => rest,
-        ([0x1f, 0x8b, 8, HAS_NAME, ..], rest) => rest.splitn(2, |byte| *byte == 0).nth(1)?,
+        ([ID1, ID2, DEFLATE, NO_FLAGS, ..], rest) => rest,
+        // Skip the file name, which ends with a zero byte.
+        ([ID1, ID2, DEFLATE, HAS_NAME, ..], rest) => rest.splitn(2, |byte| *byte == 0).nth(1)?,
         _ => return None,
     };
-    Some([&[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff][..], stream].concat())
+    Some([&BLANK_HEADER[..], stream].concat())
 }
 
 /// The URL-encoded form without its `excluded` fields, sorted by name. Values of one name keep their order.
@@ -119,12 +135,13 @@ pub(super) fn needs_parts(request: &Parts<'_>, excluded: &[String]) -> bool {
     }
 
     let is_upload =
-        media_type == b"multipart/form-data" && upload_type(content_type, body).is_some();
+        media_type == b"multipart/form-data" && split_type_if_small(content_type, body).is_some();
     !is_upload || !multipart::is_flat(content_type, body, excluded)
 }
 
-/// The content type of an upload without its boundary, and the delimiter of its parts.
-fn upload_type(content_type: &[u8], body: &[u8]) -> Option<(String, String)> {
+/// The content type of an upload without its boundary, and the delimiter of its parts. `None` if
+/// the type has no boundary, or `body` is too large to normalize.
+fn split_type_if_small(content_type: &[u8], body: &[u8]) -> Option<(String, String)> {
     let (before, rest) = std::str::from_utf8(content_type).ok()?.split_once("boundary=")?;
     let (boundary, after) = rest.split_once(';').unwrap_or((rest, ""));
     if body.len() > MULTIPART_MAX_BYTES || !before.trim_ascii_end().ends_with(';') {
@@ -141,7 +158,7 @@ fn upload_type(content_type: &[u8], body: &[u8]) -> Option<(String, String)> {
 /// Normalizes a multipart upload by stripping the boundary (RFC 2046 §5.1.1) from its delimiter lines. A flag
 /// byte marks those lines, so content cannot imitate a boundary.
 fn upload(content_type: &[u8], body: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
-    let (content_type, delimiter) = upload_type(content_type, body)?;
+    let (content_type, delimiter) = split_type_if_small(content_type, body)?;
     let mut out = Vec::with_capacity(body.len());
     for line in body.split_inclusive(|byte| *byte == b'\n') {
         let rest = line.strip_prefix(delimiter.as_bytes());

@@ -36,6 +36,7 @@ impl Framed {
     pub fn digest(&self, authority: &[u8]) -> RequestDigest {
         let authority = if self.host == HostMode::Compare { authority } else { &[] };
         let mut hash = Sha256::new();
+        // Under `BodyMode::Ignore` there is no `host_at`, and all requests get the same digest.
         if let Some(host_at) = self.host_at
             && let Some((before, after)) = self.bytes.split_at_checked(host_at)
         {
@@ -98,6 +99,7 @@ impl Recipe {
             headers: Vec::new(),
             query_exclude: Vec::new(),
             host: HostMode::default(),
+            // This flag only changes the settings' checksum, and not how a body is hashed.
             dotted_names: DottedNames { is_in_checksum: false, ..self.dotted_names },
             ..self.clone()
         }
@@ -149,6 +151,7 @@ impl Recipe {
         };
         let headers = self.compared_headers(request);
 
+        // 256 bytes are a guess at the size of everything but the body.
         let mut bytes = Vec::with_capacity(body.bytes.len() + 256);
         bytes.push(body.version as u8);
         push_framed(&mut bytes, request.method);

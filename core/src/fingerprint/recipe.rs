@@ -97,6 +97,8 @@ impl Recipe {
             return variants;
         }
 
+        // For `body_exclude: ["meta.ts"]`: whether this body may have a member named `meta.ts`. If
+        // so, the variants that exclude it come first.
         let are_excluded = json::is_json(request.content_type)
             && self.body_exclude.iter().any(|path| json::may_have_dotted_name(request.body, path));
         let current = self.with_dotted_names(DottedNames { are_excluded, is_in_checksum: true });
@@ -143,6 +145,7 @@ impl Recipe {
             self;
 
         let mut checksum = Fnv1a::new();
+        // Each list ends its names with another byte, so that moving a name changes the checksum.
         for (names, terminator) in [(headers, 0), (query_exclude, 1), (body_exclude, 2)] {
             for name in names {
                 checksum.add(name.as_bytes());
@@ -151,7 +154,8 @@ impl Recipe {
         }
         checksum.add(&[*body as u8]);
 
-        // Default settings add no bytes to the checksum, so stored checksums stay valid.
+        // Default settings add no bytes to the checksum, so stored checksums stay valid. The
+        // values are arbitrary, but distinct: 0xf8 and up for formats, 0xff and 0xf7 for the flags.
         for format in normalize {
             checksum.add(&[0xf8 | *format as u8]);
         }

@@ -13,6 +13,7 @@ use crate::key::identity::{Identity, framed_digest};
 pub struct Secret {
     id: String,
     mac: Hmac<Sha256>,
+    /// The cheap keyed hash of [`Self::short_digest`].
     short: SipHasher24,
 }
 
@@ -33,6 +34,7 @@ impl Secret {
         }
         let mac = Hmac::<Sha256>::new(&block);
 
+        // The key of `short` is derived with the HMAC, so build the secret with a dummy first.
         let secret = Self { id, mac, short: SipHasher24::new() };
         let key = secret.keyed(b"short digest", b"").first_chunk().copied().unwrap_or_default();
         Self { short: SipHasher24::new_with_key(&key), ..secret }
@@ -52,6 +54,8 @@ impl Secret {
             secret: self.id.clone(),
             digest: self.fingerprint(digest),
         };
+        // `recipe` is the checksum of the fingerprint's settings. 0 means unknown: only the caller
+        // knows the settings.
         Candidate { fingerprint, derived_key: self.derived_key(identity), recipe: 0 }
     }
 
@@ -94,6 +98,8 @@ impl Secret {
         self.keyed(b"outcome", &framed_digest(parts))
     }
 
+    /// The HMAC of `message`. Each use has its own `purpose`, so that no digest can stand in for
+    /// one of another use.
     pub(crate) fn keyed(&self, purpose: &[u8], message: &[u8]) -> [u8; 32] {
         let mut mac = self.mac.clone();
         mac.update(&(purpose.len() as u64).to_be_bytes());
@@ -125,6 +131,7 @@ fn uuid(digest: [u8; 32]) -> String {
     }
 
     let mut text = hex::encode(&uuid);
+    // Insert from the right, so that the other offsets stay valid.
     for dash in [20, 16, 12, 8] {
         text.insert(dash, '-');
     }

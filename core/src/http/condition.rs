@@ -187,11 +187,14 @@ fn fit_of_field(field: Option<&Field>, choices: &[Choice]) -> Fit {
     let fits = match field {
         Some(Field::Text(text)) => accept(choices, text.as_bytes()),
         Some(Field::Flag(flag)) => accept(choices, if *flag { b"true" } else { b"false" }),
+        // An object or an array matches only `present: true`, or `contains` in one of its texts.
         Some(Field::Nested(_)) if choices.contains(&Choice::Present(true)) => true,
         Some(Field::Nested(Some(texts))) => {
             searched(choices).any(|wanted| texts.iter().any(|text| text.contains(wanted)))
         }
+        // `Nested(None)` has no list of texts, so `contains` cannot be checked: see the last arm.
         Some(Field::Nested(None)) if searched(choices).next().is_none() => false,
+        // `Invalid` means that the path leads nowhere, as `order.id` in `{"order": 7}`.
         Some(Field::Missing | Field::Unread(FieldError::Invalid)) => {
             choices.contains(&Choice::Present(false))
         }

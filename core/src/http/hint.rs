@@ -35,6 +35,7 @@ impl Hint {
     #[must_use]
     pub fn for_result(key: KeyStanding, sent_status: u16) -> Option<Self> {
         let status = key.status?;
+        // A pending result has 202 in `key.status`, whatever status the service has sent.
         let is_pending = status == PENDING_STATUS && sent_status != status;
 
         let status_is_clear = match key.standing {
@@ -85,7 +86,9 @@ impl Hint {
     #[must_use]
     pub fn for_stream(response: &UpstreamResponse<'_>) -> Option<Self> {
         let status = response.status?;
+        // A client takes this for a decline, because it neither signs in nor retries after it.
         let is_refusal = status >= 400 && !matches!(status, 401 | 403) && !libraries_retry(status);
+        // The service's `Idempotency-Outcome` does not confirm what the status says.
         let is_false_success = status < 400
             && response.outcome.is_some()
             && !matches!(response.word(), Some(Word::Final | Word::Succeeded));

@@ -92,6 +92,8 @@ macro_rules! kinds {
     };
 }
 
+// Each row has the code for clients, the name in the access log, and the title. "The draft" is the
+// IETF's draft for `Idempotency-Key`.
 kinds! {
     /// The rule requires a key (draft §2.7).
     KeyMissing: "idempotency-key-missing", "key_missing",

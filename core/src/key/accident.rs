@@ -103,6 +103,7 @@ fn is_unfilled(inner: &str) -> bool {
 /// adds its header again, `k, k` must not run as a new key.
 pub(super) fn joined_lines(value: &str) -> Option<usize> {
     let (first, rest) = value.split_once(',')?;
+    // Proxies join lines with `, ` or with `,`.
     let is_list = rest.starts_with(' ') || first.len() >= JOINED_MIN_BYTES;
     if !is_list || rest.split(',').any(|line| line.trim_ascii() != first) {
         return None;

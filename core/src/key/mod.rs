@@ -155,6 +155,7 @@ pub fn parse(
     checked(text, length_max).map(Some)
 }
 
+/// Makes a key of `text`, unless it is empty, too long, or a placeholder such as `undefined`.
 pub(crate) fn checked(text: String, length_max: usize) -> Result<Key, KeyError> {
     if text.is_empty() {
         return Err(KeyError::Empty);
@@ -184,6 +185,7 @@ fn structured_string(value: &[u8]) -> Result<String, KeyError> {
     }
 }
 
+/// Accepts a key without quotes, unless it is a repeated header that a proxy has joined: `k, k`.
 fn bare(text: String) -> Result<String, KeyError> {
     match accident::joined_lines(&text) {
         Some(lines) => Err(KeyError::SeveralLines(lines)),

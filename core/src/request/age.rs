@@ -36,11 +36,14 @@ pub fn set_age(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
     headers.push((AGE.to_owned(), age_s.to_string().into_bytes()));
 }
 
+/// The number in the header `wanted`. `None` if it is missing or is no number.
 fn seconds(headers: &[(String, Vec<u8>)], wanted: &str) -> Option<i128> {
     let (_, value) = headers.iter().find(|(name, _)| name == wanted)?;
     match std::str::from_utf8(value).ok()?.trim_ascii().parse::<i128>() {
         Ok(seconds) => Some(seconds),
-        Err(error) => (*error.kind() == IntErrorKind::PosOverflow).then_some(i128::MAX),
+        // A number that overflows counts as the greatest one (RFC 9111 §1.2.2).
+        Err(error) if *error.kind() == IntErrorKind::PosOverflow => Some(i128::MAX),
+        Err(_) => None,
     }
 }
 

@@ -10,7 +10,12 @@ use crate::fingerprint::{Secret, cookie_pairs};
 use crate::record::session::CookieDigest;
 use crate::time::StoreTime;
 
+/// Stands for the value of a cookie that a response deletes. No digest is 0.
+const DELETED: u64 = 0;
+
 /// The digests of all cookies in a request's `Cookie` header, in any order: one for each secret.
+///
+/// Guests all send the same session value, such as `JWT null`. These digests tell them apart.
 #[must_use]
 pub fn guest(header: &[u8], secrets: &[Secret]) -> Vec<u64> {
     secrets.iter().map(|secret| unordered_digest(header, secret)).collect()
@@ -40,11 +45,12 @@ pub fn carried(header: &[u8], secrets: &[Secret]) -> Vec<CookieDigest> {
 pub fn set_by(headers: &[(String, Vec<u8>)], secret: &Secret, now: StoreTime) -> Vec<CookieDigest> {
     let mut cookies = Vec::<CookieDigest>::new();
     for (_, line) in headers.iter().filter(|(name, _)| name == "set-cookie").take(COOKIES_MAX) {
+        // The first pair is the cookie, and the others are its attributes.
         let mut pairs = cookie_pairs(line);
         let Some((name, value)) = pairs.next() else { continue };
         let mut cookie = digest(name, value, secret);
         if has_expired(pairs, now) {
-            cookie.value = 0;
+            cookie.value = DELETED;
         }
 
         cookies.retain(|earlier| earlier.name != cookie.name);
@@ -60,7 +66,8 @@ fn digest(name: &[u8], value: &[u8], secret: &Secret) -> CookieDigest {
     }
 }
 
-/// `Max-Age` outranks `Expires` (RFC 6265 §5.3).
+/// Whether these `attributes` delete their cookie: by a `Max-Age` of 0 or less, or by an `Expires`
+/// in the past. `Max-Age` outranks `Expires` (RFC 6265 §5.3).
 fn has_expired<'a>(attributes: impl Iterator<Item = (&'a [u8], &'a [u8])>, now: StoreTime) -> bool {
     let mut expires = None;
     for (name, value) in attributes {
@@ -88,6 +95,7 @@ fn parse_date(date: &str) -> Option<SystemTime> {
     let year = match year.parse::<u16>().ok()? {
         year @ ..70 => year + 2000,
         year @ 70..100 => year + 1900,
+        // An HTTP date cannot be before 1970, and any time in the past will do.
         100..1970 => return Some(UNIX_EPOCH),
         year => year,
     };

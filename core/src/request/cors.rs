@@ -10,12 +10,14 @@ type Request = [(Vec<u8>, Vec<u8>)];
 /// Whether this is a CORS header that the service has set.
 #[must_use]
 pub fn is_permission((name, value): &(String, Vec<u8>)) -> bool {
+    // `EXPOSE` is the name and the value of the one CORS header that the gateway itself adds.
     name.starts_with("access-control-") && value != EXPOSE.1.as_bytes()
 }
 
 /// Removes the CORS headers of a stored response, unless they allow the origin of `request`.
 pub fn fit_replay(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
     let mut allowed = headers.iter().filter(|(name, _)| name == ALLOW_ORIGIN);
+    // Browsers accept only a single `Access-Control-Allow-Origin`.
     let fits = match (first_header(request, "origin"), allowed.next(), allowed.next()) {
         (Some(origin), Some((_, allowed)), None) => allowed == origin || allowed == b"*",
         _ => false,

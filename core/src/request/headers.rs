@@ -2,6 +2,9 @@
 //!
 //! Unknown headers are stored (RFC 9111 §3.1). Those that belong to one connection, one moment or
 //! one client are not.
+//!
+//! The *derived key* is what the upstream usually gets in place of the client's idempotency key. It
+//! differs for each client.
 
 use std::borrow::Cow;
 
@@ -150,6 +153,7 @@ pub fn is_forged(name: &str) -> bool {
 /// gateway sets.
 #[must_use]
 pub fn is_lookalike(name: &str, rule: &Rule) -> bool {
+    // The name is owned only if it had an underscore. Any other name is no lookalike.
     let Cow::Owned(name) = hyphenated(name) else { return false };
     let mut key_parts = rule.key.forms.iter().flatten();
     let is_part = key_parts.any(|part| matches!(part, Part::Header(header) if *header == name));
@@ -290,6 +294,7 @@ fn add_key_header(headers: &mut Vec<(String, String)>, name: &str, value: &str, 
     }
 }
 
+/// Whether the upstream gets the client's own key, instead of the derived key.
 fn keeps_key(key: &KeyRule) -> bool {
     match key.upstream {
         UpstreamKey::Derived | UpstreamKey::Operation => false,

@@ -35,6 +35,7 @@ const BASE_BYTES_MAX: usize = 1024;
 /// recognised.
 #[derive(Clone, Debug, Default)]
 pub struct Delivery {
+    /// The digest of method and body.
     content: [u8; 32],
     /// The digest of method, body and address. Few requests need it, so it is computed in advance
     /// only if the address is too long to keep.
@@ -128,6 +129,7 @@ impl Delivery {
         }
 
         let destination = self.destination(location)?;
+        // A 307 or 308 lets the request follow by any transport, and a 302 only by the new one.
         let to = if status != 302 {
             secret.keyed(b"delivery", &destination.digest)
         } else if self.asks_for_other_transport(&destination) {
@@ -198,6 +200,7 @@ impl Delivery {
             }
             [] => (&self.host, self.path.clone()),
             path @ [b'/', ..] => (&self.host, path.to_vec()),
+            // `..` drops the last segment of our own path: `b` at `/x/a` leads to `/x/b`.
             path => (&self.host, [self.path.as_slice(), b"/../", path].concat()),
         }
     }
@@ -223,6 +226,7 @@ fn without_dot_segments(path: &[u8]) -> Vec<u8> {
     let mut segments: Vec<&[u8]> = Vec::new();
     for segment in path.split(|byte| *byte == b'/') {
         match segment {
+            // The first segment is the empty one before the leading slash, and stays.
             b".." if segments.len() > 1 => {
                 segments.pop();
             }

@@ -20,8 +20,8 @@ pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> 
 
     let mut doubled = Vec::new();
     for (name, value) in sent {
-        // The gateway's own `Access-Control-Expose-Headers` was never stored, and must not replace
-        // the route's.
+        // The caller puts the `sent` values of these headers back. `EXPOSE`, the gateway's own
+        // `Access-Control-Expose-Headers`, was never stored, and must not replace the route's.
         let is_stored = name != EXPOSE.0 || value != EXPOSE.1.as_bytes();
         if is_stored && counts_now.get(name.as_str()) > sent_counts.get(name.as_str()) {
             doubled.push(name.as_str());

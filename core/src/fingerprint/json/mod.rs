@@ -48,6 +48,8 @@ pub(super) fn canonical(request: &Parts<'_>, numbers: Numbers, recipe: &Recipe) 
 
     let mut out = Vec::with_capacity(request.body.len() + 1);
     let mut value = Reader::read(request.body)?;
+    // With one step, `meta.ts` excludes only `{"meta": {"ts": 1}}`. With more, it also excludes
+    // `{"meta.ts": 1}`.
     let steps_max = if recipe.dotted_names.are_excluded { usize::MAX } else { 1 };
     for path in &recipe.body_exclude {
         value.remove(&path.split('.').collect::<Vec<_>>(), steps_max);
@@ -111,6 +113,7 @@ impl Value<'_> {
             Self::Object(members) => members.retain_mut(|(name, value)| {
                 let steps = steps_in(name, path).filter(|steps| *steps <= steps_max);
                 match steps.and_then(|steps| path.get(steps..)) {
+                    // The path ends at this member, so drop it.
                     Some([]) => return false,
                     Some(rest) => value.remove(rest, steps_max),
                     None => {}
@@ -121,9 +124,11 @@ impl Value<'_> {
         }
     }
 
+    /// Hashes each value with a tag for its type, and each container from its children's digests.
     fn tree_digest(&self) -> [u8; 32] {
         let tagged = |tag: u8| Sha256::new_with_prefix([tag]);
         let hash = match self {
+            // `true`, `false` and `null` are tagged with their first letter.
             Self::Plain([word @ (b't' | b'f' | b'n'), ..]) => tagged(*word),
             Self::Plain(number) => tagged(b'0').chain_update(number),
             Self::Text(text) => tagged(b's').chain_update(text),
@@ -170,8 +175,8 @@ impl Value<'_> {
     }
 }
 
-/// A number's exact value: its digits without zeros at either end, and its exponent. `None` if it
-/// is not a number, or out of range.
+/// A number's exact value: its digits without zeros at either end, and its exponent. `1.50` and
+/// `0.15e1` both give `15e-1`. `None` if it is not a number, or out of range.
 fn exact(number: &[u8]) -> Option<Vec<u8>> {
     let (sign, number): (&[u8], _) = match number.strip_prefix(b"-") {
         Some(rest) => (b"-", rest),

@@ -12,6 +12,7 @@ pub(super) const VALUES_MAX: usize = 100_000;
 
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
+    /// How many values have been read so far.
     values: usize,
 }
 
@@ -54,6 +55,7 @@ impl<'a> Reader<'a> {
         before.get(..before.len().checked_sub(self.rest.len())?)
     }
 
+    /// Parses one value. `depth` is how many further levels of nesting are allowed.
     fn value(&mut self, depth: usize) -> Option<Value<'a>> {
         self.values += 1;
         if self.values > VALUES_MAX {
@@ -128,6 +130,7 @@ impl<'a> Reader<'a> {
             let (plain, more) =
                 self.rest.split_at_checked(self.rest.iter().position(is_special)?)?;
             self.rest = more;
+            // A string without escapes stays borrowed.
             if out.is_empty() {
                 out = Text::Borrowed(plain);
             } else {
@@ -137,6 +140,7 @@ impl<'a> Reader<'a> {
             match self.next()? {
                 b'"' => return Some(out),
                 b'\\' => self.escape(out.to_mut())?,
+                // A control character must be escaped.
                 _ => return None,
             }
         }
@@ -165,6 +169,7 @@ impl<'a> Reader<'a> {
     fn escaped_character(&mut self) -> Option<char> {
         let first = self.code_unit()?;
         let second = match first {
+            // A high surrogate, which a low one must follow.
             0xd800..0xdc00 => {
                 self.consume(b"\\u")?;
                 Some(self.code_unit()?)

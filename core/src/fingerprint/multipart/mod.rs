@@ -57,8 +57,10 @@ fn digest_at(
 
     for part in parts.iter().filter(|part| !is_excluded(part, excluded)) {
         let inner_type = HeaderValue::parse(part.header("content-type"));
+        // `None` unless the part is itself a multipart body. Only top-level fields are excluded.
         let nested = digest_at(depth + 1, &inner_type, part.content, &[]);
         for header in &part.headers {
+            // For a nested body, these two headers change with its boundary.
             let is_wrapping = header.name == b"content-type" || header.name == b"content-length";
             if nested.is_none() || !is_wrapping {
                 add_tagged(&mut hash, b'h', &header.name);
@@ -74,7 +76,8 @@ fn digest_at(
     Some(hash.finalize().into())
 }
 
-/// A tag and a length prefix make the hash input unambiguous.
+/// A tag and a length prefix make the hash input unambiguous. The tags are `t` for a type, `p` for
+/// a parameter, `h` for a header, `v` for their values, `m` for a nested body, and `c` for content.
 fn add_tagged(hash: &mut blake3::Hasher, tag: u8, bytes: &[u8]) {
     hash.update(&[tag]).update(&(bytes.len() as u64).to_be_bytes()).update(bytes);
 }

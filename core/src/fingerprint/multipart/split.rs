@@ -73,6 +73,7 @@ impl<'a> BodyPart<'a> {
         let mut headers = Vec::new();
         let mut rest = part;
         while !rest.is_empty() {
+            // An empty line ends the headers.
             if let Some(content) = after_line_break(rest) {
                 return Some(Self { headers, content });
             }
@@ -111,11 +112,13 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
 
     let delimiter = [b"--", boundary].concat();
     let mut parts = Vec::new();
+    // The offset of the current part. `None` before the first delimiter.
     let mut part_start = None;
     // Hand-written multipart bodies often end lines with a bare LF. In such a body, a CR belongs to
     // the content.
     let mut line_break: &[u8] = b"\r\n";
     for at in memmem::find_iter(body, &delimiter) {
+        // A delimiter's line is `--boundary`, then `--` if it is the last one, then blanks.
         let before = body.get(..at)?;
         let after = body.get(at + delimiter.len()..)?;
         let is_last = after.starts_with(b"--");
@@ -142,6 +145,7 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
             let part = before.get(start..)?.strip_suffix(line_break)?;
             parts.push(BodyPart::parse(part)?);
         } else if after.starts_with(b"\n") {
+            // The first delimiter's line shows how this body ends its lines.
             line_break = b"\n";
         }
         if parts.len() > PARTS_MAX {
@@ -149,6 +153,7 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
         }
 
         if is_last {
+            // A lenient server could read parts after the last delimiter, so give up on them.
             let has_later_delimiter = memmem::find(next_line, &delimiter).is_some();
             return if has_later_delimiter { None } else { Some(parts) };
         }

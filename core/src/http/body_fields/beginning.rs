@@ -7,7 +7,8 @@ use super::{Body, Field, decode, form, json};
 use crate::fingerprint::multipart::HeaderValue;
 use crate::key::FieldError;
 
-/// A field that the rest of the body may have.
+/// A field that the rest of the body may have. It reuses the value for "too large to read", so a
+/// condition neither matches it nor fails on it.
 pub(crate) const OPEN: Field = Field::Unread(FieldError::TooLarge);
 
 /// The part of a body's beginning in which no value is cut.
@@ -19,7 +20,11 @@ pub(crate) struct Beginning {
 }
 
 impl Body<'_> {
-    /// `None` if the body's format has no fields, as with a picture.
+    /// Cuts a partial body after its last whole value. `None` if the body's format has no fields,
+    /// as with a picture.
+    ///
+    /// `is_read_again` says that the caller will come back with more of the body, so that less of
+    /// it is decompressed now.
     pub(crate) fn beginning(self, is_read_again: bool) -> Option<Beginning> {
         let content_type = HeaderValue::parse(self.content_type);
         let content = decode::decompress_beginning(self.codings, self.bytes, is_read_again);
@@ -30,6 +35,7 @@ impl Body<'_> {
         }
 
         if may_be_json(&content) {
+            // A number may go on, as `12` in `1250`, so stop at the last byte that ends a value.
             let bytes = up_to_last(&content, |byte| b",\"}]".contains(byte));
             return Some(Beginning { bytes, may_repeat_fields: false });
         }

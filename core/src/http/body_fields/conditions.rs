@@ -22,7 +22,8 @@ impl Body<'_> {
             return None;
         }
 
-        // Unlike a key, a condition can test an object or an array under a dotted name.
+        // Unlike a key, a condition can test an object or an array under a name with a dot, as
+        // `a.b` in `{"a.b": [1]}`. `merge` leaves those out, so add them where it found nothing.
         let dotted_objects = std::mem::take(&mut parsed.dotted_objects);
         let mut fields = parsed.merge().values;
         for (index, object) in dotted_objects {
@@ -54,18 +55,20 @@ impl Fields<'_> {
     }
 
     /// The values at `paths` in each element of a JSON array that is cut off, including the element
-    /// with the cut.
-    pub(crate) fn of_first_members(&self, paths: &[&[String]]) -> Vec<Vec<Field>> {
+    /// with the cut. `[{"op":"get"},{"op":"pay","amo` has two elements.
+    pub(crate) fn of_cut_batch(&self, paths: &[&[String]]) -> Vec<Vec<Field>> {
         let text = decode::text(&self.content);
         let mut rest = text.as_bytes();
         let mut members = Vec::new();
 
+        // No parser accepts the cut array, so read one element after each `[` or `,`.
         while let [b'[' | b',', next @ ..] = rest.trim_ascii_start()
             && members.len() < json::ITEMS_MAX
         {
             let mut values = serde_json::Deserializer::from_slice(next).into_iter::<&RawValue>();
             let end = match values.next() {
                 Some(Ok(_)) => values.byte_offset(),
+                // This element has the cut. Take all the rest: its fields before the cut count.
                 Some(Err(_)) | None => next.len(),
             };
             let (member, after) = next.split_at_checked(end).unwrap_or_default();
@@ -78,7 +81,7 @@ impl Fields<'_> {
 
     /// The values at `paths` in each element of a JSON array body. `None` if the array is invalid
     /// or too long.
-    pub(crate) fn of_members(&self, paths: &[&[String]]) -> Option<Vec<Vec<Field>>> {
+    pub(crate) fn of_batch(&self, paths: &[&[String]]) -> Option<Vec<Vec<Field>>> {
         let text = decode::text(&self.content);
         let members: Vec<&RawValue> = serde_json::from_slice(text.as_bytes()).ok()?;
         if members.len() > json::ITEMS_MAX {
@@ -93,6 +96,7 @@ fn values_of(member: &[u8], paths: &[&[String]]) -> Vec<Field> {
     json::read(member, paths).merge().values
 }
 
+/// A path such as `0.id` expects an array, so for such a rule an array is no batch.
 fn is_batch(text: &[u8], paths: &[&[String]]) -> bool {
     let starts_with_index =
         |path: &&[String]| path.first().is_some_and(|step| step.parse::<usize>().is_ok());

@@ -76,7 +76,8 @@ pub(super) fn decompress_beginning<'a>(
     let inflate_beginning = |decoder: &mut dyn Read| inflate_up_to(decoder, bytes_max);
 
     match decompress_with(codings, beginning, &inflate_beginning) {
-        // The first bytes of a compressed body can look like plain text.
+        // A borrowed result means that the body passed for plain text. The first bytes of a
+        // compressed body can look like that, so return nothing until more has arrived.
         Ok(Cow::Borrowed(_)) if is_read_again && !is_identity(codings) => Cow::default(),
         content => content.unwrap_or_default(),
     }
@@ -111,7 +112,9 @@ fn is_plain_text(body: &[u8]) -> bool {
 /// The bytes decide, because a declared `charset` is often missing or wrong. Without a mark, the
 /// zeros of the first character show UTF-16 and UTF-32 (RFC 4627 §3).
 pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
+    // Each arm has an encoding's byte order mark, and then its pattern for an ASCII character.
     let wide = match bytes {
+        // UTF-8's mark.
         [0xef, 0xbb, 0xbf, rest @ ..] => return utf8_or_latin1(rest),
         [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, _, ..] => utf32(bytes, u32::from_be_bytes),
         [0xff, 0xfe, 0, 0, ..] | [_, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
@@ -141,6 +144,7 @@ pub(super) fn utf8_or_latin1(bytes: &[u8]) -> Cow<'_, str> {
 pub(super) fn escape_second_bytes(charset: &[u8], json: &[u8]) -> Option<String> {
     let mut charset = charset.to_ascii_lowercase();
     charset.retain(u8::is_ascii_alphanumeric);
+    // A lead byte begins a character of two bytes.
     let is_lead_byte: fn(u8) -> bool = match charset.as_slice() {
         b"shiftjis" | b"sjis" | b"xsjis" | b"windows31j" | b"cp932" | b"ms932" => {
             |byte| matches!(byte, 0x81..=0x9f | 0xe0..=0xfc)

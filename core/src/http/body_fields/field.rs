@@ -18,6 +18,8 @@ pub(crate) enum Field {
     /// An object, or an array with items. It is present, but has no text of its own. An array of
     /// plain values has their texts.
     Nested(Option<Vec<String>>),
+    /// The field has no usable value, for this reason. [`INVALID`] means that the body has another
+    /// shape, as `{"order": 7}` for `order.id`, or an empty array.
     Unread(FieldError),
 }
 

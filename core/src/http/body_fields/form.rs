@@ -117,6 +117,8 @@ fn without_encoding(part: &BodyPart<'_>) -> Option<Vec<u8>> {
     match part.header("content-transfer-encoding").to_ascii_lowercase().as_slice() {
         b"base64" => STANDARD_NO_PAD.decode(text().replace(['\r', '\n', '='], "")).ok(),
         b"quoted-printable" => {
+            // `=41` means what `%41` does in a URL. So join the soft line breaks, protect `%`, and
+            // use the URL decoder.
             let escaped = text().replace("=\r\n", "").replace('%', "%25").replace('=', "%");
             Some(percent_encoding::percent_decode_str(&escaped).collect())
         }
@@ -124,6 +126,7 @@ fn without_encoding(part: &BodyPart<'_>) -> Option<Vec<u8>> {
     }
 }
 
+/// The field at `path` in the JSON that a form's field or part holds.
 fn json_field(text: &str, path: &[String]) -> Result<Field, FieldError> {
     let parsed = json::read(text.as_bytes(), &[path]);
     let fields = if parsed.is_valid {

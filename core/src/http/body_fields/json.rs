@@ -144,7 +144,8 @@ impl PathVisitor<'_> {
         self.child(|rest| (array_index(rest.first()?) == index).then_some(1))
     }
 
-    /// Records `value` for all wanted paths.
+    /// Records `value` for all wanted paths: in `nested`, or for a path that went through a dotted
+    /// name, in `dotted_objects` or `dotted`.
     fn set(&mut self, value: &Field) {
         for path in &self.wanted {
             if !path.is_dotted
@@ -169,6 +170,7 @@ impl<'de> DeserializeSeed<'de> for PathVisitor<'_> {
         if self.wanted.is_empty() {
             return IgnoredAny::deserialize(reader).map(drop);
         }
+        // No path ends at this value, so descend into it.
         if self.wanted.iter().all(|path| !path.rest.is_empty()) {
             return reader.deserialize_any(self);
         }
@@ -180,6 +182,7 @@ impl<'de> DeserializeSeed<'de> for PathVisitor<'_> {
             if has_items(json.as_bytes()) { Field::Nested(texts_of(json)) } else { field_of(json) };
         self.set(&field);
 
+        // One path can end here while another goes on, as with `order` and `order.id`.
         if !deeper.is_empty() {
             PathVisitor { wanted: deeper, ..self }.read(json.as_bytes());
         }
@@ -191,8 +194,10 @@ fn array_index(segment: &str) -> Option<usize> {
     segment.parse().ok()
 }
 
+/// Converts one JSON value, whose first byte gives its type. `null` counts as missing.
 fn field_of(json: &str) -> Field {
     match json.as_bytes().first() {
+        // A string that does not decode, as with a lone surrogate, is present but has no text.
         Some(b'"') => {
             serde_json::from_slice(json.as_bytes()).map_or(Field::Nested(None), Field::Text)
         }
@@ -245,6 +250,7 @@ impl<'de> Visitor<'de> for PathVisitor<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut members: A) -> Result<(), A::Error> {
+        // The wanted names so far. A repeated one is ambiguous, so its second value is not read.
         let mut seen = Vec::new();
         while let Some(Name(name)) = members.next_key()? {
             let mut member = self.child(|path| steps_in(name.as_bytes(), path));

@@ -90,6 +90,8 @@ fn copy_string<'a>(
                 strict.push(b'"');
                 return Some(rest);
             }
+            // Strict JSON allows neither `\'`, nor a bare `"` or control character in a string.
+            // Write these as `\u00XX`.
             [b'\\', byte @ b'\'', rest @ ..] | [byte @ (b'"' | 0..b' '), rest @ ..] => {
                 let mut escape = *br"\u0000";
                 base16ct::lower::encode(&[*byte], escape.get_mut(4..)?).ok()?;

@@ -125,6 +125,7 @@ impl<'a> Body<'a> {
                 Ok(values) if is_form(text, &values) => {
                     return self.with_fields(values, Reading::Complete);
                 }
+                // This is JSON with a form's content type.
                 Ok(_) => {}
                 Err(error) => return self.without_fields(paths, Reading::Unreadable(error)),
             }
@@ -134,6 +135,7 @@ impl<'a> Body<'a> {
         let is_valid = parsed.is_valid;
         let json::Merged { values, are_all_nested } = parsed.merge();
         if is_valid || text.trim_ascii().is_empty() {
+            // 0.3.0 knew no names with dots, and decoded no charsets.
             let is_plain = are_all_nested && !is_declared_form && text == self.bytes;
             return Fields { is_plain, ..self.with_fields(values, Reading::Complete) };
         }

@@ -13,9 +13,10 @@
 //! | proofs of possession | 400 with `DPoP-Nonce`, and `use_dpop_nonce` in the body | RFC 9449 §8 |
 //! | AWS WAF | 202 or 405 with `x-amzn-waf-action` | its guide, "CAPTCHA and Challenge action behavior" |
 //!
-//! A success is still a result, and a 5xx is still unknown, because the work may be done. A
-//! response is not a challenge either if it has a receipt, or if its status is a result of the
-//! work, such as 409.
+//! A challenge lets the request run again. So a response is not a challenge if the work may be
+//! done: a 200 with `WWW-Authenticate` is stored as a success, and a 500 with it leaves the outcome
+//! unknown. The same holds if it has a receipt, or if its status is a result of the work, such as
+//! 409.
 
 use std::borrow::Cow;
 
@@ -25,6 +26,8 @@ use crate::http::rpc::inflated;
 
 /// The largest response body that is searched for an authentication or payment challenge.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
+
+const UTF8_BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Authentication schemes whose `WWW-Authenticate` header, if it has a token, completes a
 /// successful login and is not a challenge. Any response can have such a header (RFC 4559 §5).
@@ -50,6 +53,7 @@ pub enum Challenge {
     WithRejection,
 }
 
+/// The body of a 402 in version 1 of x402.
 #[derive(serde::Deserialize)]
 struct Requirements {
     #[serde(rename = "x402Version")]
@@ -136,15 +140,21 @@ fn is_authentication_challenge(name: &str, value: &[u8]) -> bool {
     let mut words = value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
     let Some(scheme) = words.next() else { return false };
     let is_mutual = MUTUAL_SCHEMES.iter().any(|mutual| mutual.eq_ignore_ascii_case(scheme));
-    let ends_login = is_mutual && words.next().is_some() && !value.contains(&b',');
-    !ends_login
+    if !is_mutual {
+        return true;
+    }
+
+    // `Negotiate oRQwEqAD` completes a login. A bare `Negotiate` is a challenge, and so is a list
+    // of schemes, such as `Negotiate , Basic`.
+    let has_token = words.next().is_some();
+    !has_token || value.contains(&b',')
 }
 
 fn json<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
     if body.len() > BODY_BYTES_MAX {
         return None;
     }
-    serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body)).ok()
+    serde_json::from_slice(body.strip_prefix(UTF8_BYTE_ORDER_MARK).unwrap_or(body)).ok()
 }
 
 #[cfg(test)]

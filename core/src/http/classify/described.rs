@@ -1,4 +1,8 @@
-//! Which conditions of a rule's `outcomes` fit a response. A condition fits only what it names.
+//! Which conditions of a rule's `outcomes` fit a response.
+//!
+//! In `"declined": [{ "body:result": "Refused" }]`, the object is a *condition*, and `declined` is
+//! its *word*: the classification of a response that fits. A condition's *head* is what it says
+//! about status and headers.
 
 use super::location::{self, ANY_HOST, is_location, is_path};
 use super::{Statuses, UpstreamResponse, Word};
@@ -141,9 +145,13 @@ impl Statuses {
         };
 
         let own_hosts = own_hosts.unwrap_or_default();
+        // The word of the conditions that fit.
         let mut fitting = None;
+        // The words of the conditions that need a field which cannot be read.
         let mut unreadable = Vec::new();
+        // The index of a condition that would fit, if `Location` had one of the request's hosts.
         let mut at_other_host = None;
+        // Whether a condition that fits tests `Location`.
         let mut is_location_named = false;
         for (index, (word, condition)) in candidates {
             let reads_location = condition.parts.iter().any(|(part, _)| is_location(part));
@@ -231,8 +239,11 @@ fn fits_head(
         )
 }
 
+/// Whether `condition` applies to a response with `status`.
+///
 /// Any proxy can send an error. So a condition that names no status never lets an error free an
-/// order.
+/// order. If it reads the body, it applies only to a 2xx. Otherwise it applies to an error only if
+/// its word stops the order, or if it tests the value of `grpc-status`.
 fn fits_status(word: Word, condition: &Condition, status: u16) -> bool {
     if !condition.statuses.is_empty() {
         condition.statuses.contains(&status)

@@ -114,9 +114,11 @@ pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
 /// Whether `ext_proc` could not connect to its processor. Its details then have Envoy's own text
 /// for that, as the message of gRPC's `UNAVAILABLE` (`Filter::onGrpcError` in `ext_proc.cc`).
 fn is_processor_unreached(details: &[u8]) -> bool {
+    // 14 is the number of `UNAVAILABLE`.
     let Some(rest) = details.strip_prefix(b"ext_proc_error_gRPC_error_14{") else { return false };
     let Some(message) = rest.strip_suffix(b"}") else { return false };
 
+    // Details have `_` for spaces. Restore the text, and judge it like the body of Envoy's own 503.
     let text: Vec<u8> =
         message.iter().map(|byte| if *byte == b'_' { b' ' } else { *byte }).collect();
     local_text(503, &text) == Origin::NeverSent

@@ -34,10 +34,13 @@ impl<'a> Absolute<'a> {
 
         let authority = rest.split(|byte| b"/\\?#".contains(byte)).next()?;
         let (origin, path) = url.split_at_checked(url.len() - rest.len() + authority.len())?;
+        // Skip `user:password@`.
         let host_and_port = authority.rsplit(|byte| *byte == b'@').next()?;
         Some(Self { origin, host: plain_host(host_and_port), path })
     }
 
+    /// Whether the host is in `own_hosts`, which has spaces between its patterns, or is the host
+    /// that the service has got. Envoy reports that one among the response's `headers`.
     fn is_own(&self, own_hosts: &str, headers: &[(String, Vec<u8>)]) -> bool {
         if own_hosts.split_whitespace().any(|pattern| self.has_host(pattern)) {
             return true;
@@ -77,7 +80,8 @@ pub(super) fn fits(
     })
 }
 
-/// `condition` as a rule would write it for the host that this response names.
+/// `condition` as a rule would write it for the host that this response names, such as
+/// `"succeeded": [{"status": 302, "header:location": "https://www.shop.example/thanks"}]`.
 pub(super) fn with_host(
     word: Word,
     condition: &Condition,

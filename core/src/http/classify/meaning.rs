@@ -116,8 +116,11 @@ pub fn meaning(
 /// The doubt never makes an error final: a proxy's error page must not be stored and replayed.
 fn when_unclear(by_status: Meaning, status: u16, described: Described) -> Meaning {
     match (by_status, described) {
+        // Whatever the body says, it cannot be a success.
         (Meaning::Failed(_), Described::UnreadableFailure) => by_status,
+        // The error may hide a success, so it must not let a retry run as "not done".
         (Meaning::Failed(_), _) if status >= 400 => Meaning::Failed(FailKind::Ambiguous),
+        // `Redirected` already leaves open whether money has moved.
         (Meaning::Final(FinalKind::Redirected), Described::OtherHost(_)) => by_status,
         (Meaning::Failed(_) | Meaning::Final(_), _) => Meaning::Final(FinalKind::Unclear),
     }
@@ -163,6 +166,8 @@ fn without_word(
     // Ignore retry advice after a redirect: a retry would also go to the first hop, which has not
     // asked for it.
     let asks_again = !response.redirected && response.advice.asks_again(status);
+    // `NeedsHeader` says that nothing was done, as before a new token. After `SendAgain`, a part of
+    // the work may be done.
     let only_needs_header = if asks_again {
         advice::needs_header(status)
     } else {
@@ -210,8 +215,8 @@ impl Meaning {
 }
 
 impl FinalKind {
-    /// Whether a final response means that money has moved, by its `status` and its explicit
-    /// classification (`word`).
+    /// Whether a final response means that money has moved. Its explicit classification (`word`)
+    /// decides. Without one, or with `final`, its `status` does.
     #[must_use]
     pub fn of(status: u16, word: Option<Word>) -> Self {
         match (word, status) {

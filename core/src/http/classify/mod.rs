@@ -130,6 +130,7 @@ impl UpstreamResponse<'_> {
         !matches!(self.attempts, None | Some(b"" | b"0" | b"1"))
     }
 
+    /// Whether an RPC has sent a response message before it failed.
     const fn has_sent_message(&self) -> bool {
         matches!(self.ending, Some(Ending::FailedAfterMessage(_)))
     }
@@ -217,6 +218,7 @@ fn is_reset(body: &[u8]) -> bool {
     body.starts_with(RESET) && local_text(503, body) == Origin::Unknown
 }
 
+/// How the body of Envoy's own 503 begins if its connection to the upstream has failed.
 const RESET: &[u8] = b"upstream connect error or disconnect/reset before headers. ";
 
 /// Determines who responded, and whether the request was sent, from the internal listener's

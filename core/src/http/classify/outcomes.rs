@@ -113,6 +113,7 @@ impl Statuses {
         let mut failures = self.not_done.iter().chain(&self.retryable).chain(&self.ambiguous);
         !self.conditions.is_empty()
             || [&self.succeeded, &self.pending, &self.declined].iter().any(|list| !list.is_empty())
+            // A 2xx that the rule calls a failure.
             || failures.any(|status| *status < 300)
     }
 

@@ -16,6 +16,7 @@ impl Subject {
         body: Option<&[u8]>,
     ) -> Option<Word> {
         let json = self.outcomes.as_deref().filter(|json| !json.is_empty())?;
+        // A later version's notation cannot be read, so the response's meaning is unknown.
         let Some(statuses) = Statuses::from_json(json) else { return Some(Word::Ambiguous) };
 
         let described = statuses.describe_at(self.own_hosts.as_deref(), status, headers, body);
@@ -33,6 +34,8 @@ impl Subject {
         let status = outcome.recorded_status();
         let usual = outcome.kind();
 
+        // What the rule says about the outcome. `None` if the rule has no say: the service's own
+        // header outranks it, and so does a clear status without a response (a tombstone).
         let word = match outcome {
             Outcome::Response(response) if has_outcome_header(response) => None,
             Outcome::Response(response) => {
@@ -43,6 +46,8 @@ impl Subject {
         };
         let Some(word) = word else { return Some(usual) };
 
+        // The rule would not have stored this response. Accept it only if its status claims no more
+        // than the rule does: no clear result for `ambiguous`, and no success for the other words.
         if !word.is_final() {
             let agrees = if word == Word::Ambiguous {
                 !usual.is_success() && !usual.is_failure()

@@ -60,8 +60,8 @@ impl Backoff {
     /// The `Retry-After` range for a key that has had `attempt` executions.
     #[must_use]
     pub fn after(&self, attempt: u32) -> RetryAfter {
-        let doubled = 1_u32.checked_shl(attempt).unwrap_or(u32::MAX);
-        let most_s = self.base_s.saturating_mul(doubled).min(self.cap_s);
+        let power_of_two = 1_u32.checked_shl(attempt).unwrap_or(u32::MAX);
+        let most_s = self.base_s.saturating_mul(power_of_two).min(self.cap_s);
         RetryAfter::spread(1, most_s.saturating_sub(1))
     }
 }

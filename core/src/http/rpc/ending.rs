@@ -78,6 +78,7 @@ impl Ending {
         }
     }
 
+    /// The failure that a response with HTTP status 200 has in its headers or its last frame.
     fn inside_success(headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
         // Check `grpc-status` whatever the content type is: Envoy removes that type from a response
         // without a body.
@@ -86,6 +87,7 @@ impl Ending {
         let Some(protocol) = framing(headers) else { return failure_in_headers.map(Self::Failed) };
 
         let encoding = header_value(headers, "content-encoding").unwrap_or_default();
+        // The body was too large to keep, so it has a message.
         let Some(body) = body else { return failure_in_headers.map(Self::FailedAfterMessage) };
         let body = match frames::inflated(body, encoding) {
             Ok(body) => body,
@@ -93,6 +95,8 @@ impl Ending {
                 if let Some(code) = failure_in_headers {
                     return Some(Self::Failed(code));
                 }
+                // A corrupt body may have been cut off before its status. A body that is only too
+                // large to decompress counts as complete.
                 let has_frames = !matches!(protocol, Protocol::ConnectUnary);
                 let is_missing =
                     has_frames && in_headers.is_none() && error == InflateError::Invalid;
@@ -114,6 +118,7 @@ impl Ending {
             Protocol::ConnectUnary => return failure_in_headers.map(Self::Failed),
         };
 
+        // A failure in the headers comes first, then the last frame, then an OK in the headers.
         match failure_in_headers.or(in_last_frame).or(in_headers) {
             Some(Code::OK) => None,
             Some(code) if has_message => Some(Self::FailedAfterMessage(code)),
@@ -170,6 +175,7 @@ fn is_exhausted(headers: &Headers, body: Option<&[u8]>) -> bool {
     }
 
     let Ok(ErrorBody { code, .. }) = serde_json::from_slice(&json) else { return false };
+    // Connect writes `"resource_exhausted"`, and `google.rpc.Status` writes `8`.
     code.get().trim_matches('"') == exhausted.name || code.get().parse() == Ok(exhausted.number)
 }
 

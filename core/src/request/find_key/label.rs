@@ -27,6 +27,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         show: impl Fn(&[u8]) -> String,
     ) -> String {
         for part in parts {
+            // Only a body field has a path. For any other part, this reads nothing.
             let field = self.with_body(|body| body.read(part.path().as_slice()).values.pop());
             let field = field.unwrap_or_default();
             let Some(Ok(value)) = self.value(part, &field, self.body, spelling) else { continue };
@@ -43,6 +44,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 /// `value` as one trimmed line of text, cut to the length limit of labels.
 pub(super) fn one_line(value: &[u8]) -> String {
     let value = value.trim_ascii();
+    // Cut twice: roughly, to bound the work, and below at a character's boundary.
     let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
     let mut text = text.replace(char::is_control, " ");
     text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX));

@@ -1,4 +1,7 @@
 //! Finds a request's key: in a header, in its query, in a field of its body, or in several parts.
+//!
+//! A *part* is one place in a request, such as a header or a body field. A *form* is a list of
+//! parts that make one composite key, with the id last: `["x-depot", "body:event.id"]`.
 
 mod deprecated;
 mod label;
@@ -83,6 +86,7 @@ impl Found {
         self.had_one_part.then(|| Self::alone(self.key.clone()))
     }
 
+    /// Whether both keys have the same name in the store.
     fn has_name_of(&self, other: &Self) -> bool {
         self.key == other.key && self.within == other.within
     }
@@ -157,7 +161,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     fn key_from_headers(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         let mut lines: Vec<_> = rule.headers.iter().flat_map(|name| self.lines(name)).collect();
         // Accept identical key headers from another Latchkey in front: it puts its derived key into
-        // several headers.
+        // several headers. Only a Latchkey sets the fence header.
         if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
             lines.dedup();
         }
@@ -204,6 +208,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         self.with_body(|body| {
             let fields = body.read(paths);
             let found = find(&fields);
+            // For a plain body, the parser of 0.3.0 would find the same values.
             if fields.is_plain {
                 return found;
             }
@@ -213,6 +218,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 Ok(Some(found)) if !found.has_name_of(&former) => {
                     Ok(Some(Found { former: Some(Box::new(former)), ..found }))
                 }
+                // Both parsers agree, or only the old one finds a key.
                 Ok(_) | Err(_) => Ok(Some(former)),
             }
         })

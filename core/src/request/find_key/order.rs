@@ -120,10 +120,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             let next_field = if part.path().is_some() { fields.next() } else { None };
             let field = match (next_field, reading) {
                 (Some(_), Reading::Unreadable(error)) => return Err(unreadable(error.into())),
+                // `true` or `false` alone cannot name an order.
                 (Some(Field::Flag(_)), _) if rule.parts.len() == 1 => {
                     return Err(unreadable(FieldError::Invalid.into()));
                 }
                 (Some(field), Reading::Complete) => field,
+                // The body has a format without fields, or this part is not in the body.
                 (Some(_) | None, _) => Field::Missing,
             };
 

@@ -1,5 +1,8 @@
 //! Finds a request's session under a rule with `one_at_a_time`, and what tells its caller from
 //! others.
+//!
+//! A *guest* is a customer who has not signed in. Pages often send one value for all guests, such
+//! as `JWT null`, so such a session does not identify a customer.
 
 use std::borrow::Cow;
 
@@ -39,6 +42,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             return Ok(None);
         }
 
+        // This reuses the digest for orders' ids. No set of orders can have a name with spaces.
         let OrderDigest(digest) = OrderDigest::new(Some("one at a time"), &values);
         let found = Found::alone(checked(hex::encode(&digest), KEY_LENGTH_MAX_BYTES)?);
 
@@ -82,6 +86,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         session: &Found,
         secrets: &[Secret],
     ) -> Option<Box<SessionRequest>> {
+        // Anybody can make up a session, so the server derives from this number how many suspected
+        // duplicates it lists per day. A rule for authenticated callers gets the highest value.
         let keys_max = if rule.open_to_strangers == Some(false) {
             KEYS_MAX_LIMIT
         } else {
@@ -157,7 +163,8 @@ fn is_secret(credential: &[u8]) -> bool {
         return false;
     }
 
-    // A cookie can have `+` for the space after its scheme.
+    // A cookie can have `+` for the space after its scheme, as in `Bearer+undefined`. A very short
+    // rest, such as `nil`, can end a random Base64 token by chance.
     match token.split_once('+') {
         Some((_, after_plus)) if after_plus.len() > 3 => placeholder(after_plus).is_none(),
         Some(_) | None => true,

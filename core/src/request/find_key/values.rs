@@ -11,6 +11,9 @@ use crate::key::{FieldError, KeyError};
 impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The value of one `part` of the request, such as a header or a body field. `None` if it is
     /// missing or empty.
+    ///
+    /// The caller reads the body: `field` is used only if `part` is a body field, and `body` only
+    /// if `part` is the whole body.
     pub(super) fn value<'a>(
         &'a self,
         part: &'a Part,
@@ -25,6 +28,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                     (0 | 1, _) => values.pop()?,
                     (lines, Part::Header(_)) => return Some(Err(KeyError::SeveralLines(lines))),
                     (_, Part::Query(_)) => return Some(Err(FieldError::TwiceInQuery.into())),
+                    // A path parameter has at most one value, so this is a cookie.
                     (_, _) => return Some(Err(FieldError::TwiceInCookies.into())),
                 }
             }
@@ -83,6 +87,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         then(Body { content_type, codings: &codings, bytes: self.body })
     }
 
+    /// The value of each header line with this `name`.
     pub(super) fn lines<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         self.headers
             .iter()

@@ -177,7 +177,7 @@ fn by_whole(
             Selection::Fits
         }
         Reading::Complete if fields.is_batch(paths) => {
-            let Some(members) = fields.of_members(paths) else { return Selection::Batch };
+            let Some(members) = fields.of_batch(paths) else { return Selection::Batch };
             let none_fits = members.iter().all(|member| when.fits_body(paths, member) == Fit::No);
             if none_fits { Selection::Other } else { Selection::Batch }
         }
@@ -187,8 +187,10 @@ fn by_whole(
     }
 }
 
-/// After too much has arrived, no more of the body is read, so a field that has not come counts as
-/// missing.
+/// Decides by the fields at the beginning of the `body`.
+///
+/// A field that has not come is `OPEN`, and the condition waits for it. But after too much has
+/// arrived, no more of the body is read, so such a field counts as missing.
 fn by_beginning(
     when: &Condition,
     paths: &[&[String]],
@@ -202,7 +204,7 @@ fn by_beginning(
     let fields = read_fields(when, paths, Body { codings: b"", bytes: &beginning.bytes, ..body });
 
     if is_final && fields.is_batch(paths) {
-        let members = fields.of_first_members(paths);
+        let members = fields.of_cut_batch(paths);
         if members.iter().any(|member| when.fits_body(paths, member) == Fit::Yes) {
             return Selection::Batch;
         }
@@ -226,16 +228,19 @@ fn by_beginning(
     }
 }
 
-/// Of a form's repeated field, this takes a value that fits: as in a query, one is enough. Forms
-/// often have a hidden field and a button with one name. Likewise, one reading of a part with a
-/// transfer encoding is enough.
+/// Reads the condition's body fields, more leniently than for a key.
+///
+/// Forms often have a hidden field and a button with one name. Of such a repeated field, this takes
+/// a value that fits: as in a query, one is enough. Likewise, a multipart field with a transfer
+/// encoding may fit either as it was sent, or decoded.
 fn read_fields<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a> {
     let mut fields = body.read(paths);
     let mut values = std::mem::take(&mut fields.values);
 
     let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
     for ((path, choices), field) in wanted.zip(&mut values) {
-        // `Body::read` skips a list under a name with dots, because that can be no key.
+        // `Body::read` skips a list under a name with dots, as in `{"a.b": ["pay"]}`, because that
+        // can be no key. But `contains` can search it.
         if *field == Field::Missing && path.len() > 1 && searched(choices).next().is_some() {
             *field = body.read_json(&[path]).and_then(|mut found| found.pop()).unwrap_or_default();
         }
@@ -245,6 +250,7 @@ fn read_fields<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fie
         let is_repeated = *field == Field::Unread(FieldError::Twice);
         if is_unread || is_repeated {
             let candidates = fields.repeated(body.content_type, path);
+            // `true` is the greater key, so this prefers a value that fits.
             if let Some(value) = candidates.into_iter().max_by_key(|value| accept(choices, value)) {
                 *field = Field::Text(String::from_utf8_lossy(&value).into_owned());
             }

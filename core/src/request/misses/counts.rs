@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use latchkey_basics::sort::sort;
 
-/// Counts of misses, by what a kind `K` of them has in common, and by method and path. Each has `N`
-/// parts.
+/// Counts of unguarded requests (*misses*), by their kind `K`, such as rule and reason, and by a
+/// text such as `POST /pay`. Each entry has `N` counters, such as one for each ten seconds.
 pub type MissCounts<K, const N: usize> = BTreeMap<(K, String), [u64; N]>;
 
 /// Keeps the `kept` most frequent paths, and counts the others under an empty one. No sum changes.
@@ -16,6 +16,8 @@ pub fn keep_leading<K: Ord, const N: usize>(counts: &mut MissCounts<K, N>, kept:
         .map(|(_, parts)| total(parts))
         .collect();
     sort(&mut totals);
+    // The highest total that does not make the cut. All paths with this total go, so after a tie,
+    // fewer than `kept` stay.
     let Some(&rare_max) = totals.iter().rev().nth(kept) else { return };
 
     for ((kind, path), parts) in std::mem::take(counts) {

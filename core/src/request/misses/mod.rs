@@ -1,4 +1,7 @@
 //! Why a request is not guarded. Statistics, the dashboard and the debug log all give this reason.
+//!
+//! A rule *comes close* if only one thing keeps it from guarding the request, such as its method.
+//! That points to a mistake in the rule.
 
 mod counts;
 mod path;
@@ -147,6 +150,7 @@ impl Missed {
     /// Whether it may have been a payment, if it has got `status`. A scanner mostly gets 404.
     #[must_use]
     pub const fn may_pay(&self, status: Option<u16>) -> bool {
+        // Of the 4xx, only 402 shows that the request has reached code that takes payments.
         self.resembles_payment && !matches!(status, Some(400 | 401 | 403..500))
     }
 }
@@ -183,7 +187,8 @@ pub fn why<T: AsRef<[u8]>>(
             }
         };
 
-        // A template hides its parts for sure, and one of them may be a credential.
+        // Show a rule's template, such as `/carts/{cart}/pay`, in place of the path. Guessing which
+        // segments are ids could reveal a credential.
         if template.is_none()
             && reason != Some(Reason::Path)
             && let Some(PathMatch::Regex(pattern)) = similar
@@ -203,6 +208,7 @@ pub fn why<T: AsRef<[u8]>>(
         // No rule comes close, so the request counts only if it can change something.
         changing_method?;
         reasons.push((None, Reason::Path));
+        // If every rule requires a key header, a request without one is hardly a payment.
         resembles_payment =
             !config.rules.iter().all(needs_key_header) || has_key_header(config, headers);
         hides_path |= config.rules.iter().all(|rule| !rule.store.request);
@@ -234,8 +240,10 @@ fn request_line(method: &str, path: &[u8], template: Option<&str>) -> String {
     line
 }
 
-/// A rule comes close if one thing keeps it from matching. Without its path, it needs a condition
-/// that names a value.
+/// The one thing that keeps `rule` from matching the request. `None` if there are several.
+///
+/// A request to another path counts only if it fits a condition that names a value, such as
+/// `query:action` being `pay`. Otherwise every POST would come close.
 fn only_difference<T: AsRef<[u8]>>(
     rule: &Rule,
     headers: &[(T, T)],

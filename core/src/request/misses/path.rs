@@ -8,7 +8,10 @@ const SEGMENT_BYTES_MAX: usize = 32;
 /// A longer run of letters could be a secret.
 const WORD_LETTERS_MAX: u8 = 15;
 
-/// Appends `path` with `{id}` for each other segment: `/v2/orders/{id}/pay`.
+/// More consonants in a row look like random letters.
+const CONSONANTS_IN_A_ROW_MAX: u8 = 4;
+
+/// Appends `path`, with `{id}` for each segment that is not words: `/v2/orders/{id}/pay`.
 pub(super) fn push_without_ids(path: &[u8], text: &mut String) {
     for segment in path.split(|byte| *byte == b'/').skip(1) {
         if text.len() > BYTES_MAX {
@@ -42,14 +45,15 @@ pub fn is_words(segment: &[u8]) -> bool {
         (letters, consonants) = match byte {
             b'a' | b'e' | b'i' | b'o' | b'u' | b'y' => (letters + 1, 0),
             b'a'..=b'z' => (letters + 1, consonants + 1),
-            // A capital begins a word, as in `createPayment`.
+            // A capital begins a word, as in `createPayment`. After only one or two letters, as in
+            // `aXbQ`, it suggests a random id.
             b'A'..=b'Z' if letters == 0 || letters >= 3 => (1, 0),
             // A version, as in `v2`.
             b'0'..=b'9' if letters == 1 && matches!(previous, b'v' | b'V') => (0, 0),
             b'-' | b'_' | b'.' => (0, 0),
             _ => return false,
         };
-        if letters > WORD_LETTERS_MAX || consonants > 4 {
+        if letters > WORD_LETTERS_MAX || consonants > CONSONANTS_IN_A_ROW_MAX {
             return false;
         }
         previous = byte;

@@ -5,6 +5,9 @@
 //! signatures, does not see a replayed request. So the service's body and headers go only to the
 //! very request that it has answered: one with the same body, query and credentials. Other headers
 //! do not count, because every proxy adds some that differ each time.
+//!
+//! A *note* identifies a request by two digests in hex: `<body> <query and credentials>`. A stored
+//! response has the note of the request that it has answered, in `made_for`.
 
 use latchkey_basics::sort::sort;
 
@@ -50,6 +53,7 @@ impl Delivery {
         Self { notes, unkeyed_note: note_of(digests), is_named_by_id }
     }
 
+    /// The note to store, under the preferred secret.
     pub(super) fn note(&self) -> &[u8] {
         self.notes.first().map_or(&[], String::as_bytes)
     }
@@ -83,6 +87,7 @@ impl Delivery {
     ) -> Fit {
         let is_same_delivery = match made_for {
             Some(stored) => self.all_notes().any(|note| note == stored),
+            // Without a note, trust the fingerprint, unless it ignores the body.
             None => !self.is_named_by_id,
         };
         if is_same_delivery {

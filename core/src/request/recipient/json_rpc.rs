@@ -112,6 +112,7 @@ impl Calls {
         }
 
         let mut note = format!("[{}]", ids.join(","));
+        // The note is stored in a header, which must be short and have no control characters.
         if !is_understood || note.len() > NOTE_BYTES_MAX || note.contains(char::is_control) {
             let hashed = if is_understood { note.as_bytes() } else { body };
             note = hex::encode(blake3::hash(hashed).as_bytes());
@@ -124,7 +125,7 @@ impl Calls {
     }
 
     /// Rewrites the JSON-RPC ids in a response that was stored for other ids, or without a list of
-    /// ids.
+    /// ids. `made_for` is the first request's `note`.
     pub(super) fn fit(
         &self,
         made_for: Option<&[u8]>,
@@ -166,6 +167,7 @@ impl Calls {
     /// Pairs the retry's JSON-RPC ids with the first request's ids in `made_for`. `None` if they
     /// cannot be paired.
     fn new_ids(&self, made_for: Option<&[u8]>) -> Option<NewIds<'_>> {
+        // A note that is a digest does not parse as a list.
         let own: Vec<&RawValue> = serde_json::from_str(&self.note).ok()?;
         let Some(made_for) = made_for else {
             let [only] = own[..] else { return None };
@@ -179,9 +181,11 @@ impl Calls {
 
         let mut by_old = BTreeMap::new();
         for (old, new) in first.into_iter().zip(own) {
+            // A notification has no id, and can only be paired with another notification.
             if (old.get() == NULL) != (new.get() == NULL) {
                 return None;
             }
+            // If two calls had the same id, nothing tells their responses apart.
             if old.get() != NULL && by_old.insert(canonical_id(old)?, new.get()).is_some() {
                 return None;
             }

@@ -44,7 +44,10 @@ impl Recipient {
         let previous_recipes = rule.previous.iter().flat_map(|previous| &previous.fingerprints);
         let mut recipes = rule.fingerprints.iter().chain(previous_recipes);
 
+        // `strangers` is set if callers may have no authentication, and `is_certain` if they surely
+        // have none.
         if let Some(strangers) = terms.strangers {
+            // If the rule ignores bodies, whoever knows a key would get its response.
             let is_named_by_id = recipes.clone().any(|recipe| recipe.body == BodyMode::Ignore);
             if strangers.are_events || (strangers.is_certain && is_named_by_id) {
                 return Some(Self::Stranger(event::Delivery::of(request, is_named_by_id, secrets)));
