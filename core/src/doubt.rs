@@ -18,6 +18,9 @@ use crate::label::Standing;
 use crate::record::{FinalKind, Record};
 use crate::time::StoreTime;
 
+/// Stands for "no outage" as the time at which the store's last outage has ended.
+const NO_OUTAGE: StoreTime = StoreTime(0);
+
 /// How far a provider's clock may be behind the store's, in µs.
 const CLOCKS_DIFFER_US: u64 = 5_000_000;
 
@@ -186,7 +189,7 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     let is_release = case.decision == Decision::Release;
 
     let is_paid_order = record.is_order() && record.paid_try().is_some();
-    if is_release && is_paid_order && !record.needs_decision(now, StoreTime(0)) {
+    if is_release && is_paid_order && !record.needs_decision(now, NO_OUTAGE) {
         return vec![Doubt::OrderPaid];
     }
     if !record.unresolved() {
@@ -303,6 +306,7 @@ fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     if !case.record.looks_at_other_keys() {
         return Vec::new();
     }
+    // An earlier release has accepted what the other keys had done until then.
     let accepted_at = case.record.attempts.other_keys_accepted_at;
     let changed_since = case.others.keys.iter().filter(|other| other.at > accepted_at);
     changed_since.filter_map(|other| of_same_payment(case, other)).collect()
@@ -349,7 +353,9 @@ fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     doubts
 }
 
+/// The warnings for an operator who wants to record the request as paid.
 fn against_success(case: &Case<'_>) -> Vec<Doubt> {
+    // The upstream's key names exactly this request, so the payment cannot be another key's.
     if case.evidence.is_some_and(|evidence| evidence.names_key_by == NamedBy::UpstreamKey) {
         return Vec::new();
     }
@@ -392,6 +398,7 @@ fn is_same_payment(case: &Case<'_>, other: &OtherKey) -> bool {
         evidence.is_limited_to_rule
             && (case.decision != Decision::Release || evidence.is_other_operation)
     });
+    // Two orders with one label are different operations, such as a payment and its refund.
     other.shares == NamedBy::Label
         && !case.record.terms.label_repeats
         && !(case.record.is_order() && other.is_order)
@@ -456,6 +463,8 @@ fn has_run_before(record: &Record) -> bool {
     record.attempt > 1 || record.tries().count() > 1
 }
 
+/// Warns that the list of other keys is incomplete, if a missing key could change the decision:
+/// because the export's line could be about it, or because it could be the same payment.
 fn cannot_check(case: &Case<'_>) -> Option<Doubt> {
     let line_fits_others =
         case.evidence.is_some_and(|evidence| evidence.names_key_by != NamedBy::UpstreamKey);

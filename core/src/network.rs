@@ -27,6 +27,7 @@ impl RoundTrip {
     /// Updates the round-trip estimate with the duration of one network call.
     pub fn observe(&mut self, took_us: u64) {
         let estimate_us = match self.0 {
+            // A slower call may only have queued, so it moves the estimate by 1/32 of the gap.
             Some(old_us) if took_us > old_us => old_us + (took_us - old_us) / 32,
             Some(_) | None => took_us,
         };

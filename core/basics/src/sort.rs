@@ -29,7 +29,8 @@ pub fn sort_by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
     }
 }
 
-/// For each item, its index in the sorted list.
+/// For each item, its index in the sorted list: `[2, 0, 1]` for `c, a, b`. This function is not
+/// generic, so it holds the only copy of the standard sort.
 #[inline(never)]
 fn destinations(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut sorted: Vec<_> = (0..length).collect();

@@ -220,6 +220,7 @@ impl Account {
     pub fn parse(text: &str) -> Option<Self> {
         let numbers: Vec<u64> =
             text.split_whitespace().map(str::parse).collect::<Result<_, _>>().ok()?;
+        // Three numbers make a slot, as in `170 40 2 171 35 0`.
         let slots = numbers.chunks(3).map(|slot| {
             let [number, firsts, retries] = slot.try_into().ok()?;
             Some(Slot { number, firsts, retries })
@@ -253,6 +254,7 @@ impl Account {
     /// When the retry budget's stored counts expire, for a window of `window_s`.
     #[must_use]
     pub fn expires_at(&self, window_s: u32) -> StoreTime {
+        // Only the window matters for the length of a slot.
         let limits = Limits { ratio_permille: 0, min_per_s: 0, window_s };
         let end = self.0.last().map_or(0, |slot| slot.number.saturating_add(SLOTS));
         StoreTime(end.saturating_mul(limits.slot_us()))
@@ -262,15 +264,17 @@ impl Account {
     pub fn post(&mut self, posting: &Posting, now: StoreTime) -> Posted {
         let Posting { limits, firsts, entry } = posting;
         let current = now.0 / limits.slot_us();
+        // Drop the slots that have left the window.
         self.0.retain(|slot| slot.number.saturating_add(SLOTS) > current);
         if *firsts > 0 {
-            self.count(current, *firsts, 0);
+            self.add_to_slot(current, *firsts, 0);
         }
 
         match entry {
             Entry::Deposit => Posted::Done,
             Entry::Withdraw => self.withdraw(limits, current, now),
             Entry::Refund => {
+                // Take back the newest retry in the window, if there is one.
                 if let Some(slot) = self.0.iter_mut().rev().find(|slot| slot.retries > 0) {
                     slot.retries -= 1;
                 }
@@ -282,7 +286,7 @@ impl Account {
     fn withdraw(&mut self, limits: &Limits, current: u64, now: StoreTime) -> Posted {
         let totals = self.totals_at(current);
         if limits.allows_retry(totals) {
-            self.count(current, 0, 1);
+            self.add_to_slot(current, 0, 1);
             return Posted::Done;
         }
 
@@ -297,7 +301,7 @@ impl Account {
 
     /// Adds first executions and retries to the time slot with this number, which must be the
     /// newest.
-    fn count(&mut self, number: u64, firsts: u64, retries: u64) {
+    fn add_to_slot(&mut self, number: u64, firsts: u64, retries: u64) {
         // If the clock went back, keep counting in the retry budget's newest time slot.
         match self.0.last_mut().filter(|slot| slot.number >= number) {
             Some(slot) => {

@@ -79,6 +79,7 @@ impl Loss {
         let Self { store, cause, from_us, is_eviction, .. } = *earlier;
         let until_us = self.until_us.max(other.until_us);
 
+        // `None` stands for all namespaces, so it wins.
         let only = match (self.only, other.only) {
             (Some(new), Some(old)) => {
                 Some(old.into_iter().chain(new).take(NAMESPACES_MAX).collect())

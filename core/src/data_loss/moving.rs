@@ -1,7 +1,11 @@
 //! What a move does if its target is a separate store that has data, as after a trial copy.
 //!
-//! A stamp forgets its short intervals. So if servers have used two copies side by side, the later
-//! stamp can seem to include the earlier one. That is why the keys themselves must agree too.
+//! A move copies the data of a source store into a target, and then marks the source as moved.
+//!
+//! Each store has a *stamp*: an entry into which servers write the time every second. It shows
+//! whether one store has all writes of another, but it remembers only its recent writes and long
+//! pauses. So if servers have used two copies side by side, the later stamp can seem to include the
+//! earlier one. That is why the keys themselves must agree too.
 
 use super::{Found, joined};
 use crate::record::{Record, State};
@@ -39,6 +43,7 @@ impl Keys {
     /// Compares two records of one key.
     #[must_use]
     pub fn compare(own: &Record, other: &Record) -> Self {
+        // A restore of `own` would change `other`, so `own` knows more.
         if joined(own, other).is_some() {
             Self::SomeOnlyHere
         } else if lets_request_run(other) && !lets_request_run(own) {
@@ -56,7 +61,7 @@ fn lets_request_run(record: &Record) -> bool {
 /// How a move ends with one usable store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MovePlan {
-    /// The target has everything, so the source only gets its mark.
+    /// The target has everything, so the source is only marked as moved.
     CloseSource,
     /// The target is an old copy of the source, and can be emptied.
     RefillTarget,

@@ -1,4 +1,7 @@
 //! What a restore does if both the backup and the store have a record for the same key or order.
+//!
+//! An order's record nests a record for each key that has tried to pay it: its *tries*. A plain key
+//! is its own only try. A *fence* orders a key's attempts, so a higher fence is a later attempt.
 
 use super::trace::{Trace, did_nothing};
 use crate::record::key_standing::Standing;
@@ -23,6 +26,9 @@ pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
         return replaces(backup, present).then(|| backup.clone());
     }
 
+    // The journal has only requests of observe mode. `rearrange` hands an order's tries to a
+    // closure, and builds the order again from what the closure leaves. The first call only takes
+    // the backup's tries out.
     let without_journal = |order: &Record| Some(Record { journal: None, ..order.clone() });
     let mut old_tries = Vec::new();
     rearrange(without_journal(backup), |tries| old_tries.append(tries));
@@ -59,6 +65,7 @@ fn is_same_try(backup: &Record, present: &Record) -> bool {
 /// Whether the backup's record of one payment attempt for an order should replace the store's. A
 /// success is undone only if the service has said that the payment has failed after all.
 fn knows_more(backup: &Record, present: &Record) -> bool {
+    // "Reopened" means that the service has said so.
     if backup.is_reopened() || present.is_reopened() {
         return !present.is_reopened() && backup.fence >= present.fence;
     }

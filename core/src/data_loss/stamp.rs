@@ -62,7 +62,7 @@ pub struct StoreStamp {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
     /// Admin tokens created before this time are distrusted, because the store may have lost their
-    /// revocation.
+    /// revocation. 0 if all are trusted.
     #[serde(default)]
     pub doubts_tokens_before_us: u64,
     /// The store's clock when the stamp was last written. Only set if the clock has gone back to
@@ -130,12 +130,15 @@ impl StoreStamp {
     /// Advances the store's stamp, and records the interval since the previous stamp to
     /// detect data loss.
     pub fn advance(&mut self, now: StoreTime) {
+        // The stamp's time always rises, even if the clock has gone back, and passes the end of the
+        // recorded loss.
         let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
         let next = now.0.max(last.saturating_add(1));
         self.gaps.insert(0, (self.at_us, next));
         self.at_us = next;
         self.clock_us = (now.0 < next).then_some(now.0);
 
+        // Keep all recent gaps, and of the older ones only a few long ones.
         let older = self.gaps.split_off(self.gaps.len().min(RECENT_GAPS));
         let long = older.into_iter().filter(|(from, to)| to.saturating_sub(*from) > LONG_GAP_US);
         self.gaps.extend(long.take(LONG_GAPS));
@@ -193,9 +196,9 @@ impl StoreStamp {
 
     /// Records a data loss, unless it is already known. Merges it with any unacknowledged loss.
     pub fn record(&mut self, mut found: Loss, now: StoreTime) {
+        // `only` is set if a gateway that is restricted to some namespaces has reported the loss.
         if found.only.is_some() {
-            // End the reported data loss at `now` at the latest. A time in the future would hide
-            // later losses.
+            // End such a loss at `now` at the latest. A time in the future would hide later losses.
             found.until_us = found.until_us.min(now.0);
         }
         if self.knows(&found) {
@@ -241,6 +244,8 @@ impl StoreStamp {
                 continue;
             }
 
+            // A count of 0 is a reset. Any other change means evictions, even a fall: the node has
+            // then evicted keys since a reset. Keys of any age may be gone.
             let previous = std::mem::replace(known, *count);
             if previous != *count && *count > 0 {
                 let loss = Loss::new(self.id, Cause::Older, self.born_us, now.0.max(self.at_us));

@@ -41,6 +41,8 @@ impl Trace {
 /// outcome arrives late. Returns the increments for the statistics.
 pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Counts {
     if record.attempts.get(fence).is_none() {
+        // The attempt's number is unknown, which 0 stands for. A fence is also the time of its
+        // claim.
         let lost = Attempt::unreported(fence, 0, StoreTime(fence.0));
         record.attempts.put(Attempt { fate: Fate::Unknown, ..lost });
     }
@@ -49,6 +51,7 @@ pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Cou
     Counts { suspected_duplicates: is_newly_suspected.into(), ..Counts::default() }
 }
 
+/// Whether the record says that its request has had no effect, so that another one may run.
 pub(super) fn did_nothing(record: &Record) -> bool {
     if record.is_order() {
         return record.frees_order();

@@ -1,5 +1,8 @@
 //! Whether a store is the one that we expect. `serve`, `init` and the commands all ask here, before
 //! they write.
+//!
+//! The evidence is the store's *stamp*: an entry with the store's id, into which servers write the
+//! time every second.
 
 use super::{Loss, SeenStamp, StoreStamp};
 
@@ -25,8 +28,8 @@ pub struct Expected {
 /// How a store compares with the expected one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It has all that we know of. So has a fresh copy: only the address tells it from its
-    /// original.
+    /// The store has all writes that we know of. A fresh copy gets this verdict too, because only
+    /// its address differs from the original's.
     Same,
     /// It is missing or empty.
     New,
@@ -46,6 +49,7 @@ pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
         return match (found.has_data, expected) {
             (false, _) => Verdict::New,
             (true, None) => Verdict::Same,
+            // The expected store has a stamp, so this data is from before it got one.
             (true, Some(_)) => Verdict::Older,
         };
     };
@@ -53,7 +57,9 @@ pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
         return Verdict::Moved(address.clone());
     }
     let Some(Expected { id, seen }) = expected else { return Verdict::Same };
+
     let is_ours = |other: u64| other == *id || seen.is_some_and(|seen| seen.store == other);
+    // A store with another id can have taken the place of ours, and recorded that as a loss.
     let reports_our_loss = stamp.loss.as_ref().is_some_and(|loss| is_ours(loss.store));
     if is_ours(stamp.id) && seen.is_none_or(|seen| stamp.lacks(&seen).is_none()) {
         Verdict::Same

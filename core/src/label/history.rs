@@ -5,6 +5,10 @@
 //! and a row of a payment provider's export can be compared with the keys of all clients. After
 //! that, each client gets its own history. So a thousand shops with an order 1001 do not hide each
 //! other's payments.
+//!
+//! A label is the user's own name for an operation, such as an order number. A *stranger's* key is
+//! one without authentication. The store may evict it (`may_be_dropped`), and it never gets into a
+//! client's own list.
 
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +71,7 @@ impl LabelGroup {
     #[must_use]
     pub fn new(mut shared: LabelHistory, own: &LabelHistory, now: StoreTime) -> Self {
         let lacks_other_clients = shared.overflows_until_us.is_some();
+        // From that time on, no key of this client can be missing from both lists.
         let is_complete = shared.clients_complete_from_us.is_some_and(|from_us| from_us <= now.0);
 
         for key in own.keys.iter().chain(&own.latest_success) {
@@ -80,12 +85,14 @@ impl LabelGroup {
             lacks_own_keys: (lacks_other_clients && !is_complete)
                 || own.overflows_until_us.is_some(),
             lacks_other_clients,
+            // One of them is `latest_success`, which is now in `keys`.
             successes_left_out: own.successes_left_out.saturating_sub(1),
         }
     }
 
-    /// Adds the history under one of the names of `subject`. The keys of its client get the name
-    /// that `subject` has.
+    /// Adds the keys that `other` has for `subject`'s label under another name. A label or a client
+    /// that is a credential has one name for each secret. The keys of `subject`'s client all get
+    /// its current name.
     pub fn merge(&mut self, other: Self, subject: &Subject) {
         for mut key in other.keys {
             if subject.clients().any(|name| key.has_client(name)) {
@@ -126,10 +133,13 @@ impl LabelHistory {
             return true;
         }
 
+        // The key does not fit, so the list only notes that it lacks a key.
         let before = (self.overflows_by_strangers, self.clients_complete_from_us);
         self.overflows_by_strangers =
             key.may_be_dropped && (self.overflows_by_strangers || !is_full);
 
+        // Two kinds of keys are in no client's own list: those that an older server has left out,
+        // and strangers' keys. So the clients' lists are complete only once these have expired.
         let left_out_by_older_server = self.overflows_until_us.unwrap_or(0);
         let complete_from_us =
             self.clients_complete_from_us.get_or_insert(left_out_by_older_server);
@@ -253,6 +263,8 @@ impl LabelHistory {
             return false;
         }
 
+        // Only strangers' keys were left out, if any. With the last listed one gone, the list
+        // counts as complete again.
         if !self.keys.iter().any(|key| key.may_be_dropped) {
             self.overflows_until_us = None;
             self.overflows_by_strangers = false;

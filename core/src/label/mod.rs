@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::key::identity::{Identity, framed_digest};
 use crate::record::{Record, Subject};
+use crate::time::DAY_US;
 use crate::transition::stored_error::{Obstacle, obstacle};
 
 /// The most keys in one stored list for a label. A label with more keys does not identify one
@@ -24,7 +25,7 @@ pub const KEYS_MAX: usize = 16;
 
 /// Extra retention in the index of keys by label, for a key without a result. A running key's
 /// outcome can become unknown some hours after its claim, and the update of the index may be lost.
-const MARGIN_US: u64 = 86_400_000_000;
+const MARGIN_US: u64 = DAY_US;
 
 impl Standing {
     /// Whether the key with this `record` has taken effect, judged before another key with its
@@ -35,6 +36,8 @@ impl Standing {
     #[must_use]
     pub fn before_rerun(record: &Record) -> Self {
         let standing = Self::of(record);
+        // `obstacle` says why a key's stored error must not be deleted. With these two reasons, the
+        // error does not prove that nothing was done.
         let may_have_acted =
             matches!(obstacle(record, None), Some(Obstacle::NoRejection | Obstacle::MayHaveActed));
         if standing == Self::Declined && may_have_acted { Self::Unknown } else { standing }

@@ -23,6 +23,8 @@ pub struct LabelPeer {
 /// `None` if those keys could not be read.
 #[must_use]
 pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdict {
+    // When an operator released this key in spite of the other keys, or 0 if nobody has. Only what
+    // those keys did after that time counts.
     let accepted_at = record.attempts.other_keys_accepted_at;
     let Some(others) = others else {
         let is_accepted = accepted_at > StoreTime(0);
@@ -31,6 +33,7 @@ pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdic
 
     let mut verdict = OtherKeysVerdict::Run;
     for LabelPeer { note: other, is_open } in others {
+        // Two orders with one label are different operations, such as a payment and its refund.
         if other.is_order && record.is_order() {
             continue;
         }
@@ -42,6 +45,7 @@ pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdic
                 return OtherKeysVerdict::Hold;
             }
             Standing::Running | Standing::Unknown if has_run_since => {
+                // Waiting helps only if the other key can still get a result.
                 if !is_open {
                     return OtherKeysVerdict::Hold;
                 }

@@ -37,8 +37,9 @@ pub fn second_successes<'a>(
         .filter(|key| counts_as_payment(key))
         .collect();
 
-    // If the service confirms a key's payment after another with its label, that key is flagged as
-    // a suspected duplicate at once. Sort it last, so that this function flags the same key, which
+    // Sort by fence, which is the time of a key's claim, with one exception. Say that key A gets
+    // stuck, key B pays, and then the service says that A was done too. A is then flagged as a
+    // suspected duplicate at once. Sort A last, so that this function also flags A, and not B. That
     // repairs a lost write.
     let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
@@ -69,6 +70,8 @@ fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
     let mut earlier_requests = Vec::new();
     for other @ (other_key, other_record) in earlier {
         if key.is_order && other_key.is_order {
+            // Two orders with one label are different operations, such as a payment and its refund,
+            // unless their ids are one UUID in two spellings.
             if let Some(record) = record
                 && let Some(other_record) = other_record
                 && is_one_uuid(&record.subject, &other_record.subject)
@@ -95,6 +98,8 @@ fn request_of<'k>((key, record): &'k Key<'_>) -> &'k str {
 fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
     let in_lower_case =
         |subject: &Subject| subject.lower_case_order.as_deref().copied().or(subject.order);
+    // Both orders are in one label's list, which ignores case. So labels that differ do so only in
+    // case.
     let differ_in_label =
         one.rule == other.rule && one.label != other.label && is_uuid(one.label.as_bytes());
     in_lower_case(one) == in_lower_case(other) || differ_in_label

@@ -1,4 +1,9 @@
 //! Reads and writes what filters up to 0.5.0 report about a request in observe mode.
+//!
+//! In observe mode, requests pass unchanged, and gateways only report them. An `ObservedRun` has
+//! such a request's claim and result. Older versions have only the flat fields of `Observation`:
+//! `ran` if the upstream has run the request or may have, `may_rerun` if its outcome is unknown and
+//! the rule would let a retry run, and `status` if its outcome is final.
 
 use crate::key::identity::Identity;
 use crate::operation::FailKind;
@@ -33,6 +38,7 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
                 FinalKind::Succeeded => 200,
                 FinalKind::Pending => 202,
                 FinalKind::Declined => 402,
+                // 0 means "no final outcome". The real status would pass for a success.
                 FinalKind::Unclear if FinalKind::of(outcome.status, None).is_success() => 0,
                 FinalKind::Refused
                 | FinalKind::Moved
@@ -46,6 +52,7 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
             observation.may_rerun =
                 !terms.on_ambiguous.holds() && run.cannot_tell != Some(CannotTell::HungUp);
         }
+        // Any other failure lets a retry run, so there is nothing to add.
         Err(_) => return,
     }
     observation.ran |= !subject.key.is_empty() && !observation.may_rerun;
@@ -119,6 +126,7 @@ fn run_of(
         Ok(outcome) if observation.redirects => {
             outcome.redirect = Some(Box::new(Redirect { from: digest, to: content }))
         }
+        // An older filter reports only that there was an error, so 500 stands for its status.
         Err(fail) if observation.failed => fail.status = Some(500),
         Ok(_) | Err(_) => {}
     }
@@ -131,6 +139,7 @@ fn run_of(
     }
 
     run.claim.execution = execution;
+    // `deliveries` has the digests by which a redirect recognises the request that follows it.
     run.claim.deliveries = vec![content];
     run.claim.terms.strangers = observation.strangers.map(Into::into);
     run.is_rejected = !observation.rejected.is_empty();

@@ -28,6 +28,7 @@ const CLOCKS_DIFFER_US: u64 = 5_000_000;
 #[must_use]
 pub fn origin(response: &UpstreamResponse<'_>) -> Origin {
     let origin = classify::origin(Route::Internal, response);
+    // `attempts` is Envoy's count of its router's tries, as text.
     let is_unsent = matches!(response.attempts, None | Some(b"" | b"0"));
     if is_unsent && !matches!(origin, Origin::Filter(_)) { Origin::NeverSent } else { origin }
 }
@@ -39,6 +40,7 @@ pub fn origin(response: &UpstreamResponse<'_>) -> Origin {
 /// either, the service was most likely down for all of them.
 #[must_use]
 pub fn is_resent(response: &UpstreamResponse<'_>) -> bool {
+    // `origin` says "never sent" only of a first attempt, so judge the last one as if it were that.
     response.was_retried()
         && origin(&UpstreamResponse { attempts: Some(b"1"), ..*response }) != Origin::NeverSent
 }

@@ -1,4 +1,7 @@
 //! For which rules a server asks the service about unknown outcomes, and at which URLs.
+//!
+//! A gateway's rule can say `on_ambiguous: ask` although the server has no URL for it. The server
+//! then answers as under `hold`: see [`Reply::hold_instead_of_asking`].
 
 use crate::operation::{Reply, Verdict};
 use crate::record::OnAmbiguous;
@@ -87,7 +90,7 @@ impl AskedRules {
 
         // Detect a bare URL in place of `RULE=URL`: it may have been split at a `=` in its query.
         let is_url = name.contains("://");
-        if is_url || !is_word(rule) || !namespace.is_none_or(is_word) {
+        if is_url || !is_visible_ascii(rule) || !namespace.is_none_or(is_visible_ascii) {
             return Err(AskedRuleError::InvalidName);
         }
         if rule == "*" || namespace == Some("*") {
@@ -95,7 +98,9 @@ impl AskedRules {
         }
 
         let after_scheme = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
-        if !after_scheme.is_some_and(|rest| is_word(rest) && !rest.starts_with(['/', '?', '#'])) {
+        let starts_with_host =
+            |rest: &str| is_visible_ascii(rest) && !rest.starts_with(['/', '?', '#']);
+        if !after_scheme.is_some_and(starts_with_host) {
             return Err(AskedRuleError::InvalidUrl(name.to_owned()));
         }
 
@@ -169,6 +174,8 @@ impl Reply {
             && let Verdict::Asking { last_status, has_open_call } = *verdict
         {
             *verdict = if has_open_call {
+                // A gateway still waits for a late answer, so the key counts as running. `Asking`
+                // has neither an age nor a lease to pass on, so both are 0.
                 Verdict::InProgress { age_us: 0, lease_left_us: 0 }
             } else {
                 Verdict::Held { last_status }
@@ -185,7 +192,8 @@ impl Reply {
     }
 }
 
-fn is_word(text: &str) -> bool {
+/// Whether `text` is not empty, and has only printable ASCII without spaces.
+fn is_visible_ascii(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 

@@ -102,6 +102,8 @@ pub fn pause_after_close_us(count: u32) -> u64 {
 impl Record {
     /// Why and since when the key's outcome is unknown. `None` unless the key [needs a
     /// decision](Self::needs_decision), whatever its rule says about asking the service.
+    ///
+    /// `resumed_at` is the end of the store's last outage, which extends leases, or 0.
     #[must_use]
     pub fn unknown_outcome(&self, now: StoreTime, resumed_at: StoreTime) -> Option<UnknownOutcome> {
         if !self.needs_decision(now, resumed_at) {
@@ -125,6 +127,7 @@ impl Record {
             State::Completed { .. } | State::Retryable { .. } => return None,
         };
 
+        // Do not ask while a gateway still waits for a late answer.
         let ask_from = since.max(self.listens_until().unwrap_or_default());
         Some(UnknownOutcome { reason, last_status, since, ask_from })
     }

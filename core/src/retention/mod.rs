@@ -40,10 +40,12 @@ impl Record {
         self.tries().map(Self::try_expires_at).max().unwrap_or_default()
     }
 
+    /// When this one *try* expires: a plain key, or a key that has tried to pay an order.
     fn try_expires_at(&self) -> StoreTime {
         if self.subject.is_session {
             return self.session_expires_at();
         }
+        // An unauthenticated request that did nothing expires early.
         if let Some(early) = self.refusal_expires_at() {
             return early.min(self.changed_at.plus(self.terms.ttl_us));
         }
@@ -91,7 +93,7 @@ impl Record {
             return false;
         }
         // Do not report this unauthenticated key's expiry, or anyone could fill the audit log with
-        // forged webhooks.
+        // forged webhooks. A leftover is such a key that the service has not confirmed.
         if self.leftover().is_some() && !self.is_missed_if_dropped() {
             return false;
         }
@@ -100,7 +102,8 @@ impl Record {
             State::InProgress { .. } | State::Held { .. } => true,
             State::Completed { .. } | State::Retryable { released: true, .. } => false,
             // Check earlier attempts too: if attempt 1 timed out and attempt 2 got 429, `sent`
-            // still counts attempt 1 as one that may have had an effect.
+            // still counts attempt 1 as one that may have had an effect. `closed` counts the sent
+            // attempts of which the service has since said "not done".
             State::Retryable { unknown, .. } => unknown || self.sent > self.closed,
         }
     }
@@ -114,6 +117,8 @@ impl Record {
 
     /// Whether retries are rejected because no attempt is left. That includes a key whose gateway
     /// was lost during the last attempt, unless it [needs a decision](Self::needs_decision) anyway.
+    ///
+    /// `resumed_at` is the end of the store's last outage, which extends leases, or 0.
     #[must_use]
     pub fn is_out_of_attempts(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         let is_running = self.lease_until(resumed_at).is_some_and(|until| now < until);
@@ -179,6 +184,7 @@ impl Record {
         if !self.is_observed() {
             return true;
         }
+        // `ended` has a session's earlier requests that may have paid.
         let did_nothing =
             self.is_only_observed() && !self.is_bound_to_request() && self.ended().is_empty();
         self.subject.namespace == namespace && !did_nothing
@@ -187,7 +193,7 @@ impl Record {
 
 impl Stored {
     /// Whether this record or placeholder is unexpired and applies to a key in `namespace`. If not,
-    /// it counts as absent.
+    /// it counts as absent. A placeholder reserves a storage name, as a pointer to a record does.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
         match self {

@@ -125,6 +125,8 @@ impl Record {
             | State::Completed { by: CompletedBy::Operator, .. }
             | State::Retryable { released: true, .. } => return None,
             State::Held { .. } => Leftover::Held,
+            // `only_for` marks the refusal of an event that may be forged. A key is bound to its
+            // request if the service may have stored something for it.
             State::Completed { outcome, .. } if outcome.only_for.is_some() => {
                 if self.is_bound_to_request() { Leftover::Failed } else { Leftover::Refused }
             }
@@ -180,6 +182,7 @@ impl Record {
 
         let from = match &self.state {
             State::Retryable { not_before, .. } => self.changed_at.max(*not_before),
+            // The rule has declared this refusal of an event final, so it keeps its retention.
             State::Completed { outcome, .. } if outcome.only_for.is_some() => return None,
             // Expire a stored error early only if the rule surely has no authentication. Otherwise
             // its client may be a customer, who relies on the replay.

@@ -1,4 +1,8 @@
 //! Encodes and decodes a record's list of attempts.
+//!
+//! An attempt's *fate* is what it has done at the service. An operator or the service can *clear*
+//! it: declare that it had no effect. If the service has done so, by answering "not done", the
+//! attempt is *closed*. Missing statuses and times are stored as 0.
 
 use super::checks::{Decoded, optional_status};
 use super::deprecated::attempts::latest_attempt;
@@ -8,9 +12,11 @@ use crate::record::{Fence, Record};
 use crate::time::StoreTime;
 
 /// Encodes a record's attempts. `None` for the usual record, whose only attempt is running or has
-/// completed it.
+/// completed it. Such an attempt has no entry in the list, because the record's state describes it.
 pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
     let attempts = &record.attempts;
+    // Without a stored list, the decoder derives one from the history and from `latest_attempt`. So
+    // omit the list only if both give nothing.
     let is_usual = *attempts == Attempts::default()
         && record.history.iter().len() == 0
         && latest_attempt(record).is_none();
@@ -28,8 +34,8 @@ pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
 fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
     let fate = match attempt.fate {
         Fate::MayRun => wire::Fate::MayRun,
-        // Store an attempt that did part of its work as "unknown", so that an older server does not
-        // let the order be paid again.
+        // Older servers do not know `Partial`, so it travels in `is_partial`, and `fate` has a
+        // substitute. For an order that is "unknown", so that they do not let it be paid again.
         Fate::Partial if is_of_order => wire::Fate::Unknown,
         Fate::NoEffect | Fate::Partial => wire::Fate::NoEffect,
         Fate::Declined => wire::Fate::Declined,
@@ -55,6 +61,7 @@ fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
         is_cleared_by_operator: attempt.cleared_by == Some(ClearedBy::Operator),
         is_closed: attempt.is_closed(),
         is_partial: attempt.fate == Fate::Partial,
+        // The status with which the service has confirmed the attempt as done.
         said_done: attempt.said_done.map_or(0, u32::from),
         contradicts_result: attempt.contradicts_result,
     }

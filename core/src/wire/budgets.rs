@@ -8,6 +8,7 @@ use crate::budget::{
 };
 use crate::operation::Verdict;
 
+/// `None` for a rule without retry budgets, which the default `Budget` stands for.
 pub(super) fn encode_budget(budget: Budget) -> Option<wire::Budget> {
     if budget == Budget::default() {
         return None;

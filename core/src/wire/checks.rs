@@ -51,6 +51,7 @@ pub(super) fn micros(us: u64, field: &'static str) -> Decoded<u64> {
     if us > MICROS_MAX { Err(WireError::OutOfRange(field)) } else { Ok(us) }
 }
 
+/// Checks a fencing token, which orders a key's attempts and is also a time in µs. 0 means none.
 pub(super) fn fence(fence: u64) -> Decoded<Option<Fence>> {
     match micros(fence, "fence")? {
         0 => Ok(None),
@@ -66,6 +67,7 @@ pub(super) fn status(status: u32) -> Decoded<u16> {
     }
 }
 
+/// Checks an HTTP status. 0 means none.
 pub(super) fn optional_status(status: u32) -> Decoded<Option<u16>> {
     match u16::try_from(status) {
         Ok(0) => Ok(None),

@@ -19,6 +19,7 @@ pub(super) const fn encode_kind(kind: FinalKind) -> wire::FinalKind {
 
 pub(super) fn decode_kind(sealed: &wire::Sealed) -> FinalKind {
     match wire::FinalKind::try_from(sealed.kind) {
+        // An older result has only its status, and whether the service has called it declined.
         Ok(wire::FinalKind::Unspecified) => {
             let status = u16::try_from(sealed.status).unwrap_or(u16::MAX);
             FinalKind::of(status, sealed.is_said_declined.then_some(Word::Declined))
@@ -29,6 +30,7 @@ pub(super) fn decode_kind(sealed: &wire::Sealed) -> FinalKind {
         Ok(wire::FinalKind::Refused) => FinalKind::Refused,
         Ok(wire::FinalKind::Moved) => FinalKind::Moved,
         Ok(wire::FinalKind::Redirected) => FinalKind::Redirected,
+        // `Err` is a kind that only a later version knows.
         Ok(wire::FinalKind::Unclear) | Err(_) => FinalKind::Unclear,
     }
 }

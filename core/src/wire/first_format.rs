@@ -93,6 +93,7 @@ impl FirstRecord {
         // A completed record must not keep the client's key, which opens its outcome.
         let key = std::mem::take(&mut record.subject.key);
         let lock = Lock { identity, key: &key, fingerprint };
+        // The execution's id serves as the salt. This fails if no secret was found.
         let encrypted = lock.seal(secret.as_slice(), record.execution.0, outcome);
         *sealed = encrypted.ok_or_else(|| fingerprint.secret.clone())?;
 

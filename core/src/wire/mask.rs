@@ -26,6 +26,8 @@ pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
     let (pairs, _) = digests.as_chunks::<2>();
     let identities = pairs.iter().take(2).map(|pair| pair.map(Identity)).collect();
 
+    // An alias is the client's name and the label under another secret, or in another spelling. The
+    // list has names and labels in turn.
     let (alias_pairs, _) = mask.aliases.as_chunks();
     let mut aliases = Vec::new();
     for [client, label] in alias_pairs.iter().take(ALIASES_MAX).cloned() {

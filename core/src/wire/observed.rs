@@ -64,12 +64,15 @@ pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
 /// If it is invalid.
 pub fn decode_run(run: wire::ObservedRun) -> Decoded<ObservedRun> {
     let decoded = ObservedRun {
+        // Set below, because its default depends on the other fields.
         is_resent: false,
         cannot_tell: run.cannot_tell().reason(),
         claim: decode_claim(run.claim.ok_or(WireError::Missing("claim"))?)?,
         began_at: StoreTime(run.began_at_us.min(run.ended_at_us)),
         ended_at: StoreTime(micros(run.ended_at_us, "ended_at_us")?),
         result: match (run.outcome, run.fail) {
+            // A run has either an outcome or a failure. Observe mode keeps no response, so the
+            // outcome's text is short.
             (Some(outcome), None) if outcome.text.len() <= TEXT_BYTES_MAX => {
                 Ok(decode_sealed(outcome)?)
             }

@@ -1,4 +1,9 @@
 //! Encodes and decodes the operations that a filter sends to the server.
+//!
+//! A *claim* asks for the right to run a request. Its *deliveries* are digests by which a stored
+//! redirect recognises the request that follows it. A *ticket* is what a granted claim gives the
+//! gateway, to renew its lease or complete the key. An operation that arrives after `void_after`
+//! does nothing.
 
 use prost::Message as _;
 
@@ -25,6 +30,7 @@ const PROTOCOL_OF_COOLDOWNS: u32 = 1;
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
 
+    // 0 is the protocol of 0.6.0.
     let needs_protocol = if event.subject().has_cooldown() { PROTOCOL_OF_COOLDOWNS } else { 0 };
     // A server before 0.6.0 would misread these operations, so they get a form that it refuses.
     let needs_newer_server = event.subject().needs_newer_server()
@@ -75,6 +81,7 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
     if let Some(inner) = inner {
         message = decode_message(inner)?;
     }
+    // Only filters that do not encrypt outcomes send an identity.
     if !message.identity.is_empty() {
         return Err(WireError::OldFilter);
     }
@@ -133,6 +140,8 @@ pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
     let previous = claim.previous.into_iter().map(Some).map(decode_subject);
 
     let omits_deliveries = matches!(&claim.deliveries[..], [only] if only.is_empty());
+    // Each secret gives up to three digests: of the request, of the request with its scheme and
+    // port, and of a webhook's body.
     let deliveries_max = if omits_deliveries { 0 } else { 3 * CANDIDATES_MAX };
     let deliveries =
         claim.deliveries.iter().take(deliveries_max).map(|digest| fixed(digest, "deliveries"));
@@ -183,6 +192,8 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
 }
 
 pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
+    // Four kinds share `Retryable`. `send_again_status`, `is_unavailable` and `is_not_done` tell
+    // them apart.
     let kind = match fail.kind {
         FailKind::NeverSent => wire::FailKind::NeverSent,
         FailKind::NotDone | FailKind::NeedsHeader | FailKind::SendAgain | FailKind::Unavailable => {
@@ -234,6 +245,8 @@ pub(super) fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };
 
+    // `listens_us` is how long the gateway still waits for a late answer after its timeout.
+    // `is_late` says that the failure is such an answer. So a message cannot have both.
     let timing = match (fail.listens_us, fail.is_late) {
         (0, false) if fail.has_hung_up => Timing::HungUp,
         (0, false) => Timing::InTime,

@@ -1,4 +1,6 @@
-//! Encodes and decodes an outcome, both encrypted and as plaintext.
+//! Encodes and decodes an outcome, both encrypted (*sealed*) and as plaintext.
+//!
+//! An outcome is a whole response, or a *tombstone*, which has only its status and `Location`.
 
 use super::checks::{Decoded, fixed, long_text, optional_fixed, status, text};
 use super::final_kind::{decode_kind, encode_kind};
@@ -35,6 +37,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         redirect,
         location,
         shows_no_work,
+        // Versions up to 0.5.0 read this flag instead of `kind`.
         is_said_declined: kind == FinalKind::Declined,
         kind: encode_kind(kind).into(),
         yields_to_other_key,

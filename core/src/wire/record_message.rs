@@ -1,7 +1,11 @@
 //! Converts a record to its protobuf message, and back.
 //!
 //! An order's record nests the whole records of the keys that tried to pay it earlier, so the
-//! conversions are recursive.
+//! conversions are recursive. Each of these is a *try*, and `of_order` has the facts about it.
+//!
+//! A record's *trail* has the redirects that its client has followed (*hops*), and a session's
+//! earlier requests. Its *journal* has the latest requests in observe mode (*runs*), and the record
+//! as it was before them (*base*).
 
 use prost::Message;
 
@@ -81,6 +85,7 @@ pub(super) fn from_message(record: wire::Record) -> Result<Record, WireError> {
         history: History::restore(record.history.iter().map(decode_past).collect::<Decoded<_>>()?),
         state: decode_state(record.state.ok_or(WireError::Missing("state"))?, &subject)?,
         trail: record.trail.map(decode_trail).transpose()?,
+        // Set below, because an older record's attempts are derived from its other fields.
         attempts: Attempts::default(),
         kept_until: StoreTime(record.kept_until_us),
         closed: record.closed,
@@ -175,6 +180,7 @@ fn encode_answered(answered: Answered) -> wire::Answered {
 
 fn decode_answered(answered: wire::Answered) -> Decoded<Answered> {
     let wire::Answered { candidate, outcome, at_us } = answered;
+    // These two fields are checked like those of a hop.
     let Hop { candidate, outcome } = decode_hop(wire::Hop { candidate, outcome })?;
     Ok(Answered { candidate, outcome, at: StoreTime(at_us) })
 }
@@ -185,6 +191,7 @@ fn encode_state(state: State) -> wire::record::State {
             wire::record::State::InProgress(wire::InProgress {
                 claimed_at_us: claimed_at.0,
                 lease_until_us: lease_until.0,
+                // Only older versions have the gateway's name here.
                 gateway: String::new(),
             })
         }
@@ -259,6 +266,7 @@ fn encode_try(facts: Try) -> wire::Try {
     wire::Try {
         key: key.map(|key| key.0.to_vec()).unwrap_or_default(),
         own_state,
+        // Only 0.5.0 sets this flag. The list of attempts records partial work.
         is_unfinished: false,
         is_reopened,
         earlier: earlier.into_iter().map(|tried| to_message(tried).encode_to_vec()).collect(),

@@ -1,5 +1,8 @@
 //! Encodes and decodes the parts that operations and records share: fingerprints, terms and
 //! subjects.
+//!
+//! A *candidate* is a request's fingerprint with the key for the upstream. *Terms* are the rule's
+//! settings that are stored with a key. A *subject* says whose key it is, and for which request.
 
 use super::checks::{Decoded, fixed, long_text, optional_fixed, text};
 use super::mask::{decode_mask, encode_mask};
@@ -48,6 +51,7 @@ pub(super) fn decode_candidate(candidate: Option<wire::Candidate>) -> Decoded<Ca
 pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
     let on_ambiguous = match terms.on_ambiguous {
         OnAmbiguous::Reexecute => wire::OnAmbiguous::Reexecute,
+        // `Ask` travels as `Hold` with the flag `asks`, so a server that does not know it holds.
         OnAmbiguous::Ask | OnAmbiguous::Hold => wire::OnAmbiguous::Hold,
     };
     wire::Terms {
@@ -156,6 +160,7 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
         request_id: text(subject.request_id, "request_id")?,
         label: text(subject.label, "label")?,
         scope: optional_fixed(&subject.scope, "scope")?,
+        // A subject cannot be both a session and an order, and the order wins.
         is_session: subject.is_session && subject.order.is_empty(),
         mask: decode_mask(&subject.mask)?,
         outcomes: long_text(subject.outcomes, "outcomes")?,

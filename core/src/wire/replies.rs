@@ -16,6 +16,8 @@ use crate::operation::{Claimed, Detour, Reply, Verdict};
 pub fn encode_reply(reply: Reply) -> wire::Result {
     let kind = match reply {
         Reply::Claimed(claimed) => wire::result::Kind::Claimed(encode_claimed(claimed)),
+        // Old filters do not know these replies, and could let the request pass. So the replies
+        // travel inside `Unreadable`, which every filter rejects.
         Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
             refusal_for_any_filter(encode_verdict(verdict), None)
         }
@@ -49,6 +51,8 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             why: deprecated::texts::RULE_FULL.to_owned(),
             code: wire::FailureCode::RuleFull.into(),
         }),
+        // `Alone` asks the filter to send the operation again in another batch. `unpaid` gives the
+        // reason: the claim needs a token from a retry budget.
         Reply::NeedsRetryToken(_) => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
         Reply::Operator(_) => wire::result::Kind::Failed(wire::Failed {
             why: "the state endpoint only accepts operations of filters".to_owned(),
@@ -92,6 +96,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             }
         }
         wire::result::Kind::Alone(wire::Alone { unpaid: true }) => {
+            // Only the server needs the budgets, so they are not sent.
             Reply::NeedsRetryToken(Budget::default())
         }
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
@@ -129,6 +134,7 @@ fn decode_claimed(claimed: wire::Claimed) -> Decoded<Claimed> {
         earlier_may_have_succeeded: claimed.earlier_may_have_succeeded(),
         earlier_may_have_acted: claimed.earlier_may_have_acted,
         may_meet_open_call: claimed.may_meet_open_call,
+        // Only the server uses this flag, for its statistics, so it is not sent.
         repeated: false,
         lease_left_us: micros(claimed.lease_left_us, "lease_left_us")?,
         candidate: decode_candidate(claimed.candidate)?,

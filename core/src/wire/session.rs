@@ -1,4 +1,7 @@
 //! Encodes and decodes the cooldowns, cookies and earlier requests of sessions.
+//!
+//! Under `one_at_a_time`, a customer's session runs one request at a time. Its record keeps each
+//! earlier request that may have paid, as an `Ended`.
 
 use prost::Message as _;
 
@@ -35,6 +38,8 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>
         return Err(WireError::OutOfRange("session"));
     }
 
+    // What the response means, if it was too large to store. `decode_kind` takes a whole outcome,
+    // but reads only a `kind` that is not 0.
     let unstored = match message.unstored {
         0 => None,
         kind => Some(decode_kind(&state_v1::Sealed { kind, ..Default::default() })),
@@ -52,6 +57,8 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>
 }
 
 pub(super) fn encode_ended(ended: Ended) -> record_v1::Ended {
+    // An unknown result goes into one of two fields. `unseen`: nobody saw the request's end, so it
+    // has a lock on the session. `unclear`: its response does not say whether it has paid.
     let is_unseen = ended.is_unseen();
     let unknown = ended.unknown.map(|unknown| record_v1::Unseen {
         request_id: unknown.request_id,
@@ -92,6 +99,7 @@ pub(super) fn decode_ended(ended: record_v1::Ended) -> Decoded<Ended> {
     })
 }
 
+/// Flattens the cookies to the digests of name, value, name, value and so on.
 fn encode_cookies(cookies: &[CookieDigest]) -> Vec<u64> {
     cookies.iter().flat_map(|cookie| [cookie.name, cookie.value]).collect()
 }

@@ -67,6 +67,7 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
     let wire::Mark { until_us, moved_to, namespace, fingerprint, status, order } =
         decode_message(message)?;
 
+    // The message has no field for its kind, so the fields that are set decide.
     let kind = if let Some(digest) = decode_order(&order)? {
         PlaceholderKind::Order { digest, identity: Identity(fixed(&moved_to, "moved_to")?) }
     } else if fingerprint.is_empty() {
@@ -80,6 +81,7 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
 /// The record as bytes.
 #[must_use]
 pub fn encode_record(record: Record) -> Vec<u8> {
+    // Use the oldest format that fits, so that older servers can read as many records as possible.
     let format = if record.has_cooldown_or_guests_lock() {
         COOLDOWN_FORMAT
     } else if record.tries().any(|tried| tried.subject.needs_newer_server()) {

@@ -22,6 +22,7 @@ pub fn percentile(counts: &[u64], percent: u64) -> Option<usize> {
     let mut cumulative = 0;
     for (bucket, count) in counts.iter().enumerate() {
         cumulative += count;
+        // Compare `cumulative / total` with `percent / 100`, without a division.
         if cumulative > 0 && cumulative * 100 >= total * percent {
             return Some(bucket);
         }

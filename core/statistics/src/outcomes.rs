@@ -61,7 +61,8 @@ impl Statistic {
         })
     }
 
-    /// The statistic for the `headline` that a gateway has reported with `result`.
+    /// The statistic for a `result` that a gateway has reported with this `headline`: the word for
+    /// what the service's response means, such as `declined`.
     #[must_use]
     pub fn of_headline(result: RequestResult, headline: &str) -> Option<Self> {
         Some(match (result, headline) {
@@ -104,18 +105,31 @@ impl Sums {
         self.results.get(result.name()).copied().unwrap_or(0)
     }
 
-    /// [`Self::replays`] without the retries that got 409, because their key's response was not stored. The server
-    /// knows that at once for [`Self::status_only`]. Gateways report the others, and the events that got a replay anyway.
+    /// How many retries really got a stored response.
+    ///
+    /// The server counts a retry of a completed key in [`Self::replays`], even if only its status
+    /// was stored. The gateway answers such a retry with 409, unless it is a webhook event. The
+    /// server cannot decrypt outcomes, so it guesses these cases in [`Self::status_only`]. Seconds
+    /// later, gateways report what their clients got.
+    ///
+    /// Say that the server has counted 10 replays, 3 of them with only a status. That gives 7. If
+    /// gateways then report 9 replays, because 2 of the 3 were events, it gives 9.
     #[must_use]
     pub fn true_replays(&self) -> u64 {
+        // Both counters count the same 409s, and each can miss some.
         let unavailable = self.status_only.max(self.count_of(RequestResult::ReplayUnavailable));
-        let confirmed = self.replays.min(self.count_of(RequestResult::Replayed));
-        self.replays.saturating_sub(unavailable).max(confirmed)
+        let confirmed_by_gateways = self.replays.min(self.count_of(RequestResult::Replayed));
+        self.replays.saturating_sub(unavailable).max(confirmed_by_gateways)
     }
 
-    /// Requests that found their key running. Servers up to 0.7.0 have stored only those that got 409.
+    /// Requests that found their key running, whether they waited or got 409.
+    ///
+    /// That is [`Self::found_running`]. Servers up to 0.7.0 lack that counter, so for their minutes
+    /// only the requests that got 409 count.
     #[must_use]
     pub fn all_conflicts(&self) -> u64 {
+        // `RequestInProgress` alone is too high: clients also get it while the server asks the
+        // service about their key.
         let rejected = self.conflicts.min(self.count_of(RequestResult::RequestInProgress));
         self.found_running.max(rejected)
     }
@@ -137,6 +151,7 @@ impl Sums {
     /// What the clients of guarded requests got.
     #[must_use]
     pub fn outcomes(&self) -> Outcomes {
+        // These errors count as stopped duplicates, so they are taken out of `failed`.
         let stopped = self.count_results(RequestResult::is_stopped_duplicate);
         let known = Outcomes {
             succeeded: self.succeeded + self.pending,
@@ -161,7 +176,8 @@ impl Sums {
 
         for statistic in (0..Statistic::COUNT).filter_map(Statistic::at) {
             if let Some(result) = statistic.as_result()
-                && let Some(&mut number @ 1..) = self.get_mut(statistic)
+                && let Some(&mut number) = self.get_mut(statistic)
+                && number > 0
             {
                 self.add(Statistic::Result(result), number);
             }

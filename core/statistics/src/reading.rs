@@ -31,6 +31,7 @@ impl<'de> Visitor<'de> for SumsVisitor {
                 "complete_ms" => sums.complete_ms = members.next_value()?,
                 name => match sums.number_named(name) {
                     Some(number) => *number = members.next_value()?,
+                    // Skip a counter that only a later version knows.
                     None => {
                         members.next_value::<IgnoredAny>()?;
                     }

@@ -1,5 +1,9 @@
 //! Servers up to 0.4.0 drop a record's list of attempts when they change it. So each record also
 //! has the [`OlderFields`], and the attempts are derived from those if they are missing.
+//!
+//! An attempt's *fate* is what it has done at the service, and its *fence* is also the time of its
+//! claim. An attempt is *cleared* if an operator or the service has declared that it had no effect.
+//! The older fields lack the numbers of earlier attempts, so these get 0 for "unknown".
 
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
@@ -11,8 +15,11 @@ use crate::wire::record_v1 as wire;
 /// earlier executions.
 #[derive(Default)]
 pub(crate) struct OlderFields {
+    /// The calls that have timed out, and whose gateways still wait for a late answer.
     pub(crate) listening: Vec<wire::OpenCall>,
+    /// The latest timeout of an attempt that may still run. 0 if there is none.
     pub(crate) timed_out_at_us: u64,
+    /// Whether the service has said that the key's request has succeeded.
     pub(crate) is_said_done: bool,
 }
 
@@ -86,6 +93,8 @@ impl OlderFields {
             .map(|call| (Fence(call.fence), Call::Open { until: StoreTime(call.until_us) }))
             .collect();
 
+        // A timeout without an open call names no attempt. Assume the latest one that may have
+        // succeeded, or else the last one in the history.
         if timeouts.is_empty() && at.0 > 0 {
             let fence = match attempts.iter().rfind(|attempt| attempt.fate.may_be_success()) {
                 Some(latest_unknown) => Some(latest_unknown.fence),
@@ -122,6 +131,7 @@ fn add_done_answer(record: &Record, attempts: &mut Attempts) {
     let attempt = known.unwrap_or(Attempt::unreported(fence, 0, record.changed_at));
     attempts.put(Attempt {
         fate: Fate::Succeeded,
+        // The older fields lack the status that the service has reported.
         said_done: Some(200),
         cleared_by: None,
         ..attempt
@@ -157,11 +167,13 @@ pub(crate) fn latest_attempt(record: &Record) -> Option<Attempt> {
         State::Held { last_status, .. } | State::Retryable { last_status, unknown: true, .. } => {
             ended(Fate::of_failure(FailKind::Ambiguous, last_status), last_status)
         }
+        // No response has come, and the service has said "not done" of every attempt that was sent.
         State::Retryable { last_status: None, not_before: StoreTime(0), .. }
             if record.closed > 0 && record.closed == record.sent =>
         {
             Attempt { cleared_by: Some(ClearedBy::Service), ..unreported }
         }
+        // Under `reexecute`, a 503 lets a retry run although the service may still be working.
         State::Retryable { last_status: status @ Some(503), .. }
             if !record.terms.on_ambiguous.holds() =>
         {
