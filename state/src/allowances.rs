@@ -1,10 +1,11 @@
-//! Rate limits for the side data that unauthenticated senders cause, such as entries in the search
-//! index.
+//! Rate limits for the store entries that unauthenticated senders cause besides their keys'
+//! records, such as entries in the search index.
 //!
 //! These entries only help operators, and cannot be deleted together with a dropped key. So a
-//! server writes them for the first keys of a period, and skips them for the others. A period lasts
-//! as long as its entries, so the store holds at most two periods' entries for each start of a
-//! server.
+//! server writes them for the first keys of a period, and skips them for the others.
+//!
+//! A period is as long as an entry's lifetime, so the store has only entries of the current period
+//! and of the one before. The quotas are in memory, so each start of a server begins new periods.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, Hash, RandomState};
@@ -41,8 +42,8 @@ struct Period {
 }
 
 impl Allowances {
-    /// Whether `subject`, such as a key or a client, fits in the quota `share`. Each period admits
-    /// the first `limit` distinct subjects.
+    /// Takes a place for `subject`, such as a key or a client, in the quota `share`, and returns
+    /// whether it has one. Each period admits the first `limit` distinct subjects.
     pub(crate) fn admit(
         &self,
         share: Share<'_>,
@@ -55,6 +56,7 @@ impl Allowances {
 
         let mut periods = self.periods.lock();
         if periods.get(&share_hash).is_none_or(|period| period.ends_at < now) {
+            // A new period begins. Drop those that have ended, and refuse if too many remain.
             periods.retain(|_, period| period.ends_at >= now);
             if periods.len() >= PERIODS_MAX {
                 return false;

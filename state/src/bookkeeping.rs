@@ -1,7 +1,8 @@
 //! What a server writes about a key besides its record.
 //!
 //! The driver tells [`Bookkeeping`] what happens to records, and `Bookkeeping` updates the writers
-//! below. None of these writers knows the driver.
+//! below. None of these writers knows the driver. A *label* is the user's own name for an
+//! operation, such as an order number, and its *history* lists the keys that have had it.
 //!
 //! | writer | is updated | durability |
 //! |---|---|---|
@@ -99,8 +100,8 @@ impl Bookkeeping {
         }
     }
 
-    /// Called after `claim` has stored a forwarding pointer from the storage name `name` to the key
-    /// `moved_to`.
+    /// Called after `claim` has stored a *placeholder*: a forwarding pointer from the storage name
+    /// `name` to the key `moved_to`.
     pub(crate) fn after_placeholder_is_written(
         &self,
         claim: &Claim,
@@ -166,6 +167,7 @@ impl Bookkeeping {
             self.strangers.flush(),
             self.duplicates.flush()
         );
+        // This comes last, because the flush of the labels finds the keys that it compares.
         let orders = self.orders.flush(&self.duplicates).await;
         search.and(labels).and(strangers).and(duplicates).and(orders)
     }

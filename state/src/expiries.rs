@@ -147,6 +147,7 @@ impl ExpiryNotes {
         let mut result = Ok(());
         for (expiry, answer) in by_name.values().zip(answers) {
             match answer {
+                // Log only a new entry. If the store had one, the key was logged before.
                 Ok(None) => expiry.log(),
                 Ok(Some(_)) | Err(StoreError::Unreadable(_)) => {}
                 Err(error) => result = Err(error),
@@ -201,6 +202,8 @@ impl ExpiryNotes {
     pub async fn finish(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
         let names: Vec<_> = expiries.iter().map(Expiry::name).collect();
         let finish = |_, _: Option<&str>, moment: Moment| {
+            // An entry with an expiry time leaves the store's list, and so this queue. The empty
+            // entry only keeps the key from being queued again.
             let kept = Kept::Until(moment.now.plus(REPORTED_US));
             (Some(Text::Put(String::new(), kept)), ())
         };

@@ -132,6 +132,7 @@ impl Faulty {
         self.store.swap_and_add(collection, writes, additions).await
     }
 
+    /// Fails the other calls too while all compare-and-swaps fail with [`Fault::IsDown`].
     fn ensure_up(&self) -> Result<(), StoreError> {
         let down = self.last.load(Ordering::SeqCst) == usize::MAX && self.fault() == Fault::IsDown;
         if down { Err(connection_reset()) } else { Ok(()) }

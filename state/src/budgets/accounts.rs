@@ -1,5 +1,5 @@
 //! The accounts of retry budgets. First executions make deposits, and each re-execution withdraws a
-//! retry token.
+//! retry token. A *posting* is one deposit, withdrawal or refund.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -61,6 +61,7 @@ impl Accounts {
             self.post_all_waiting(&mut cache).await;
         }
 
+        // A result is missing only if the caller that took our postings was cancelled.
         receivers
             .iter_mut()
             .map(|receiver| receiver.try_recv().unwrap_or_else(|_| Err(busy())))
@@ -123,6 +124,7 @@ impl Accounts {
     /// If the store cannot be reached.
     pub async fn read(&self, ids: &[AccountId]) -> Result<Vec<Account>, StoreError> {
         let names: Vec<_> = ids.iter().map(|id| Name(id.digest())).collect();
+        // An update that makes no change (`None`) is a read.
         let read = |_, text: Option<&str>, _| (None, parse(text));
         self.side_data.update_all(Collection::Accounts, &names, read).await.into_iter().collect()
     }

@@ -6,11 +6,15 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, Event, FilterEvent, Operation};
 use latchkey_core::time::StoreTime;
 
+/// Neither the rule nor the client has a budget, so a re-execution needs no retry token.
+const NO_BUDGET: Budget = Budget { rule: None, client: None };
+
 /// A claim that has a retry budget.
 pub(super) struct BudgetedClaim {
     /// The index of the claim in its batch, and of its result.
     pub(super) index: usize,
     pub(super) identity: Identity,
+    /// The claim's deadline, by the store's clock.
     pub(super) void_after: StoreTime,
     claim: Claim,
 }
@@ -24,7 +28,7 @@ impl BudgetedClaim {
         else {
             return None;
         };
-        if claim.budget == Budget::default() {
+        if claim.budget == NO_BUDGET {
             return None;
         }
 
@@ -61,7 +65,7 @@ impl BudgetedClaim {
 
     /// The claim without its budget, to send after its retry tokens are withdrawn.
     pub(super) fn without_budget(&self) -> Operation {
-        self.to_operation(Budget::default())
+        self.to_operation(NO_BUDGET)
     }
 
     fn to_operation(&self, budget: Budget) -> Operation {

@@ -52,6 +52,7 @@ struct StoredBudget {
 }
 
 impl KnownBudgets {
+    /// Queues for the next flush the limits that are new, have changed, or were written long ago.
     pub(super) fn note<'a>(
         &self,
         accounts: impl Iterator<Item = (&'a AccountId, Limits)>,
@@ -74,6 +75,7 @@ impl KnownBudgets {
         }
     }
 
+    /// Writes up to [`CHUNK`] queued limits. After a temporary error, they are queued again.
     pub(super) async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
         let now = driver.moment().now;
         self.written.lock().retain(|_, written| now.since(written.at) < STATISTICS_KEPT_US);
@@ -94,6 +96,7 @@ impl KnownBudgets {
         result
     }
 
+    /// The stored limits of all budgets, and those that this server has not written yet.
     pub(super) async fn list(
         &self,
         driver: &Driver,

@@ -82,9 +82,11 @@ impl Budgets {
         }
     }
 
-    /// Applies `operations` as [`Driver::apply`] does, within the retry budgets. If the store's
-    /// latency is high, retries get the reply `NeedsRetryToken`, unless the batch has only retries,
-    /// and each has three round trips left before its deadline.
+    /// Applies `operations` as [`Driver::apply`] does, within the retry budgets.
+    ///
+    /// Granting a retry takes more round trips. If the store's latency is high, the server makes
+    /// them only if the batch has nothing but retries, and each has three round trips left before
+    /// its deadline. Otherwise the retries get the reply `NeedsRetryToken`.
     ///
     /// # Errors
     /// The errors of [`Driver::apply`].
@@ -121,7 +123,10 @@ impl Budgets {
 
         let has_only_retries = retries.len() == applied.results.len();
         has_only_retries
-            && retries.iter().all(|claim| claim.void_after.since(applied.now) >= 3 * round_trip_us)
+            && retries.iter().all(|claim| {
+                let until_deadline_us = claim.void_after.since(applied.now);
+                until_deadline_us >= 3 * round_trip_us
+            })
     }
 
     /// The retry budgets' accounts, from which retries withdraw their retry tokens.
@@ -171,7 +176,7 @@ impl Budgets {
 
     /// Refreshes the cache of operators' budget increases, and flushes the list of retry budgets in
     /// use.
-    pub(crate) async fn exchange(&self) -> Result<(), StoreError> {
+    pub(crate) async fn refresh_and_flush_limits(&self) -> Result<(), StoreError> {
         self.raises.refresh(&self.driver).await?;
         self.known.flush(&self.driver).await
     }
@@ -205,6 +210,7 @@ impl Budgets {
         self.pending.lock()
     }
 
+    /// Counts a first execution in memory, for each of the claim's budgets, until the next flush.
     fn deposit(&self, claim: &BudgetedClaim) {
         let mut pending = self.pending();
         for (_, id, limits) in claim.accounts() {

@@ -59,7 +59,8 @@ impl Raises {
         limits.raised(self.of(id, now).map_or(0, |raise| raise.per_s))
     }
 
-    /// Sets a rule's increase. Drops those that have ended, and one more if there is no room.
+    /// Sets a rule's increase, and drops those that have ended. If there is still no room, also
+    /// drops the one whose namespace and rule sort first.
     fn insert(&mut self, key: String, raise: Raise, now: StoreTime) {
         self.0.retain(|_, other| other.until_us > now.0);
         if self.0.len() >= RULES_MAX && !self.0.contains_key(&key) {

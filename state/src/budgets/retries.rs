@@ -1,5 +1,8 @@
 //! Withdraws retry tokens for the retries of a batch, sends their claims again, and refunds the
 //! tokens that were not used.
+//!
+//! A retry needs one token from each of its budgets' *accounts*: its client's and its rule's. A
+//! *posting* is one update of an account.
 
 use std::collections::{BTreeMap, btree_map};
 
@@ -113,8 +116,9 @@ impl Budgets {
         withdrawals
     }
 
-    /// One posting for each account of each claim, in their order. A posting takes its account's
-    /// pending deposit along, and its limits include an operator's increase.
+    /// One posting for each account of each claim, in their order. A posting also credits the first
+    /// executions (`firsts`) that still wait in memory, and its limits include an operator's
+    /// increase.
     fn prepare_withdrawals(&self, claims: &[BudgetedClaim]) -> Vec<(AccountId, Posting)> {
         let mut postings = Vec::new();
         for (_, id, limits) in claims.iter().flat_map(BudgetedClaim::accounts) {
@@ -132,8 +136,8 @@ impl Budgets {
     }
 
     /// Sends the claims again: first those with a retry token, then the other claims for the same
-    /// keys. Returns their results in that order, and puts their standings and incidents into
-    /// `applied`.
+    /// keys. Returns their results in that order. Puts their incidents into `applied`, and their
+    /// *standings*, which tell a rejected client whether its key's request has taken effect.
     async fn claim_again(
         &self,
         with_token: &[BudgetedClaim],
@@ -145,6 +149,7 @@ impl Budgets {
             return Vec::new();
         }
 
+        // A claim with a token goes without its budget, so that it is not asked for a token again.
         let mut operations = Vec::with_capacity(count);
         operations.extend(with_token.iter().map(BudgetedClaim::without_budget));
         operations.extend(without_token.iter().map(BudgetedClaim::with_budget));

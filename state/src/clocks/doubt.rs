@@ -20,6 +20,7 @@ pub(crate) struct ClockDoubt(AtomicU64);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reference {
     pub(crate) store: StoreTime,
+    /// The server's own clock at the same moment.
     pub(crate) local: StoreTime,
 }
 

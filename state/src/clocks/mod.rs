@@ -31,7 +31,7 @@ pub struct Moment {
     pub is_clock_in_doubt: bool,
 }
 
-/// The clocks of all shards.
+/// The store's clocks: one for each shard, because each shard may be on a machine of its own.
 #[derive(Debug)]
 pub(crate) struct Clocks {
     /// This server's own clock.
@@ -45,11 +45,14 @@ pub(crate) struct Clocks {
 /// One shard's clock.
 #[derive(Clone, Copy, Debug, Default)]
 struct Shard {
+    /// The latest reading of this clock, and the end of its last outage.
     last: Moment,
     /// When the server last read the store's clock, by the server's own clock. `None` before the
     /// first reading.
     last_read_at: Option<StoreTime>,
+    /// Whether this clock has ever jumped.
     has_jumped: bool,
+    /// An earlier reading, against which many small jumps add up to a large one.
     reference: Option<Reference>,
 }
 
@@ -90,6 +93,7 @@ impl Clocks {
         let Some(jump_us) = jump_us else { return moment };
 
         // Count a clock jump once: shards on one machine see the same jump, one after the other.
+        // This shard is the first to see it if no other has jumped to the same time.
         let jumped_shards =
             shards.iter().filter(|shard| shard.has_jumped_to(now, local_now)).count();
         drop(shards);
@@ -101,8 +105,8 @@ impl Clocks {
         moment
     }
 
-    /// The shard of `name` answers reads, but gateways cannot renew their leases in it. That is an
-    /// outage too.
+    /// Records that the shard of `name` answers reads, but fails writes. Gateways cannot renew
+    /// their leases in it, so that counts as an outage until now.
     pub(crate) fn note_failing_writes(&self, name: &Name) {
         let local_now = self.local.now();
         let mut shards = self.shards.lock();

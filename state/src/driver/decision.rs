@@ -43,8 +43,8 @@ impl BatchOperation {
         }
     }
 
-    /// Whether the operation has missed its deadline. Only the clock in an answer of the store
-    /// decides that.
+    /// Whether the operation is *void*: it has missed its deadline, and must have no effect. Only
+    /// the clock in an answer of the store decides that.
     pub(super) fn is_void(&self, store_time: Option<StoreTime>) -> bool {
         match (store_time, self.void_after()) {
             (Some(now), Some(void_after)) => now > void_after,
@@ -105,7 +105,8 @@ impl DecisionInput<'_> {
         decision
     }
 
-    /// Adds the updates of the label's history and of the search index to `decision`.
+    /// Adds to `decision` the updates of the search index, and of the list of keys that share this
+    /// key's label (such as an order number).
     fn plan_bookkeeping(
         &self,
         decision: &mut Decision,
@@ -130,7 +131,7 @@ impl DecisionInput<'_> {
         }
 
         // Index an order when another key tries to pay it: operators search by any of its keys, and
-        // the previous key may have ended without a result.
+        // the previous key may have ended without a result. An order has one *try* for each key.
         let follows_other_try = begins_attempt(replies) && record.tries().count() > 1;
         if *has_changed && (!record.unresolved() || follows_other_try) {
             updates.completed = Some(self.search_terms(record, stored_key));
@@ -196,6 +197,9 @@ impl Decision {
     fn apply(&mut self, operation: &Operation, placeholder: Option<&Placeholder>, env: &Env) {
         let event = &operation.event;
         let record = self.record.take();
+        // The transition consumes the record, so first take what is needed to find duplicates:
+        // whether an operator or the service has allowed this retry, and in a session
+        // (`one_at_a_time`), the entry that its request with an unknown outcome has so far.
         let release = record.as_ref().and_then(release_of);
         let entry_before = record.as_ref().and_then(|record| Entry::before(event, record, env));
 
@@ -232,6 +236,7 @@ impl Decision {
 /// The fields of a record whose change must update its label's list of keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Progress {
+    /// The fencing token, which rises with each attempt.
     fence: Fence,
     revision: u64,
     kept_until: StoreTime,

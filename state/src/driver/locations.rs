@@ -11,6 +11,8 @@
 //! [`latchkey_core::transition::names`] decides both cases, and this file does the I/O. The same
 //! request to the store also serves [`order::names`], which points an idempotency key to the order
 //! that it claims.
+//!
+//! The types call such a pointer a `Placeholder`, or `Stored::Mark`.
 
 use std::collections::BTreeMap;
 
@@ -141,7 +143,8 @@ impl Driver {
             NameUse::Previous { renamed, namespace } => {
                 let stored = self.unless_expired(stored, namespace, now);
                 let terms = &renamed.claim.terms;
-                if terms.strangers.is_some() {
+                let may_be_unauthenticated = terms.strangers.is_some();
+                if may_be_unauthenticated {
                     reserve_for_stranger(stored, renamed.own_name, terms.ttl_us, now)
                 } else {
                     reserve(stored, renamed.own_name, terms.ttl_us, now)
@@ -150,6 +153,8 @@ impl Driver {
         }
     }
 
+    /// Tells the bookkeeping about each pointer that was written under a previous name, so that it
+    /// can evict those of unauthenticated senders.
     fn report_new_placeholders(
         &self,
         names: &BTreeMap<Identity, NameUse<'_>>,
@@ -178,6 +183,8 @@ impl Driver {
     async fn next_step(&self, claim: &Claim, updates: &KeyUpdates) -> Result<NextStep, StoreError> {
         let mut records = Vec::new();
         let mut keys = Vec::new();
+        // The current name comes first, and then the previous ones. Under an order, the record and
+        // the idempotency key have different names.
         for subject in claim.subjects() {
             records.push(self.name_in_store(Identity::of(subject), subject, updates)?);
             if let Some(key) = Identity::of_key(subject) {
@@ -192,6 +199,7 @@ impl Driver {
                 NextStep::reply(Reply::NotClaimed(Verdict::RuleChanged))
             }
             (Some(Obstacle::OtherOrder(identity)), _) => {
+                // The key belongs to another order. Tell the client whether it has paid that one.
                 let other_order = Box::pin(self.get(identity)).await?;
                 let standing = other_order.and_then(|other| {
                     keys.iter().find_map(|key| order::standing_of_key(&other, key.name))
@@ -199,6 +207,8 @@ impl Driver {
                 NextStep::Reply { reply: Box::new(Reply::NotClaimed(Verdict::Mismatch)), standing }
             }
             (None, Location::Previous(index)) => {
+                // `index` counts only the previous names, but `records` begins with the current
+                // one.
                 let stored = records.get(index + 1).and_then(|previous| previous.stored);
                 NextStep::reply(Reply::ClaimAgain(order::names::detour_to(index, stored)))
             }

@@ -35,14 +35,15 @@ impl Driver {
             }
         }
 
-        // One request to the store must not name a key twice. Keep a key's first execution, since a
-        // later one can hide its loss, and prefer that execution's outcome to its claim.
+        // One request to the store must not name a key twice. Keep a key's first execution, which
+        // has the lowest fence, since a later one can hide its loss. Prefer that execution's
+        // outcome (`is_final`) to its claim.
         pending
             .sort_by_key(|PendingCheck { write, .. }| (write.name, write.fence, !write.is_final));
         pending.dedup_by_key(|pending| pending.write.name);
 
-        let checks = pending.iter().map(|pending| pending.write.check()).collect();
-        let answers = self.swap_records(checks).await;
+        let reads = pending.iter().map(|pending| pending.write.check()).collect();
+        let answers = self.swap_records(reads).await;
 
         let mut lost = vec![Ok(None); parts.len()];
         for (PendingCheck { part_index, at, write }, answer) in pending.into_iter().zip(answers) {
@@ -56,7 +57,9 @@ impl Driver {
     }
 }
 
+/// Whether the store's `answer` to a read of the key shows that `write` is gone.
 fn is_lost(write: &TrackedWrite, answer: SwapResult) -> bool {
+    // The key of an unauthenticated sender may have been evicted on purpose.
     if write.may_be_dropped(answer.now) {
         return false;
     }

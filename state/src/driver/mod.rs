@@ -138,14 +138,15 @@ impl Driver {
     }
 
     /// A ping is normally a read. But a Postgres that waits for its standby still answers reads. So
-    /// while the regular writes of the stamp fail, a ping takes the write path, and fails like a
-    /// write.
+    /// while the regular writes of the stamp (the store's id and last write time) fail, a ping
+    /// takes the write path, and fails like a write.
     fn ping_request(&self, mut name: Name) -> Write {
         if !self.stamps.is_failing() {
             return Write::read(name, None);
         }
 
-        // Ping a random key: Postgres is slow for a key that has many dead rows.
+        // Ping a random key: Postgres is slow for a key that has many dead rows. The first byte
+        // stays, because it chooses the shard.
         fastrand::fill(&mut name.0[1..]);
         Write::check(name, None)
     }
@@ -162,13 +163,14 @@ impl Driver {
         &self.side_data
     }
 
-    /// The index of the shard that holds the entry `name`. 0 if the store is not sharded.
+    /// The *part* of the store that holds the entry `name`. A part can fail or lose data alone:
+    /// each shard of a Redis cluster is one, and any other store has only the part 0.
     fn part(&self, name: &Name) -> usize {
         name.shard() % self.store.parts()
     }
 
-    /// Sends compare-and-swap `writes` of records to the store. Skips the round trip if there are
-    /// none.
+    /// Sends compare-and-swap `writes` of records to the store, which may also be plain reads
+    /// ([`Write::read`]). Skips the round trip if there are none.
     async fn swap_records(&self, writes: Vec<Write>) -> Vec<Result<SwapResult, StoreError>> {
         if writes.is_empty() {
             return Vec::new();

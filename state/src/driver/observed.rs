@@ -1,5 +1,9 @@
 //! Stores the requests that passed in observe mode (not enforced) in their keys' records.
 //! [`latchkey_core::transition::observed`] decides what they mean.
+//!
+//! A *run* is the claim and the result that an enforcing gateway would have sent for such a
+//! request. A *forecast* is what enforcing would have answered, and `News` is a new or changed
+//! forecast.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +34,8 @@ pub(crate) struct AddedRuns {
     pub(crate) payments_before: usize,
 }
 
-/// One key's observe mode requests that are not stored yet. `news` has the responses that enforce
-/// mode would have given, if these are known without the key's record.
+/// One key's observe mode requests that are not stored yet. `news` has the forecasts that are known
+/// without the key's record.
 #[derive(Default)]
 struct Pending {
     runs: Vec<ObservedRun>,
@@ -72,7 +76,7 @@ impl Driver {
     }
 
     /// Up to 0.5.0, observe mode stored placeholders instead of records. Converts them for the keys
-    /// in `subjects`.
+    /// in `subjects`, and returns those keys that exist in the store.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -113,6 +117,9 @@ impl Driver {
             let previous = std::mem::take(&mut run.claim.previous);
             let mut news = None;
             if let Some(Ok(NextStep::Reply { reply, .. })) = next_steps.remove(&index) {
+                // Enforce mode would have answered before the claim reached its record: with
+                // another name to claim, with a rejection, or with a redirect that only a gateway
+                // can follow.
                 if let Some(location) = location_after(&reply, &run.claim.subject, &previous) {
                     name = Identity::of(&location);
                     run.claim.subject = location;
@@ -165,12 +172,14 @@ impl Driver {
             {
                 Some(record.clone())
             }
+            // Up to 0.5.0, observe mode stored a placeholder (a `Mark`) instead of a record.
             Some(Stored::Mark(placeholder))
                 if matches!(placeholder.kind, PlaceholderKind::Observed { .. })
                     && placeholder.counts(&claim.subject.namespace, now) =>
             {
                 placeholder.record_for(claim, *began_at)
             }
+            // Anything else was stored under another configuration.
             Some(_) => return cannot_tell(runs, CannotTell::RuleChanged),
         };
 
@@ -219,6 +228,7 @@ fn claim_of(identity: Identity, run: &ObservedRun) -> Operation {
 /// added to the order's record.
 fn location_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<Subject> {
     let Reply::ClaimAgain(detour) = reply else { return None };
+    // A detour is the change that the gateway must make to its claim.
     match detour {
         Detour::Name(index) if own.order.is_none() => previous.get(*index).cloned(),
         Detour::OrderName { index, rule, .. } if *rule == own.rule => previous.get(*index).cloned(),

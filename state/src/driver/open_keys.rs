@@ -47,7 +47,9 @@ pub struct OpenRecords<'a> {
 /// still found.
 #[derive(Clone, Copy, Debug)]
 enum Source {
+    /// The store's list of open records. It has all stuck and running keys, and some waiting ones.
     Listed,
+    /// The index of one kind of waiting keys, which the sweep has taken off that list.
     Pointers(Waiting),
     Ended,
 }
@@ -133,6 +135,7 @@ impl OpenRecords<'_> {
             }
         }
 
+        // Leave the list at its end, or once the limit for stuck keys is exceeded.
         self.after =
             if self.lacks_stuck_keys { None } else { next.map(|Identity(name)| Name(name)) };
         if self.after.is_none() {
@@ -151,6 +154,7 @@ impl OpenRecords<'_> {
             _ => self.driver.pointers(kind, self.after, limit).await?,
         };
         *self.remaining.of_kind(kind) -= pointers.len();
+        // If the limit is used up, the index may have more keys than were read.
         self.lacks_waiting_keys |= limit == 0;
 
         self.after = last_of_full_page(&pointers, limit).map(|last| last.name);
@@ -163,6 +167,7 @@ impl OpenRecords<'_> {
 
         let moment = self.driver.moment();
         let mut page = Vec::new();
+        // A pointer has no target if its key no longer waits.
         for decoded in pointers.into_iter().filter_map(|pointer| pointer.target) {
             let identity = Identity(decoded.name.0);
             let is_shown = decoded.record.is_shown(moment.now, moment.is_clock_in_doubt);

@@ -1,5 +1,6 @@
-//! Writes to a key that no claim or outcome makes itself: forwarding pointers to another storage
-//! name, and the records of requests in observe mode.
+//! A compare-and-swap loop for the writes that are not a gateway's claim or outcome. It stores the
+//! records of requests in observe mode, and *placeholders* (`Stored::Mark`): forwarding pointers
+//! from one of a key's storage names to another.
 
 use std::collections::BTreeMap;
 
@@ -172,6 +173,7 @@ impl Driver {
             }
         }
 
+        // These keys have lost every round to other servers.
         for (planned, _) in next_round {
             results.insert(planned.identity, Err(busy()));
         }
@@ -253,6 +255,7 @@ impl Driver {
                 let reading = Some(Reading { version: value.version, moment });
                 RoundResult::DecideAgain(Snapshot { identity, reading, stored, now })
             }
+            // The key is gone, or the write has missed its deadline. Start over as with a new key.
             Swapped::Changed(None) | Swapped::Void => {
                 RoundResult::DecideAgain(Snapshot::nothing(identity, now))
             }

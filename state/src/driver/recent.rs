@@ -34,6 +34,7 @@ pub(super) struct TrackedWrite {
     pub(super) name: Name,
     version: Version,
     pub(super) execution: ExecutionId,
+    /// The execution's fencing token, which rises with each attempt of the key.
     pub(super) fence: Fence,
     /// After this time the key may have expired, so a missing or new record proves no data loss.
     expires_at: StoreTime,
@@ -126,6 +127,7 @@ impl TrackedWrite {
     /// Interprets the store's answer to [`Self::check`].
     pub(super) fn check_result(&self, answer: SwapResult) -> CheckResult {
         let no_sign_of_loss = CheckResult { trace: Trace::Kept, changed_record: None };
+        // If nothing has changed, the store still has the very version that we wrote.
         let Swapped::Changed(value) = answer.result else { return no_sign_of_loss };
 
         let mut changed_record = None;
@@ -155,6 +157,7 @@ impl RecentWrites {
         }
 
         let unstamped = &mut lists.unstamped[part];
+        // Of a burst of writes, keep only the last one: see `PAUSE_US`.
         if let Some(last) = unstamped.last() {
             let supersedes_last =
                 now.since(last.at) < PAUSE_US || last.write.execution == write.execution;

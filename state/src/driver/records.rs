@@ -16,8 +16,10 @@ impl Driver {
         let name = Name(identity.0);
         let (moment, result) =
             self.side_data.swap_one(Collection::Records, Write::read(name, None)).await?;
+        // The read expects no entry, so the store returns an existing one as `Changed`.
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
 
+        // `None` if the key holds only a pointer to another entry.
         let record = records::read(&name, &value)?.record();
         Ok(record.filter(|record| record.is_shown(moment.now, moment.is_clock_in_doubt)))
     }

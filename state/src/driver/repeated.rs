@@ -1,4 +1,7 @@
 //! After a loss of data, finds the requests that ran again because the store had lost their keys.
+//!
+//! The *suspects* are the claims that this server granted before the loss. If a suspect's key now
+//! has a record of another execution, and no trace of the suspect, the request has run twice.
 
 use latchkey_core::data_loss::{Trace, suspect};
 use latchkey_core::key::identity::Identity;
@@ -24,38 +27,14 @@ struct Repetition {
 }
 
 impl Driver {
-    /// Looks for some of the executions that the store may have lost. Counts, logs and returns
-    /// those whose key has run again, through any server.
+    /// Looks for some of the executions that the store may have lost. For each whose key has run
+    /// again, through any server, it flags the record in the store and adds an entry to the list of
+    /// duplicates. It also counts, logs and returns them.
     pub async fn find_repeated(&self) -> Vec<Incident> {
-        let mut suspects = self.recent.take_suspects(SEARCH_STEP, self.moment().now);
-        suspects.sort_by_key(|claim| claim.name);
-        let mut claims: Vec<TrackedWrite> = Vec::new();
+        let suspects = self.recent.take_suspects(SEARCH_STEP, self.moment().now);
         let mut for_later = Vec::new();
-        for claim in suspects {
-            // One request to the store must not name a key twice.
-            if claims.last().is_some_and(|last| last.name == claim.name) {
-                for_later.push(claim);
-            } else {
-                claims.push(claim);
-            }
-        }
-
-        // Read the keys, to find those whose requests have run again.
-        let mut repetitions = Vec::new();
-        let mut writes = Vec::new();
-        let answers = self.swap_records(claims.iter().map(TrackedWrite::check).collect()).await;
-        for (claim, answer) in claims.into_iter().zip(answers) {
-            match answer.map(|answer| claim.check_result(answer)) {
-                Ok(CheckResult { trace: Trace::Kept, .. }) => {}
-                Ok(CheckResult { trace: Trace::Repeated, changed_record: Some(mut stored) }) => {
-                    writes.push(self.flag_as_duplicate(&claim, &mut stored));
-                    repetitions.push(Repetition { claim, record: stored.record });
-                }
-                // Check again later: the key's retry may still come, or the store may answer next
-                // time.
-                Ok(_) | Err(_) => for_later.push(claim),
-            }
-        }
+        let claims = one_claim_per_key(suspects, &mut for_later);
+        let (repetitions, writes) = self.read_repetitions(claims, &mut for_later).await;
 
         // Flag their records, and report a repetition only once its flag is stored.
         let mut incidents = Vec::new();
@@ -75,15 +54,64 @@ impl Driver {
         incidents
     }
 
+    /// Reads the keys of `claims`. Returns the claims whose requests have run again, and for each
+    /// the write that flags its record. Adds those that need another look to `for_later`.
+    async fn read_repetitions(
+        &self,
+        claims: Vec<TrackedWrite>,
+        for_later: &mut Vec<TrackedWrite>,
+    ) -> (Vec<Repetition>, Vec<Write>) {
+        let reads = claims.iter().map(TrackedWrite::check).collect();
+        let answers = self.swap_records(reads).await;
+
+        let mut repetitions = Vec::new();
+        let mut writes = Vec::new();
+        for (claim, answer) in claims.into_iter().zip(answers) {
+            match answer.map(|answer| claim.check_result(answer)) {
+                Ok(CheckResult { trace: Trace::Kept, .. }) => {}
+                Ok(CheckResult { trace: Trace::Repeated, changed_record: Some(mut stored) }) => {
+                    writes.push(self.flag_as_duplicate(&claim, &mut stored));
+                    repetitions.push(Repetition { claim, record: stored.record });
+                }
+                // Check again later: the key's retry may still come, or the store may answer next
+                // time.
+                Ok(_) | Err(_) => for_later.push(claim),
+            }
+        }
+
+        (repetitions, writes)
+    }
+
     /// Flags the `stored` record as a suspected duplicate of `claim`, which ran earlier and which
     /// the store lost. Returns the write that stores the flagged record.
     fn flag_as_duplicate(&self, claim: &TrackedWrite, stored: &mut VersionedRecord) -> Write {
         let record = &mut stored.record;
+        // `suspect` adds the lost execution to the record, and returns the counters to raise.
         let counts = suspect(record, claim.execution, claim.fence);
         let change = Change::Put(Value::new(encode_record(record.clone())), records::kept(record));
         let now = self.clocks.estimate(&claim.name).now;
         Write { counts, ..Write::decided_at(now, claim.name, Some(stored.version), change) }
     }
+}
+
+/// Keeps one claim of each key, and adds the others to `for_later`. One request to the store must
+/// not name a key twice.
+fn one_claim_per_key(
+    mut suspects: Vec<TrackedWrite>,
+    for_later: &mut Vec<TrackedWrite>,
+) -> Vec<TrackedWrite> {
+    suspects.sort_by_key(|claim| claim.name);
+
+    let mut claims: Vec<TrackedWrite> = Vec::new();
+    for claim in suspects {
+        if claims.last().is_some_and(|last| last.name == claim.name) {
+            for_later.push(claim);
+        } else {
+            claims.push(claim);
+        }
+    }
+
+    claims
 }
 
 impl Repetition {

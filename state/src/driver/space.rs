@@ -80,6 +80,8 @@ impl Driver {
     /// # Errors
     /// If no part of the store takes a new entry.
     pub async fn probe(&self) -> Result<(), StoreError> {
+        // Assume success already, so that a concurrent call does not probe too. A failed probe
+        // resets the flag.
         if self.space_proof.has_space.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
@@ -101,6 +103,7 @@ impl Driver {
 
         let mut result = Ok(());
         for part in 0..self.store.parts() {
+            // A random name in this part, which the first byte chooses. The entry expires at once.
             let mut name = Name::first_in(part);
             fastrand::fill(&mut name.0[1..]);
             let kept = Kept::Until(self.moment().now);

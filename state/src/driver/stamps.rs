@@ -1,5 +1,6 @@
-//! Detects data loss by comparing the store's id and last write time
-//! ([stamps](latchkey_core::data_loss)) with those seen before.
+//! Detects data loss by comparing the store's [*stamps*](latchkey_core::data_loss) with those seen
+//! before. A stamp is an entry with the store's id and last write time. Each *part* of the store
+//! has one: each shard of a Redis cluster is a part, and any other store has only the part 0.
 //!
 //! A gateway that may access only some namespaces can report a loss only for these namespaces.
 
@@ -62,6 +63,7 @@ struct Comparison<'a> {
     /// The store id and write time that this server saw last. `None` at the server's start.
     last_seen: Option<SeenStamp>,
     reports: &'a [GatewayReport],
+    /// How many keys each node of the store has deleted to free memory.
     evictions: &'a Evictions,
     /// The counts that this server has compared with this part's stamp before.
     last_evictions: Option<&'a Evictions>,
@@ -73,7 +75,8 @@ struct Comparison<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Stamps {
     known: Mutex<Known>,
-    /// The address in the mark of a move, once this server has seen it.
+    /// The store to which an operator has moved the data, once this server has seen that in a
+    /// stamp.
     moved_to: SetOnce<String>,
 }
 
@@ -99,8 +102,10 @@ impl Stamps {
         self.known().is_failing
     }
 
-    /// A move begins only after three seconds without a new stamp, so only a paused or cut-off
-    /// server can miss it.
+    /// Whether the data has moved to another store, or may have without this server noticing.
+    ///
+    /// `latchkey store copy --move` begins only after three seconds without a new stamp. So a
+    /// server can miss a move only if its own checks have paused, as when it is frozen or cut off.
     pub(super) fn may_have_moved(&self, now: StoreTime) -> bool {
         let is_stale = self.known().watched_at.is_some_and(|at| now.since(at) > 2 * INTERVAL_US);
         is_stale || self.moved_to.initialized()
@@ -170,6 +175,7 @@ impl Driver {
     ) -> Option<SeenStamp> {
         let mut known = self.stamps.known();
         let Known { last, reports, .. } = &mut *known;
+        // Gateways only remember the stamp of the first part.
         let stamp = last.get(&0);
 
         if let Some(seen) = seen {
@@ -319,6 +325,7 @@ impl Driver {
         if let Some(address) = &stamp.moved_to {
             let _seen_before = self.stamps.moved_to.set(address.clone());
         }
+        // Nobody may use a store that has moved, or that a copy has only partly filled.
         let refusal = match self.stamps.moved_to.get() {
             Some(address) => Some(StoreError::moved(address)),
             None => stamps::refusal(&stamp),
@@ -329,6 +336,7 @@ impl Driver {
 
         let is_start = comparison.last_seen.is_none();
         let local_now = self.clocks.local.now();
+        // Go on distrusting the store's clock if it had jumped before this server's start.
         if is_start && let Some(for_us) = stamp.clock_doubt_at_start_us(moment.now) {
             self.clocks.doubt.extend(local_now, for_us);
         }
@@ -346,6 +354,7 @@ impl Driver {
         (has_changed.then(|| put(&stamp)), Ok(stamp))
     }
 
+    /// Keeps `stamp` for the next comparison, and drops the gateways' reports that it has answered.
     fn remember_stamp(&self, part: usize, stamp: &StoreStamp, compared_reports: &[GatewayReport]) {
         let mut known = self.stamps.known();
         if part == 0 {

@@ -60,6 +60,7 @@ impl Driver {
         let next = last_of_full_page(&listed, limit).map(|(name, _)| *name);
         let mut records: Vec<_> = listed.into_iter().filter_map(DecodedRecord::read).collect();
 
+        // Before any record goes, list the sessions whose last request has no known end.
         self.report_unseen_ends(&records).await;
         let dropped = self.drop_expired_records(&mut records).await?;
         self.unlist_past_sessions(&mut records).await?;

@@ -1,9 +1,10 @@
 //! Moves keys that wait for a retry out of the list of open records, so that stuck keys are quick
 //! to find.
 //!
-//! Every release writes unfinished records into that list. If the list is long, the sweep adds a
-//! pointer to each waiting record to a separate index, and then takes the record off the list. So
-//! claims write nothing extra, and a waiting key is always in the list or in the index.
+//! Every version of Latchkey writes unfinished records into that list. If the list is long, the
+//! sweep adds a pointer to each waiting record to a separate index, and then takes the record off
+//! the list (*unlists* it). So claims write nothing extra, and a waiting key is always in the list
+//! or in the index.
 //!
 //! A pointer is only the key's storage name. When the key is retried, its record returns to the
 //! list or is completed. Readers skip such a stale pointer, and the sweep deletes it.
@@ -95,8 +96,9 @@ impl Driver {
         Ok(unlisted)
     }
 
-    /// A lost gateway reports nothing, and its customer may never come back. So the sweep adds such
-    /// a request to the list of duplicates.
+    /// Adds to the list of duplicates each ended session (`one_at_a_time`) whose last request has
+    /// no known end. A lost gateway reports nothing, and its customer may never come back, so only
+    /// the sweep finds such a request.
     pub(super) async fn report_unseen_ends(&self, records: &[DecodedRecord]) {
         let now = self.moment().now;
         let mut entries = Vec::new();
@@ -107,7 +109,8 @@ impl Driver {
 
             // The record may have expired while no server ran, so look at the moment in which its
             // lock ended.
-            let env = Env::new(record.session_ends_at(), StoreTime(0));
+            let no_recent_outage = StoreTime(0);
+            let env = Env::new(record.session_ends_at(), no_recent_outage);
             if let Some(entry) = Entry::of_unseen_end(record, &env) {
                 entries.push(Duplicate::in_session(Identity(name.0), record, entry));
             }
@@ -138,6 +141,7 @@ impl Driver {
     /// so that fields written by newer versions survive.
     fn unlisting(&self, decoded: &DecodedRecord) -> Write {
         let margin_us = if decoded.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
+        // The store lists only entries without an expiry time, so setting one unlists the record.
         let kept = Kept::Until(decoded.record.expires_at().plus(margin_us));
         let value = Value {
             version: unlisted_version(decoded.value.version),
@@ -145,6 +149,7 @@ impl Driver {
         };
 
         let change = Change::Put(value, kept);
+        // Take only the expected version and the deadline from the deletion.
         Write { change, ..self.deletion(decoded.name, &decoded.value) }
     }
 

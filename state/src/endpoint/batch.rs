@@ -128,6 +128,8 @@ impl Batch {
     }
 }
 
+/// The names of the operation's key: those under a claim's earlier configurations, and the current
+/// one. Each can have another namespace.
 fn subjects(operation: &Operation) -> Option<impl Iterator<Item = &Subject>> {
     let Event::Filter { event, .. } = &operation.event else { return None };
     let previous = if let FilterEvent::Claim(claim) = event { &claim.previous[..] } else { &[] };
@@ -140,6 +142,7 @@ fn is_rule_asked(operation: &Operation, asked_rules: &AskedRules) -> bool {
     asked_rules.decides(&subject.namespace, &subject.rule)
 }
 
+/// Decodes one operation, and whether its client waits at the gateway for the key's outcome.
 pub(super) fn decode_one(bytes: Bytes) -> (Result<Operation, WireError>, Waiting) {
     let message = match OperationMessage::decode(bytes) {
         Ok(message) => message,
@@ -195,6 +198,9 @@ impl Pending {
             notes.extend(result.note);
         }
 
+        // `sighting` is the store's id and last write time, which the gateway remembers to detect
+        // data loss. `asks_for_deliveries` lets claims omit the digests that recognise a followed
+        // redirect, because this server asks for them when it needs them.
         let reply =
             BatchReply { now_us: applied.now.0, results, sighting, asks_for_deliveries: true };
         (reply.encode_to_vec(), notes)
@@ -220,6 +226,7 @@ impl PendingOperation {
 
     fn encode_reply(self, mut reply: Reply) -> EncodedResult {
         if !self.is_rule_asked {
+            // Nobody will ask the service, so tell the client that its key waits for an operator.
             reply.hold_instead_of_asking();
         }
 

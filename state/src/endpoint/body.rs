@@ -19,7 +19,8 @@ pub struct BodyReader {
     timeout: Duration,
 }
 
-/// The part of a listener's memory that a request takes up, until this is dropped.
+/// The memory that a request takes up, until this is dropped: a permit of the caller's own quota,
+/// if it has one, and a permit of the listener's.
 #[derive(Debug)]
 pub struct Room(
     #[expect(dead_code, reason = "only dropped, never read")] [Option<OwnedSemaphorePermit>; 2],

@@ -38,8 +38,11 @@ struct Received<'a> {
 struct GatewayCounts {
     /// Empty if the gateway has sent none, or one that is too long.
     namespace: String,
+    /// How many requests had no key.
     unkeyed: u64,
+    /// How many requests could not claim their key, because the call to the server failed.
     state_failures: u64,
+    /// Whether the filter reports what its clients got. If not, the server infers that.
     reports_results: bool,
 }
 
@@ -77,6 +80,7 @@ impl Endpoint {
     ) -> Result<Received<'a>, CallError> {
         let (head, body) = request.into_parts();
         let access = authenticate(&head, tokens, PROTOBUF);
+        // Count a wrong token only if the call looks like a gateway's, by its media type.
         let is_gateway = head.headers.get(CONTENT_TYPE).is_some_and(|value| value == PROTOBUF);
         if is_gateway && matches!(access, Err(CallError::Unauthorised)) {
             self.count_rejected_call();
@@ -123,6 +127,7 @@ impl Endpoint {
     /// Takes the stamp (the store's id and last write time) that `gateway` saw last, and returns
     /// the stamp that it should remember instead.
     fn exchange_seen_stamp(&self, gateway: &Gateway, access: Option<&Access>) -> Option<SeenStamp> {
+        // A gateway that may use only some namespaces can report lost data only for its own.
         let mut only_namespace = None;
         if let Some(access) = access
             && access.is_limited()
@@ -141,6 +146,7 @@ impl Endpoint {
         &self,
         operations: Vec<Operation>,
     ) -> Result<(Applied, Duration), CallError> {
+        // An empty batch is a heartbeat, which needs only the store's time.
         if operations.is_empty()
             && let Some(heartbeat) = self.heartbeat_from_last_ping()
         {

@@ -1,5 +1,8 @@
 //! Adds the request counts that gateways send to the statistics, and to the reports that operators
 //! read.
+//!
+//! A gateway repeats a call whose reply was lost, perhaps to another server. So a server first
+//! stores a *receipt* with the call's id, and counts the call only if that receipt is new.
 
 use futures_util::future::join_all;
 use latchkey_core::time::StoreTime;
@@ -33,6 +36,8 @@ impl Endpoint {
 
     /// Takes a gateway's call. One with nothing but counts waits for the next flush.
     pub(super) async fn take_call(&self, call: Call) -> Result<(), StoreError> {
+        // An old filter's call has no id, and an empty call has nothing to count twice. Neither
+        // needs a receipt.
         if call.id.is_empty() || call.is_empty() {
             return self.count_call(call).await;
         }
@@ -82,8 +87,8 @@ impl Endpoint {
         let refusals = std::mem::take(&mut reported.refusals);
         let result = self.store_reports(reported, &namespace, &refusals).await;
 
-        // The receipt would hide the gateway's next copy, so this server keeps the refused events
-        // itself.
+        // The gateway will repeat the failed call, but servers will skip that copy, because its
+        // receipt exists. So queue the refused webhook events here, as a call with a new id.
         if result.is_err() && !id.is_empty() && !refusals.is_empty() {
             self.0.receipts.put(Call {
                 id: fastrand::u128(..).to_be_bytes().to_vec(),
@@ -118,6 +123,7 @@ impl Endpoint {
         statistics.note_waits(now, &call.waited);
         self.note_for_reports(now, &call.waited);
         if !call.reports_results {
+            // An old filter does not say what its clients got.
             statistics.infer_results(now, &call.waited);
         }
 
@@ -126,6 +132,7 @@ impl Endpoint {
         }
 
         if let Some(report) = &mut call.results {
+            // A late report counts at a later time, but keeps its true time in `began_s`.
             let began_s = report.at_s;
             report.at_s = report.at_s.max(now_s.saturating_sub(AGE_MAX_S));
             statistics.note_report(report, began_s);
@@ -151,7 +158,8 @@ impl Endpoint {
     pub(super) fn count_rejected_call(&self) {
         if self.0.stores_statistics {
             let now_s = seconds(self.0.driver.moment().now);
-            self.0.statistics.add(now_s, ["", NO_RULE, OTHERS], Statistic::RejectedCalls, 1);
+            let unknown_caller = ["", NO_RULE, OTHERS];
+            self.0.statistics.add(now_s, unknown_caller, Statistic::RejectedCalls, 1);
         }
     }
 }

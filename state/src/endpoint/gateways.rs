@@ -231,6 +231,8 @@ impl Gateways {
     }
 }
 
+/// Removes the workers that have been silent for too long. That is sooner if their gateway has a
+/// live worker.
 fn remove_gone(list: &mut Vec<GatewaySeen>, now: Instant) {
     let silence = |worker: &GatewaySeen| now.saturating_duration_since(worker.last_seen);
     let gateway = |worker: &GatewaySeen| (worker.namespace.clone(), worker.node.clone());

@@ -43,6 +43,7 @@ pub(super) struct LastPing {
 
 #[derive(Clone, Debug, Default)]
 enum Ping {
+    /// No ping has ended yet.
     #[default]
     None,
     Answered {
@@ -65,7 +66,9 @@ impl Endpoint {
 
         let before = self.0.last_ping.result.send_replace(ping);
         if has_failed && !matches!(before, Ping::Failed { .. }) {
-            self.end_streams(false);
+            // Let Envoy pick another server. Later streams may stay, because the store can recover.
+            let ends_later_streams = false;
+            self.end_streams(ends_later_streams);
         }
     }
 
@@ -99,8 +102,8 @@ impl Endpoint {
     /// Fails if the last ping has failed, and the store still does not answer.
     pub(super) async fn reject_while_store_is_lost(&self) -> Result<(), CallError> {
         let has_failed = matches!(*self.0.last_ping.result.borrow(), Ping::Failed { .. });
-        // A local store fails for all its servers alike, so the gateway gains nothing by failing
-        // over.
+        // Only a store on a network has a time limit. A local store fails for all its servers
+        // alike, so the gateway gains nothing by failing over.
         if !has_failed || self.0.driver.time_limit().is_none() {
             return Ok(());
         }

@@ -205,8 +205,8 @@ impl Endpoint {
         self.0.tokens.read().expiries()
     }
 
-    /// Shows whether two servers accept the same callers. It is too short to confirm a guess.
-    /// `None` without tokens.
+    /// A checksum of the tokens, which shows whether two servers accept the same callers. It is too
+    /// short to confirm a guessed token. `None` without tokens.
     #[must_use]
     pub fn token_checksum(&self) -> Option<u16> {
         self.0.tokens.read().checksum()
@@ -287,8 +287,9 @@ impl Endpoint {
             client_reports.flush(driver, is_last),
             self.0.replayed_errors.flush(driver, is_last),
             observations.flush(driver, is_last),
-            budgets.exchange(),
+            budgets.refresh_and_flush_limits(),
         );
+        // Return the first error, if there is one.
         <[_; 7]>::from(flushed).into_iter().collect()
     }
 
@@ -328,7 +329,7 @@ fn log_rejected_gateway(certificate: &[String], has_token: bool) {
 }
 
 /// Checks a request's headers and authenticates its caller. Returns the caller's access, or `None`
-/// without tokens.
+/// if the server has no tokens, and so accepts every caller.
 fn authenticate<'a>(
     head: &Parts,
     tokens: &'a Tokens,

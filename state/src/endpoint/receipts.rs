@@ -51,9 +51,11 @@ struct WaitingCall {
 }
 
 impl Receipts {
-    /// Returns the name of the call's receipt, or `None` if there is no room for the call.
+    /// Queues `call`, unless a copy of it waits already. Returns the name of the call's receipt, or
+    /// `None` if there is no room for the call.
     pub(super) fn put(&self, call: Call) -> Option<Name> {
-        // Servers of 0.6.0 give this name to the receipt of a call's results.
+        // The word "results" must stay: servers of 0.6.0 derive the same name, so old and new
+        // servers see each other's receipts.
         let name = Name(framed_digest([b"results", call.reported.namespace.as_bytes(), &call.id]));
 
         let mut waiting = self.waiting.lock();
@@ -94,6 +96,7 @@ impl Receipts {
         for ((name, receipt, _), answer) in receipts.iter().zip(answers) {
             match answer {
                 Ok(stored) => {
+                    // The store had no receipt, or has ours from a write whose reply was lost.
                     let is_first = stored.is_none_or(|stored| stored == *receipt);
                     let call = self.remove(name, receipt);
                     if is_first && let Some(call) = call {

@@ -73,11 +73,15 @@ struct ResultEnvelope {
 pub(super) struct Call {
     /// Empty from a filter up to 0.6.0, whose calls count each time that they arrive.
     pub(super) id: Vec<u8>,
+    /// The call's encoded size, which counts against the memory for waiting calls.
     pub(super) bytes: usize,
     pub(super) arrived_at: StoreTime,
     pub(super) sender: Option<Sender>,
+    /// The requests in observe mode, and the refused webhook events.
     pub(super) reported: Reported,
+    /// What the requests got that waited at the gateway for their key's outcome.
     pub(super) waited: Vec<Note>,
+    /// The webhook events that were delivered again with another body.
     pub(super) differing_events: Vec<Observation>,
     pub(super) results: Option<Report>,
     /// False from a filter up to 0.5.0, which does not say what its clients got.
@@ -158,6 +162,8 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
     Ok(calls)
 }
 
+/// Takes the encoded *run* out of `observation`: the claim and the result that an enforcing gateway
+/// would have sent. `None` if the filter has sent none.
 fn with_run(mut observation: Observation) -> Result<(Observation, Option<ObservedRun>), CallError> {
     let encoded = std::mem::take(&mut observation.run);
     if encoded.is_empty() {
@@ -169,12 +175,13 @@ fn with_run(mut observation: Observation) -> Result<(Observation, Option<Observe
 
     let message = Message::decode(encoded.as_slice()).map_err(invalid)?;
     let mut run = decode_run(message).map_err(invalid)?;
+    // Replace credentials with their digests, so that they are never stored.
     run.claim.apply_masks();
     Ok((observation, Some(run)))
 }
 
-/// Decodes the results of requests that waited at the gateway. Skips those outside `namespace`, for
-/// which the caller is authorised.
+/// Decodes the results of requests that waited at the gateway. Skips those outside `namespace`,
+/// because only the caller's right to that namespace is checked.
 fn decode_waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
     if encoded.len() > REPORTS_MAX {
         return Err(CallError::TooMany);
@@ -239,6 +246,7 @@ fn decode_result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
         Message::decode(bytes).map_err(invalid)?;
     let requests = checked_count(requests, &[&rule, &client])?;
     let result = RequestResult::named(&result);
+    // Filters up to 0.7.0 do not count conflicts. Only their 409s show that a key was running.
     let conflicts_of_old_filter =
         if result == RequestResult::RequestInProgress { requests } else { 0 };
 
@@ -253,6 +261,8 @@ fn decode_result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
     })
 }
 
+/// Decodes a count of *misses*, which are requests that no rule guarded, with their kind and their
+/// method and path.
 fn decode_miss_count(bytes: Bytes) -> Result<((MissKind, String), u64), CallError> {
     let wire::MissCount { rule, reason, request, may_pay, requests } =
         Message::decode(bytes).map_err(invalid)?;

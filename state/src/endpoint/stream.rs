@@ -28,6 +28,9 @@ const GRPC: &str = "application/grpc";
 /// The size of a gRPC message's prefix: a compression flag and the message's length.
 const PREFIX_BYTES: usize = 5;
 
+/// The compression flag of a message that is not compressed.
+const UNCOMPRESSED: u8 = 0;
+
 /// How long a gRPC stream waits for the filter's next message. Filters send one every second.
 const IDLE: Duration = Duration::from_secs(60);
 
@@ -48,7 +51,9 @@ struct CallStream {
     body: BodyDataStream,
     /// Bytes that were received but not consumed yet.
     buffered: Bytes,
+    /// Changes when the server wants the filter to end this stream.
     going_away: watch::Receiver<bool>,
+    /// When the stream ends. `None` until the server has sent [`GO_AWAY`], or a call has failed.
     ends_at: Option<Instant>,
 }
 
@@ -75,6 +80,7 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
     }
 
     let mut going_away = endpoint.0.going_away.subscribe();
+    // `true` means that the server is shutting down, so this new stream must end too.
     if *going_away.borrow() {
         going_away.mark_changed();
     }
@@ -84,6 +90,7 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
 
     // With an async closure, optimised builds fail with a cycle (E0391).
     let replies = unfold(stream, |mut stream| async move { Some((stream.next().await?, stream)) });
+    // The first message is an empty reply, which shows the filter that no proxy buffers the stream.
     let messages = iter([encode_message(200, &[])]).chain(replies).map(Ok::<_, Infallible>);
     // A stream ends so that Envoy picks a server again. Behind a load balancer, that needs a new
     // connection.
@@ -105,6 +112,7 @@ impl CallStream {
                     self.ends_at = Some(Instant::now() + GRACE);
                     return Some(encode_message(GO_AWAY, &[]));
                 }
+                // A timeout, the end of the body and a broken connection all end the stream.
                 bytes = timeout_at(ends_at, self.body.next()) => self.buffered = bytes.ok()??.ok()?,
             }
         }
@@ -132,7 +140,7 @@ impl CallStream {
     /// `None` if the header is late or incomplete, or the message is compressed or empty.
     async fn read_header(&mut self, deadline: Instant) -> Option<Header> {
         let bytes = self.read(PREFIX_BYTES + 1, deadline).await.ok()?;
-        let [0, a, b, c, d, kind] = *bytes else { return None };
+        let [UNCOMPRESSED, a, b, c, d, kind] = *bytes else { return None };
         // The length in gRPC's prefix includes the byte with the kind.
         let length = u32::from_be_bytes([a, b, c, d]).checked_sub(1)?;
         Some(Header { kind, length })
@@ -183,8 +191,9 @@ impl CallStream {
     }
 }
 
+/// A message for the filter: gRPC's prefix, an HTTP status in two bytes, and `body`.
 fn encode_message(status: u16, body: &[u8]) -> Bytes {
     // The length fits in a `u32`, because replies have at most a few MiB.
     let length = u32::try_from(body.len() + 2).unwrap_or(u32::MAX);
-    [&[0][..], &length.to_be_bytes(), &status.to_be_bytes(), body].concat().into()
+    [&[UNCOMPRESSED][..], &length.to_be_bytes(), &status.to_be_bytes(), body].concat().into()
 }

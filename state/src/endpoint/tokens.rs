@@ -219,6 +219,7 @@ impl std::fmt::Debug for Proof {
     }
 }
 
+/// Parses the line with the number `line`. Its settings apply to each token and certificate in it.
 fn parse_line(line: usize, text: &str) -> Result<Vec<Access>, TokenError> {
     let mut proofs = Vec::new();
     let mut namespaces = Vec::new();
@@ -280,7 +281,7 @@ fn digest(token: &[u8]) -> [u8; 32] {
 /// What follows `Bearer`, whose case does not matter (RFC 9110 §11.1).
 #[must_use]
 pub fn bearer(authorization: &[u8]) -> Option<&[u8]> {
-    let (scheme, rest) = authorization.split_at_checked(7)?;
+    let (scheme, rest) = authorization.split_at_checked(b"bearer ".len())?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| rest.trim_ascii())
 }
 

@@ -51,5 +51,6 @@ pub(crate) fn kept(record: &Record) -> Kept {
 /// the old version, so that the eviction queues for unauthenticated keys can tell that the record
 /// itself has not changed.
 pub(crate) fn unlisted_version(listed: Version) -> Version {
+    // Invert the bits. A version is never 0.
     Version((!listed.0).max(1))
 }

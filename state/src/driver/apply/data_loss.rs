@@ -5,9 +5,12 @@ use crate::driver::stamps::Inspection;
 use crate::driver::transaction::Transaction;
 
 impl Driver {
-    /// Checks the store for lost data, if a claim must not run after a loss. A store can be emptied
-    /// at any time, so the last regular inspection is not enough. If the store may have moved, all
-    /// claims wait for this check.
+    /// Checks the store for lost data, if a claim must not run after a loss (`heeds_loss`). A store
+    /// can be emptied at any time, so the last regular inspection is not enough.
+    ///
+    /// The check reads the *stamps*: the id and last write time of each part of the store. They
+    /// also say whether an operator has moved the data to another store. So if this server may have
+    /// missed such a move, all claims wait for the check.
     pub(super) async fn check_for_data_loss(&self, transactions: &mut [Transaction<'_>]) {
         let may_have_moved = self.stamps.may_have_moved(self.clocks.local.now());
         let mut parts = Vec::new();

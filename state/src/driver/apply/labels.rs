@@ -10,8 +10,8 @@ use crate::labels::SeenHistories;
 use crate::{Driver, Name};
 
 impl Driver {
-    /// A second key for an order needs the history of its label, and a claim does not show whether
-    /// its key is the first.
+    /// Reads the `histories` of orders' labels while the batch runs. Only an order's second or
+    /// later key needs its history, but a claim does not show whether its key is the first.
     pub(super) async fn prefetch_labels(&self, histories: Vec<Name>, seen: &SeenHistories) {
         if !histories.is_empty() {
             Box::pin(self.bookkeeping.labels.read_ahead(histories, seen)).await;

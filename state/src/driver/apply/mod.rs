@@ -1,5 +1,9 @@
 //! Applies a batch of operations on keys, such as claims and results, to the store. Every payment
 //! comes through here.
+//!
+//! To *swap* is to write a record only if the store still has the expected version. A *label* is
+//! the user's own name for an operation, such as an order number, and its *history* lists the keys
+//! that have had it.
 
 mod data_loss;
 mod expiries;
@@ -72,7 +76,7 @@ impl Driver {
         operations: Vec<Operation>,
         seen: &SeenHistories,
     ) -> Result<Applied, StoreError> {
-        // Start with placeholder errors. The steps below replace each with its operation's result.
+        // Start with an error for each operation. The steps below replace it with the result.
         let mut results = vec![Err(busy()); operations.len()];
         let mut standings = vec![None; results.len()];
 
@@ -121,6 +125,7 @@ impl Driver {
             );
         }
 
+        // Without a time, no part of the store has answered, so the whole batch fails.
         match store_time {
             Some(now) => Ok(Applied { now, results, standings, incidents }),
             None => Err(results.into_iter().find_map(Result::err).unwrap_or_else(busy)),
@@ -152,6 +157,8 @@ impl Driver {
                 self.swap_once(active, writes).await;
             }
 
+            // Before a released key runs again, `core` must see whether another key with its label
+            // has paid.
             if transactions.iter().any(Transaction::needs_other_keys) {
                 self.read_other_keys(transactions, seen).await;
             } else if !has_writes {
@@ -173,6 +180,7 @@ impl Driver {
 
         for (history, is_added) in histories.into_iter().zip(added) {
             if is_added {
+                // The new history already has this key, so the key needs no separate update.
                 active[history.write].drop_label_note();
                 self.bookkeeping.after_history_is_added(history);
             }
@@ -180,7 +188,7 @@ impl Driver {
 
         for (transaction, answer) in active.into_iter().zip(results) {
             if answer.as_ref().is_err_and(StoreError::is_temporary) {
-                // The store may be full.
+                // The store may be full, so let the next probe test it.
                 self.space_proof.invalidate();
             }
             transaction.take_answer(answer, self);

@@ -27,6 +27,7 @@ pub(super) enum Basis {
 pub(super) enum Content {
     Nothing,
     Record(VersionedRecord),
+    /// An entry in place of a record, such as a pointer to the key's other storage name.
     Placeholder(Version, Placeholder),
 }
 
@@ -44,7 +45,8 @@ impl Basis {
                 // Most claims are for new keys. But a claim without a budget may be a retry that
                 // has just been granted a retry token. This server cached the record of such a
                 // retry a moment ago.
-                let may_have_retry_token = claim.budget == Budget::default();
+                let no_budget = Budget::default();
+                let may_have_retry_token = claim.budget == no_budget;
                 let retried = if may_have_retry_token { owned.take_retryable(&name) } else { None };
                 return Self::Assumed(retried.map_or(Content::Nothing, Content::Record));
             }

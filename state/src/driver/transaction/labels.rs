@@ -15,9 +15,10 @@ use crate::{Addition, StoreError};
 
 /// What is known about the other keys of this key's label.
 pub(super) enum OtherKeys {
-    /// The label's other keys are only needed to rerun a key that was blocked after an unknown
-    /// outcome.
+    /// The usual case. The other keys are only needed to rerun a key that was blocked after an
+    /// unknown outcome, because one of them may have paid meanwhile.
     NotNeeded,
+    /// The next decision waits for the other keys of this request's label.
     Needed(Box<Subject>),
     /// The label's other keys, or `None` if they are unreadable.
     Read(Option<Vec<LabelPeer>>),
@@ -28,8 +29,8 @@ impl OtherKeys {
         matches!(self, Self::NotNeeded) && record.is_some_and(Record::looks_at_other_keys)
     }
 
-    /// Asks for the other keys, and returns true, if `replies` would run a released key without a
-    /// look at them.
+    /// If `replies` would run a released key before its label's other keys were read, changes to
+    /// [`Self::Needed`] and returns true. The caller must then discard these replies.
     pub(super) fn demand_for(&mut self, record: Option<&Record>, replies: &[Reply]) -> bool {
         if self.may_be_needed_for(record)
             && decision::begins_attempt(replies)
@@ -41,6 +42,7 @@ impl OtherKeys {
         false
     }
 
+    /// Whether the other keys let this key run. `Run` if they have not been read.
     pub(super) fn verdict(&self, record: Option<&Record>) -> OtherKeysVerdict {
         match (self, record) {
             (Self::Read(keys), Some(record)) => recheck::verdict(record, keys.as_deref()),

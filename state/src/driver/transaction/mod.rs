@@ -51,6 +51,7 @@ pub(super) struct Transaction<'o> {
     /// The replies from the state machine's latest run on this key. Like the next three fields,
     /// they are valid only if the compare-and-swap succeeds.
     replies: Vec<Reply>,
+    /// For each rejected or replayed operation: whether its key's request has taken effect.
     standings: Vec<Option<KeyStanding>>,
     incidents: Vec<Incident>,
     updates: SideUpdates,
@@ -118,6 +119,7 @@ impl<'o> Transaction<'o> {
             return None;
         }
 
+        // This check expects no record, so the store returns the record if there is one.
         let ask_for_record = Write::check(self.name, None);
         let (content, moment, certainty) = match self.basis.take() {
             Basis::Unknown => return Some(ask_for_record),
@@ -127,6 +129,7 @@ impl<'o> Transaction<'o> {
             Basis::Confirmed(content, moment) => (content, moment, Certainty::Confirmed),
         };
 
+        // `Some` if the record has expired with an unknown outcome, which the audit log must get.
         let expiry = content.record().and_then(|record| Expiry::of(self.name, record, moment));
         if expiry.is_some() && certainty == Certainty::Assumed {
             // The cached record may be stale. Read it first, so that a key that has an outcome by
@@ -144,6 +147,7 @@ impl<'o> Transaction<'o> {
             self.decide(content, moment, driver);
         if self.other_keys.demand_for(record.as_ref(), &replies) {
             // Discard this decision, and decide again after reading the label's other keys.
+            // There is no copy if the value was only a guess, so read the record first.
             let Some(content) = original else { return Some(ask_for_record) };
             self.basis = Basis::Confirmed(content, moment);
             return None;
@@ -160,6 +164,7 @@ impl<'o> Transaction<'o> {
                 let void_after = self.void_after(moment);
                 Some(Write { name: self.name, expected, change, void_after, counts })
             }
+            // Nothing changes, but the replies rest on a guess that the store must confirm.
             Next::Confirm => {
                 self.basis = Basis::Assumed(Content::of_record(expected, record));
                 Some(Write::check(self.name, expected))
@@ -180,9 +185,11 @@ impl<'o> Transaction<'o> {
 
     fn decide(&self, content: Content, moment: Moment, driver: &Driver) -> Decision {
         let env = Env {
+            // A pointer to ignore, if the key's storage names point to each other in a cycle.
             void_mark: self.operations.iter().find_map(|operation| operation.void_mark),
             other_keys: self.other_keys.verdict(content.record()),
             has_loss: self.has_loss,
+            // Whether a rule for unauthenticated senders has too many blocked keys to take more.
             is_full: self.claims().any(|claim| driver.bookkeeping.strangers.is_full(claim)),
             without: driver.without,
             ..moment.into()
