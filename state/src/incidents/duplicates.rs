@@ -1,5 +1,5 @@
 //! Three durable lists: requests that may have run twice, retries that ran after their stuck key
-//! was released, and sessions' unknown outcomes.
+//! was released, and unknown outcomes in sessions (rules with `one_at_a_time`).
 //!
 //! An entry's storage name has three parts: its list, its time, and a digest of its attempt. So
 //! each list is in the order of time, and two servers that find the same attempt write one entry.
@@ -66,11 +66,13 @@ impl Duplicates {
         }
     }
 
-    /// Stores the suspected duplicates that are not stored yet. After a failure, `Self::flush`
-    /// writes them.
+    /// Stores the suspected duplicates that are not stored yet, and deletes the entries that they
+    /// make obsolete. After a failure, `Self::flush` writes them.
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
         let mut duplicates: Vec<_> =
             duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();
+        // A session's unknown outcome leaves its list once it is known (`is_withdrawn`), or once an
+        // entry that pairs it with a later success replaces it.
         let outdated: BTreeSet<_> = duplicates.iter().filter_map(Duplicate::outdated).collect();
         duplicates.retain(|duplicate| !duplicate.is_withdrawn);
 
@@ -142,7 +144,8 @@ impl Duplicates {
 
             let mut result = Ok(());
             for (name, answer) in names.into_iter().zip(answers) {
-                if matches!(answer, Ok(None)) {
+                let had_no_entry = matches!(answer, Ok(None));
+                if had_no_entry {
                     added += 1;
                 }
                 match answer {
@@ -265,6 +268,7 @@ impl Duplicates {
         if allowances.admit(share, &name.0, limit, now) {
             return Some(duplicate);
         }
+        // One more place is for the notice.
         if allowances.admit(share, &name.0, limit.saturating_add(1), now) {
             return Some(Duplicate { cause: notice, ..duplicate });
         }

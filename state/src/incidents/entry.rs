@@ -29,8 +29,8 @@ pub enum List {
     Suspected = 0x00,
     /// Retries that ran after their stuck key was released.
     AfterRelease = 0x10,
-    /// Sessions' entries that raise no alarm. They are stored apart, so that a flood of them hides
-    /// no alarm.
+    /// Entries of sessions (rules with `one_at_a_time`) that raise no alarm, such as a request with
+    /// an unknown outcome. They are stored apart, so that a flood of them hides no alarm.
     Sessions = 0x20,
 }
 
@@ -39,6 +39,7 @@ impl List {
     /// `end_us`.
     #[must_use]
     pub fn before(self, end_us: u64) -> Name {
+        // The highest name with this time, so that the cursor skips all entries of `end_us` too.
         let mut name = [0xff; 32];
         name[0] = self as u8;
         name[1..9].copy_from_slice(&(!end_us).to_be_bytes());
@@ -95,7 +96,8 @@ pub struct Duplicate {
     /// decides whether this duplicate is stored.
     #[serde(skip)]
     pub daily_limit: Option<u32>,
-    /// Whether [`Duplicates::note`] removes this entry, instead of storing it.
+    /// Whether a session's unknown outcome has become known. [`Duplicates::note`] then removes this
+    /// entry, instead of storing it.
     ///
     /// [`Duplicates::note`]: super::duplicates::Duplicates::note
     #[serde(skip)]
@@ -140,12 +142,14 @@ impl Duplicate {
         }
     }
 
+    /// Builds the entry for a request of a session.
     pub(crate) fn in_session(identity: Identity, record: &Record, entry: session::Entry) -> Self {
         Self {
             rule: entry.rule,
             upstream_key: String::new(),
             request_id: entry.request_id,
             earlier_request_id: entry.earlier_request_id,
+            // In a session, the fence is the time at which the earlier request began.
             created_at_us: entry.finding.fence.0,
             is_withdrawn: entry.is_withdrawn,
             ..Self::new(identity, record, entry.finding)
@@ -169,7 +173,10 @@ impl Duplicate {
         }
     }
 
-    /// The entry of a session's single request that this entry withdraws, or replaces with a pair.
+    /// The name of the stored entry that this one makes obsolete, if there is one.
+    ///
+    /// A session's request with an unknown outcome gets an entry of its own. That entry goes once
+    /// the outcome is known, or once a success follows and one entry lists both requests.
     pub(super) fn outdated(&self) -> Option<Name> {
         if !self.is_withdrawn && self.earlier_request_id.is_none() {
             return None;

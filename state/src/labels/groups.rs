@@ -118,6 +118,7 @@ impl LabelGroups {
         let mut live_records = Vec::new();
         for (identity, answer) in identities.iter().zip(answers) {
             let record = match answer?.result {
+                // The read expects no entry, so the store returns an existing one as `Changed`.
                 Swapped::Changed(Some(value)) => records::read(&Name(identity.0), &value)?.record(),
                 Swapped::Changed(None) | Swapped::Done | Swapped::Void => None,
             };
@@ -134,8 +135,10 @@ impl LabelGroups {
         for identity in self.labels.take_successes_to_compare() {
             if result.is_ok() {
                 result = match self.list_second_successes(identity, duplicates).await {
+                    // Skip this key: an unreadable entry would fail every later call too.
                     Err(StoreError::Unreadable(_)) => Ok(()),
-                    other => other,
+                    Ok(()) => Ok(()),
+                    Err(error) => Err(error),
                 };
             }
 
@@ -147,6 +150,7 @@ impl LabelGroups {
         result
     }
 
+    /// Compares the key `identity` with the other keys of its label, and lists each double payment.
     async fn list_second_successes(
         &self,
         identity: Identity,

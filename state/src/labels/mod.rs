@@ -54,8 +54,10 @@ const CREATED_BYTES_MAX: usize = 1024;
 /// An unauthenticated sender's key that has left the store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DroppedKey {
+    /// The stored history of the key's label.
     pub(crate) history: Name,
     pub(crate) identity: Identity,
+    /// The fencing token and revision of the record that was dropped.
     pub(crate) last_seen: Seen,
 }
 

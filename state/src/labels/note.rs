@@ -1,4 +1,5 @@
-//! What a key's record contributes to the history of its label.
+//! What a key's record contributes to the history of its label. A *label* is the user's own name
+//! for an operation, such as an order number, and its *history* lists the keys that have had it.
 
 use std::collections::BTreeSet;
 
@@ -13,9 +14,11 @@ use crate::{Addition, Collection, Name};
 #[derive(Clone, Debug)]
 pub(crate) struct LabelNote {
     pub(super) history: Name,
-    /// The label's histories under the gateways' other secrets.
+    /// The same label's histories under the gateways' other secrets. The key goes into these too,
+    /// so that the keys from before a change of the secret find it.
     aliases: BTreeSet<Name>,
     pub(super) key: LabelledKey,
+    /// Whether different operations have this label on purpose, as instalments do.
     pub(super) label_repeats: bool,
 }
 

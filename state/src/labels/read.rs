@@ -1,4 +1,8 @@
-//! Reads the keys that were used with a label, and merges all histories that list them.
+//! Reads the keys that were used with a label, such as an order number, and merges all *histories*
+//! (stored lists of keys) that have them.
+//!
+//! All clients share one history of a label. If that is full, each client gets its own. A label can
+//! also have a history under each of the gateways' other secrets: its *aliases*.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! How a label's history is named and encoded in the store, and the changes to its stored text.
+//! How a label's history (the list of keys that have had the label) is named and encoded in the
+//! store, and the changes to its stored text.
 
 use latchkey_core::label::{self, LabelHistory, LabelledKey};
 use latchkey_core::time::StoreTime;

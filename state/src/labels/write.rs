@@ -1,4 +1,6 @@
-//! Writes updates about keys to the stored histories of their labels.
+//! Writes updates about keys (*notes*) to the stored histories of their labels. A *label* is the
+//! user's own name for an operation, such as an order number, and its *history* lists the keys that
+//! have had it.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -34,7 +36,8 @@ struct ClientNotes<'a> {
 struct NotesByClient<'a>(BTreeMap<Name, ClientNotes<'a>>);
 
 impl<'a> NotesByClient<'a> {
-    /// Adds `note` for each name of its client, if the note's `shared` history is full.
+    /// Adds `note` to the history of its client, if the label's `shared` history is full. A client
+    /// can have further names under the gateways' other secrets, and each name has a history.
     fn add(&mut self, shared_name: Name, shared: &LabelHistory, note: &'a LabelNote) {
         let keys = shared.for_client(&note.key);
         if keys.is_empty() {
@@ -181,6 +184,8 @@ impl Labels {
         }
     }
 
+    /// Queues a check for a double payment for each key in `notes` that may be its label's second
+    /// success, unless the label repeats on purpose.
     fn look_for_second_success(&self, history: &LabelHistory, notes: &[&LabelNote]) {
         for note in notes {
             if !note.label_repeats
@@ -197,8 +202,8 @@ impl Labels {
 fn result_of(note: &LabelNote, results: &Results) -> Result<(), StoreError> {
     for history in note.histories() {
         match results.get(history) {
-            // Skip the update if the label's history is unreadable: operators are warned about all
-            // its keys.
+            // An unreadable history must not block the request. Operators get a warning about each
+            // key with this label instead.
             Some(Ok(()) | Err(StoreError::Unreadable(_))) => {}
             Some(Err(error)) => return Err(error.clone()),
             None => return Err(busy()),

@@ -52,6 +52,8 @@ impl ErrorRuns {
         error: Option<u16>,
         now: StoreTime,
     ) -> u64 {
+        // This result takes a point from each other status of its rule. Stop watching a status that
+        // has no points left, or whose last error was long ago.
         self.0.retain(|key, watched| {
             let is_same_rule = key.namespace == namespace && key.rule == rule;
             if is_same_rule && Some(key.status) != error {

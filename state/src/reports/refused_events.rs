@@ -166,6 +166,7 @@ impl Refusals {
             ranked.push((*rank, event));
         }
 
+        // Keep each pair's latest event first, then each pair's second, and so on.
         ranked.sort_by_key(|(rank, _)| *rank);
         self.events.extend(ranked.into_iter().take(EVENTS_MAX).map(|(_, event)| event));
         self.events.sort_by_key(|event| Reverse(event.last_at_us));

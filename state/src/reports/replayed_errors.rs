@@ -22,6 +22,9 @@ pub const GROUPS_MAX: usize = 256;
 /// How long the replay count of a rule and status is kept after its last change.
 const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
 
+/// The counts of all rules and statuses are in one list, so the list needs no name.
+const ONLY_LIST: &[u8] = &[];
+
 /// The replays of one status under one rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -60,6 +63,7 @@ impl Replays {
     }
 
     fn add(&mut self, later: &Self) {
+        // `first_at_us` is only set in a value that has counted replays.
         if self.count == 0 || (later.count > 0 && later.first_at_us < self.first_at_us) {
             self.first_at_us = later.first_at_us;
         }
@@ -138,10 +142,11 @@ impl ReplayedErrors {
                 last_at_us: now.0,
                 ..Replays::empty(&who.namespace, &who.rule, status)
             };
-            self.groups.add(&[], now, |groups| groups.add(&replay));
+            self.groups.add(ONLY_LIST, now, |groups| groups.add(&replay));
         }
     }
 
+    /// Counts the errors in `notes` that belong to a *run*: a burst of one stored error status.
     fn note_runs(&self, now: StoreTime, notes: &[Note]) {
         for who in notes.iter().filter_map(Note::completion) {
             let mut runs = self.runs.lock();
@@ -155,7 +160,7 @@ impl ReplayedErrors {
                     run_at_us: now.0,
                     ..Replays::empty(&who.namespace, &who.rule, status)
                 };
-                self.groups.add(&[], now, |groups| groups.add(&errors));
+                self.groups.add(ONLY_LIST, now, |groups| groups.add(&errors));
             }
         }
     }
@@ -164,7 +169,7 @@ impl ReplayedErrors {
     /// again.
     pub fn note_rerun(&self, now: StoreTime, namespace: &str, rule: &str, status: u16) {
         let rerun = Replays { rerun_at_us: now.0, ..Replays::empty(namespace, rule, status) };
-        self.groups.add(&[], now, |groups| groups.add(&rerun));
+        self.groups.add(ONLY_LIST, now, |groups| groups.add(&rerun));
     }
 
     pub(crate) fn dropped(&self) -> Dropped {
@@ -180,6 +185,6 @@ impl ReplayedErrors {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn read(&self, driver: &Driver) -> Result<Vec<Replays>, StoreError> {
-        Ok(self.groups.read(driver.side_data(), &[]).await?.0)
+        Ok(self.groups.read(driver.side_data(), ONLY_LIST).await?.0)
     }
 }

@@ -15,6 +15,8 @@ impl SearchIndex {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn aliased(&self, namespace: &str, key: &str) -> Result<Vec<Identity>, StoreError> {
+        // Those versions stored one entry under the identity that the id has without any scope. It
+        // maps the identity of each completed key with this id to its expiry.
         let subject =
             Subject { namespace: namespace.to_owned(), key: key.to_owned(), ..Subject::default() };
         let alias = Name(Identity::of(&subject).0);

@@ -80,7 +80,8 @@ impl Item {
 }
 
 impl Partition {
-    /// The index partition for new entries, which are not sorted by search term yet.
+    /// The index partition for new entries, which are not sorted by search term yet. Its second
+    /// byte keeps it apart from the sorted partitions, which all have 0 there.
     pub(super) const UNSORTED: Self = Self([0xff, 1]);
 
     /// The index partition for the search terms whose digests begin with `first_byte`.
@@ -172,6 +173,7 @@ impl Entries {
                 bytes.extend(item.bytes);
             }
 
+            // The random number is never 0, which `Partition::start` uses for its cursors.
             changes.push(EntryChange {
                 name: partition.entry_name(until, fastrand::u64(1..)),
                 expected: None,

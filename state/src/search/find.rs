@@ -12,6 +12,9 @@ use crate::StoreError;
 /// What a search reads at most: the search terms of about 400 million keys.
 const READ_BYTES_MAX: usize = 256 << 20;
 
+/// The value of `since` with which a search finds every key that has not expired.
+pub(super) const ANY_EXPIRY: StoreTime = StoreTime(0);
+
 /// The results of a search. Hash collisions cause rare false positives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Indexed {
@@ -71,7 +74,7 @@ impl SearchIndex {
 
         let mut matches_by_tag = BTreeMap::<Tag, Matches>::new();
         let add = |item: &Item| matches_by_tag.entry(item.tag()).or_default().add(item, most);
-        let is_truncated = self.visit(&tags, StoreTime(0), add).await?;
+        let is_truncated = self.visit(&tags, ANY_EXPIRY, add).await?;
 
         let mut results = Vec::with_capacity(names.len());
         for name in names {

@@ -65,8 +65,8 @@ pub struct SearchIndex {
 #[derive(Debug, Default)]
 struct Replayed {
     keys: BTreeSet<Item>,
-    /// The set of keys that were added to the search index on replay is not cleared before this
-    /// time, even if full.
+    /// Until this time, a full set of `keys` is not cleared, and so no further replayed key is
+    /// indexed.
     kept_until_us: u64,
 }
 
@@ -150,7 +150,8 @@ impl SearchIndex {
         }
     }
 
-    /// Deletes the expired index entries in the unsorted partition, and in the partitions `pages`.
+    /// Deletes the expired index entries in the unsorted partition, and in the sorted partitions
+    /// whose numbers are in `pages`.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -34,6 +34,7 @@ impl SearchIndex {
         let name = Name(name);
         let (moment, result) =
             self.side_data().swap_one(Collection::Records, Write::read(name, None)).await?;
+        // The read expects no entry, so the store returns an existing one as `Changed`.
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
 
         let stored = records::read(&name, &value)?;

@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
-use latchkey_core::time::StoreTime;
 use latchkey_core::transition::stored_error;
 
 use super::SearchIndex;
 use super::entries::{Item, tag};
-use super::find::Indexed;
+use super::find::{ANY_EXPIRY, Indexed};
 use crate::StoreError;
 
 /// The index item that finds the key by its rule and status. `None` unless the key has a stored
@@ -55,7 +54,7 @@ impl SearchIndex {
                 has_more = true;
             }
         };
-        let is_truncated = self.visit(&tags, StoreTime(0), add).await?;
+        let is_truncated = self.visit(&tags, ANY_EXPIRY, add).await?;
 
         Ok(Indexed { identities: identities.into_iter().collect(), more: has_more || is_truncated })
     }

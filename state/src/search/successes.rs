@@ -108,6 +108,7 @@ impl SearchIndex {
         subjects: &[&Subject],
         most: usize,
     ) -> Result<Vec<Vec<PastSuccess>>, StoreError> {
+        // A subject without a label gets an empty term, which matches nothing.
         let terms: Vec<_> =
             subjects.iter().map(|subject| search_term(subject).unwrap_or_default()).collect();
         let terms: Vec<_> = terms.iter().map(String::as_str).collect();

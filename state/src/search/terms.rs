@@ -17,9 +17,12 @@ impl SearchTerms {
         let Subject { label, request_id, .. } = &record.subject;
         let mut terms = vec![key, label, request_id, &record.candidate.derived_key];
 
-        // Also index the previous key that tried to pay the order: if that key ended without a
-        // result, it is not indexed yet. A paid order outlives its older keys' search terms, so
-        // index all its keys again. Doing that after every key would take quadratic space.
+        // An order's record has a *try* for each key that has tried to pay it, the current one
+        // last.
+        //
+        // Also index the previous key: if that key ended without a result, it is not indexed yet. A
+        // paid order outlives its older keys' search terms, so index all its keys again. Doing that
+        // after every key would take quadratic space.
         let earlier_max = if record.has_stored_success() { usize::MAX } else { 1 };
         for earlier in record.tries().rev().skip(1).take(earlier_max) {
             let Subject { key, request_id, .. } = &earlier.subject;
@@ -32,6 +35,7 @@ impl SearchTerms {
                 items.push(Item::new(term, &identity.0, record.expires_at()));
             }
         }
+        // A success with a label leaves an item of its own, which outlives the key.
         if let Some(success) = IndexedSuccess::of(&identity.0, record) {
             items.push(Item::new(&success.term, &success.bytes, success.until));
         }
@@ -46,6 +50,7 @@ impl SearchTerms {
         record: &Record,
         requests: impl Iterator<Item = &'s Subject>,
     ) -> Self {
+        // Pass no key: an empty term is skipped, and the keys come from `requests`.
         let Self(mut items) = Self::of(identity, record, "");
 
         let terms = requests

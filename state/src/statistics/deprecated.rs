@@ -24,12 +24,17 @@ impl Statistics {
         namespace: &str,
         (unkeyed, state_failures): (u64, u64),
     ) {
-        let names = [namespace, NO_RULE, OTHERS];
+        // The filter reports only a total, so the rule and the client are unknown.
+        let (unknown_rule, unknown_client) = (NO_RULE, OTHERS);
+        let names = [namespace, unknown_rule, unknown_client];
         let counts =
             [(RequestResult::Unkeyed, unkeyed), (RequestResult::StateUnavailable, state_failures)];
 
         for (result, requests) in counts {
-            self.add(seconds(now), names, Statistic::Result(result), requests.min(UNGUARDED_MAX));
+            // No worker handles that many requests between two calls, so only a false report is
+            // capped.
+            let plausible_requests = requests.min(UNGUARDED_MAX);
+            self.add(seconds(now), names, Statistic::Result(result), plausible_requests);
         }
     }
 }

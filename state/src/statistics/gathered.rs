@@ -30,6 +30,7 @@ pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
 /// This server's request statistics, which it counts in memory and flushes to the store.
 #[derive(Debug)]
 pub struct Statistics {
+    /// The counters of each recent minute (a *span*), by its start in s.
     spans: Mutex<BTreeMap<u64, Span>>,
     /// Locked by the flush that is writing. Otherwise a slow flush could overwrite the newer totals
     /// of the next one.
@@ -136,6 +137,7 @@ impl Statistics {
             for what in [note.what, note.detail(), latency].into_iter().flatten() {
                 span.add(at_s, who.names(), what, 1);
             }
+            // An upstream's failure counts only if the operation that reports it counts.
             if let Some(failure) = upstream_failure
                 && note.what.is_some()
             {
@@ -157,6 +159,7 @@ impl Statistics {
         }
     }
 
+    /// Counts a webhook event that was delivered again with another body.
     pub(crate) fn note_differing_event(&self, now: StoreTime, names: Names<'_>) {
         self.add(seconds(now), names, Statistic::DifferingEvents, 1);
     }
@@ -206,7 +209,8 @@ impl Statistics {
         self.span_at(&mut self.lock(), at_s).add(at_s, names, what, n);
     }
 
-    /// Changes the sources of the minute that `at_s` is in.
+    /// Changes the [`Sources`] (reporting workers and unguarded paths) of the minute that `at_s` is
+    /// in.
     pub(crate) fn with_sources(
         &self,
         at_s: u64,
@@ -225,6 +229,7 @@ impl Statistics {
         (unkeyed, state_failures): (u64, u64),
     ) {
         let at_s = seconds(now);
+        // The gateway reports only totals, so the rule and the client are unknown.
         let names = [namespace, NO_RULE, OTHERS];
 
         // Cap the reported request counts. The cap is more than any gateway can count between two

@@ -74,7 +74,8 @@ impl Hour {
         // Merge surplus rows into one overflow row, because gateways can report any number of
         // rules.
         for row in self.rows.split_off(self.rows.len().min(PAIRS_MAX)) {
-            self.add(["", NO_RULE, OTHERS], row.numbers);
+            let no_namespace = "";
+            self.add([no_namespace, NO_RULE, OTHERS], row.numbers);
         }
     }
 }
@@ -156,6 +157,7 @@ pub async fn each_hour(
 ) -> Result<(), StoreError> {
     for (at_s, hour) in read(driver, range).await? {
         for Row { names: [namespace, rule, client], numbers } in &hour.rows {
+            // Only minutes are divided into parts of ten seconds, so an hour has just the part 0.
             let counts: Vec<_> = numbers
                 .iter()
                 .map(|(&position, &number)| Count { part: 0, position, number })

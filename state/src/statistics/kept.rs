@@ -13,7 +13,7 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "RowArray", into = "RowArray")]
 pub(super) enum MinuteRow {
-    /// Gives the key namespace of the rows after it.
+    /// Gives the namespace of the rows after it, and where that namespace's requests came from.
     Heading { namespace: String, sources: SourcesJson },
     /// The request statistics of one rule and client.
     Pair { rule: String, client: String, counts: Vec<Count> },
@@ -49,6 +49,8 @@ impl From<MinuteRow> for RowArray {
     }
 }
 
+/// The row of one rule and client. `parts` has each statistic's count for each ten seconds of the
+/// minute. Counts of 0 are not stored.
 pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::COUNT]]) -> MinuteRow {
     let mut counts = Vec::new();
     for (part, numbers) in (0..).zip(parts) {
@@ -96,7 +98,8 @@ pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
         .into_iter()
         .map(|((rule, client), counts)| MinuteRow::Pair { rule, client, counts })
         .collect();
-    (name(start_s, 0), text(&pairs))
+    let made_up_server = 0;
+    (name(start_s, made_up_server), text(&pairs))
 }
 
 /// The name of one server's statistics for one minute. Names sort by minute, and the expiry sweep
@@ -108,6 +111,7 @@ pub(super) fn name(start_s: u64, server: u64) -> Name {
     Name(name)
 }
 
+/// The start of the minute, in s, in a [`name`].
 pub(super) fn start_of(Name(name): &Name) -> u64 {
     name.first_chunk().map_or(0, |start_s| u64::from_be_bytes(*start_s))
 }

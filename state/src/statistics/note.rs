@@ -1,4 +1,5 @@
-//! Decides which statistics to increment for an operation on a key and its reply.
+//! Decides which statistics to increment for an operation on a key and its reply. A [`Note`] holds
+//! the answer until the server counts it.
 
 use latchkey_core::budget::Scope;
 use latchkey_core::http::classify::Meaning;
@@ -45,6 +46,7 @@ pub(crate) struct Who {
     pub(crate) namespace: String,
     pub(crate) rule: String,
     pub(crate) client: String,
+    /// The key's harmless prefix: see [`key_start`].
     pub(crate) key_start: String,
     pub(crate) label: String,
     pub(crate) request: String,
@@ -56,6 +58,7 @@ pub(crate) struct Who {
     /// The status of a final error other than a declined payment, or of an attempt that was not
     /// done.
     pub(crate) error_status: Option<u16>,
+    /// Whether a response that looks like a success, such as a 200, means that nothing was done.
     pub(crate) is_not_done_without_error: bool,
 }
 
@@ -75,6 +78,7 @@ pub(crate) enum Waiting {
 #[derive(Debug)]
 pub(crate) struct Note {
     pub(super) counted: CountedOperation,
+    /// The statistic under which the operation counts. `None` if it does not count.
     pub(super) what: Option<Statistic>,
     /// The status of the stored response, if the reply has one.
     stored_status: Option<u16>,
@@ -364,6 +368,7 @@ fn is_probably_status_only(outcome: &Sealed) -> bool {
     outcome.text.len() == STATUS_ONLY_PLAINTEXT_BYTES + AUTHENTICATION_TAG_BYTES
 }
 
+/// The statistic for a 429, a 5xx, or an attempt that got no status at all. `None` for others.
 fn upstream_error(status: Option<u16>) -> Option<Statistic> {
     matches!(status, None | Some(429 | 500..)).then_some(Statistic::UpstreamErrors)
 }
@@ -409,16 +414,16 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
     })
 }
 
-/// The key's prefix: up to 16 letters and a separator. Empty if the prefix may be part of a random
-/// key.
+/// The key's prefix: up to 16 letters and a separator, such as `order-` in `order-17`. Empty if the
+/// prefix may be part of a random key, as the hexadecimal `fade-` may.
 fn key_start(key: &str) -> &str {
     let letters = key.bytes().take_while(u8::is_ascii_lowercase).count();
     let Some((start, rest)) = key.split_at_checked(letters + 1) else { return "" };
 
     let may_be_hex = start.bytes().take(letters).all(|letter| letter.is_ascii_hexdigit());
-    let is_word = letters <= 16 && !may_be_hex;
+    let is_chosen_prefix = letters <= 16 && !may_be_hex;
     let has_separator = start.ends_with(['-', '_', ':', '.']);
-    if is_word && has_separator && !rest.is_empty() { start } else { "" }
+    if is_chosen_prefix && has_separator && !rest.is_empty() { start } else { "" }
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
 //! Reads the stored minutes of statistics within a time range, page by page.
+//!
+//! The store has one entry for each server and minute, and lists them by minute.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -6,7 +8,7 @@ use std::ops::Range;
 use super::counted::Counted;
 use super::kept::{self, MinuteRow};
 use super::{Row, Sources, Width, hours, seconds};
-use crate::{Collection, Driver, StoreError};
+use crate::{Collection, Driver, Name, StoreError};
 
 /// About how many bytes of statistics are read at once. Usually that is a whole day, so a time
 /// range needs one read.
@@ -24,12 +26,17 @@ const UNKNOWN_ENTRY_BYTES: usize = 128 << 10;
 /// no end cursor, so a larger page would read past the wanted time range.
 const USUAL_SERVERS: usize = 8;
 
+/// If a page ends before the time range does, the next page is sized for this many times as many
+/// servers.
+const SERVERS_GROWTH_FACTOR: usize = 8;
+
 /// A part of a stored minute.
 #[derive(Clone, Copy, Debug)]
 pub enum Entry<'a> {
     /// The numbers of a rule and a client.
     Counted(Counted<'a>),
-    /// The sources of a namespace's requests.
+    /// Where a namespace's requests came from: the gateways' workers, and the paths that no rule
+    /// guarded.
     Sources(StoredSources<'a>),
 }
 
@@ -80,14 +87,14 @@ pub async fn each_entry(
     let oldest_s = Width::Minute.oldest(driver.moment().now);
     let range = range.start.max(oldest_s)..range.end;
 
-    // A cursor just before the entries of the range's first minute.
-    let mut cursor = Some(kept::name(Width::Minute.start(range.start).saturating_sub(1), u64::MAX));
+    let mut cursor = Some(cursor_before_minute(Width::Minute.start(range.start)));
     let mut entry_bytes = largest_entry(driver, &range).await?;
     let mut servers = USUAL_SERVERS;
 
     while let Some(after) = cursor
-        && let Some(left_s) = range.end.checked_sub(kept::start_of(&after) + 1)
+        && let Some(left_s) = seconds_left_after(&after, &range)
     {
+        // No entries follow the present, so a page of any size cannot read past such a range.
         let reaches_present = range.end > seconds(driver.moment().now);
         let entries_needed = if reaches_present {
             usize::MAX
@@ -101,7 +108,7 @@ pub async fn each_entry(
         // Only a full page has a successor. If that is needed, size it for more servers.
         cursor = page.get(limit - 1).map(|(name, _)| *name);
         entry_bytes = entry_bytes.max(page.iter().map(|(_, text)| text.len()).max());
-        servers = servers.saturating_mul(USUAL_SERVERS);
+        servers = servers.saturating_mul(SERVERS_GROWTH_FACTOR);
 
         for (name, text) in &page {
             let start_s = kept::start_of(name);
@@ -111,6 +118,19 @@ pub async fn each_entry(
         }
     }
     Ok(())
+}
+
+/// The cursor from which the store lists all entries of the minute that begins at `start_s`.
+fn cursor_before_minute(start_s: u64) -> Name {
+    let previous_second = start_s.saturating_sub(1);
+    let last_server = u64::MAX;
+    kept::name(previous_second, last_server)
+}
+
+/// How many seconds of `range` follow the second in the name of `cursor`. `None` if the cursor has
+/// reached the end of the range.
+fn seconds_left_after(cursor: &Name, range: &Range<u64>) -> Option<u64> {
+    range.end.checked_sub(kept::start_of(cursor) + 1)
 }
 
 /// How many entries fit in a page, if the largest one has `entry_bytes`.
@@ -131,6 +151,7 @@ fn visit_minute(start_s: u64, text: &str, range: &Range<u64>, visit: &mut impl F
                 visit(Entry::Sources(StoredSources { start_s, namespace, text: &sources.0 }));
             }
             MinuteRow::Pair { rule, client, counts } => {
+                // A `part` is one of the minute's six buckets of ten seconds.
                 for counts in counts.chunk_by(|count, next| count.part == next.part) {
                     let part = counts.first().map_or(0, |count| u64::from(count.part));
                     let at_s = start_s + part * Width::TenSeconds.seconds();
@@ -143,8 +164,8 @@ fn visit_minute(start_s: u64, text: &str, range: &Range<u64>, visit: &mut impl F
     }
 }
 
-/// The size of the largest stored minute of statistics within a long `range`. Servers up to 0.5.0
-/// do not record it.
+/// The size of the largest stored minute of statistics within `range`, as the hourly totals record
+/// it. Servers up to 0.5.0 do not. `None` without such totals, or if `range` is at most an hour.
 async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usize>, StoreError> {
     if range.end.saturating_sub(range.start) <= Width::Hour.seconds() {
         return Ok(None);

@@ -19,14 +19,19 @@ pub(crate) struct Report {
     pub(crate) misses: Vec<((MissKind, String), u64)>,
 }
 
+/// How many requests of one rule and client got one result.
 #[derive(Debug)]
 pub(crate) struct ResultCount {
     pub(crate) rule: String,
     pub(crate) client: String,
+    /// Whether the rule gives this client name to all of its callers.
     pub(crate) is_fixed_client: bool,
     pub(crate) result: RequestResult,
+    /// The statistic for the *headline* of these requests: the word that says whether they went
+    /// through, such as "succeeded".
     pub(crate) headline: Option<Statistic>,
     pub(crate) requests: u64,
+    /// How many of the requests found their key running, whether they waited or got 409.
     pub(crate) conflicts: u64,
 }
 
@@ -64,7 +69,8 @@ impl Statistics {
     fn note_result(&self, report: &Report, count: &ResultCount) {
         let names: Names<'_> = [&report.namespace, &count.rule, &count.client];
 
-        // Conflicts come first, because they can earn their client a row of its own.
+        // Count conflicts first. If the minute has too many clients, only one with such trouble
+        // gets a row of its own, and the counts below then go to that row too.
         self.add_with_totals(report.at_s, names, Statistic::FoundRunning, count.conflicts);
         self.add_with_totals(report.at_s, names, Statistic::Result(count.result), count.requests);
         if let Some(headline) = count.headline {
@@ -83,6 +89,8 @@ impl Statistics {
         self.with_sources(report.at_s, &report.namespace, |sources| {
             sources.add_miss(report.at_s, miss.clone(), requests);
             if kind.reason == Reason::NoServer.name() {
+                // Remember since when requests have passed unguarded, because no server was
+                // reachable.
                 let known_since_s = sources.passed_since_s.unwrap_or(began_s);
                 sources.passed_since_s = Some(known_since_s.min(began_s));
             }

@@ -20,7 +20,7 @@ const PARTS: usize = 6;
 /// What some misses have in common, apart from their path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MissKind {
-    /// The rule that comes close. Empty if none does.
+    /// The rule that almost matches these requests. Empty if none does.
     pub rule: String,
     /// The [reason](latchkey_core::request::misses::Reason)'s name.
     pub reason: String,
@@ -74,6 +74,7 @@ impl Sources {
 
     pub(crate) fn add_miss(&mut self, at_s: u64, miss: (MissKind, String), requests: u64) {
         if self.misses.len() >= ENTRIES_MAX {
+            // Make room by merging the counters of all but the most frequent paths.
             keep_leading(&mut self.misses, PATHS_MAX);
             // Only a gateway that makes up rule names still has too many counters now.
             while self.misses.len() > ENTRIES_MAX / 2 {
@@ -104,7 +105,8 @@ impl Sources {
         }
     }
 
-    /// What is stored. Rare paths stay in memory, because they may still become leading ones.
+    /// The JSON to store. It has only the most frequent paths, and counts the others under an empty
+    /// path. Rare paths stay in memory, because they may still become frequent.
     pub(super) fn text(&self) -> String {
         let mut stored = self.clone();
         keep_leading(&mut stored.misses, PATHS_MAX);

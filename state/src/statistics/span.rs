@@ -1,4 +1,7 @@
 //! One server's counters for one minute, with a bounded number of rows.
+//!
+//! A row counts one *pair* of rule and client. Once the rows run out, further clients share their
+//! rule's overflow row, and further rules share one last row.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -63,6 +66,8 @@ impl Span {
             return;
         }
 
+        // A statistic `needs_client` if operators look for the client behind it, as for a
+        // rejection.
         let uses_extra_quota =
             self.pairs >= NAMED_MAX && self.rejected_pairs < PAIRS_MAX && what.needs_client();
         let row = if uses_extra_quota { names } else { self.row_for(names) };
@@ -132,6 +137,7 @@ impl Span {
 
         let [namespace, rule, _client] = names;
         let rule_overflow = [namespace, rule, OTHERS];
+        // Leave one row for the last resort below, which has no namespace, rule or client.
         if self.has_row(rule_overflow) || self.pairs < PAIRS_MAX - 1 {
             return rule_overflow;
         }

@@ -1,5 +1,5 @@
-//! Finds out whether a rule has reached its limit of webhook events that are blocked by an unknown
-//! outcome.
+//! Finds out whether a rule for unauthenticated senders (*strangers*) has reached its limit of
+//! *held* webhook events: those that are blocked by an unknown outcome.
 //!
 //! A queue tracks these events, but still lists those that an operator has since resolved or
 //! released. So when the queue reaches the limit, the events' records are read to count those that

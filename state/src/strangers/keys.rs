@@ -17,6 +17,7 @@ use crate::labels::DroppedKey;
 use crate::{Change, Name, StoreError, SwapResult, Swapped, Write};
 
 impl Strangers {
+    /// Deletes the record of each of `keys`, unless it has changed since it was queued.
     pub(super) async fn drop_keys(&self, keys: &[&DequeuedItem]) -> Result<(), StoreError> {
         let records = self.read_records(keys.iter().map(|key| key.name).collect()).await?;
 
@@ -52,6 +53,7 @@ impl Strangers {
                 continue;
             }
 
+            // Dropping a key that may have had an effect counts like its expiry without a result.
             let expired_unresolved = record.is_missed_if_dropped().into();
             let counts = Counts { expired_unresolved, ..Counts::default() };
             let deletion = Write::decided_at(now, key.name, Some(*version), Change::Delete);
@@ -68,6 +70,7 @@ impl Strangers {
                     self.report_dropped(record);
                     leaving_labels.extend(key.label_entry(now));
                 }
+                // The record has changed since it was read, so the key stays.
                 Ok(SwapResult { result: Swapped::Changed(_), .. }) => {}
                 Ok(SwapResult { result: Swapped::Void, .. }) => {
                     result = Err(StoreError::void_write());
@@ -106,6 +109,8 @@ impl DequeuedItem {
     fn label_entry(&self, now: StoreTime) -> Option<DroppedKey> {
         let label = self.item.label.as_ref()?;
         if label.outlives_key && now.0 > self.item.due_at_us {
+            // The key has expired normally, and may have had an effect. So its label must still
+            // list it.
             return None;
         }
 

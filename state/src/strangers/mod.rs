@@ -118,6 +118,7 @@ impl Strangers {
     /// Adds an unauthenticated sender's record to its eviction queue while the record is being
     /// written. If the write fails, the queued version matches no record.
     pub(crate) fn note_record(&self, name: Name, version: Version, record: &Record) {
+        // Only an unconfirmed key of an unauthenticated sender is queued.
         let Some(leftover) = record.leftover() else { return };
         let Some(limits) = record.terms.strangers else { return };
 
@@ -156,6 +157,7 @@ impl Strangers {
     ) {
         let Some(limits) = claim.terms.strangers else { return };
 
+        // The pointer is needed as long as the claim's own key or the key that it leads to exists.
         let keys = BTreeSet::from([Identity::of(&claim.subject), moved_to]);
         let item = Item {
             name: name.0.to_vec(),

@@ -18,7 +18,7 @@ use crate::{Change, Name, StoreError, Swapped, Version, Write};
 const PLACEHOLDER_PAUSE_US: u64 = 5 * SECOND_US;
 
 /// For how long a key still needs its pointer: a store entry that points to the key, as from an old
-/// namespace.
+/// namespace. The variants sort from the shortest use to the longest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum PlaceholderUse {
     /// The keys that needed this pointer in the store are gone, so the pointer can be deleted.
@@ -56,6 +56,7 @@ impl Strangers {
                 PlaceholderUse::None => {
                     Write::decided_at(now, placeholder.name, expected, Change::Delete)
                 }
+                // Only find out whether this version still exists, and so must be queued again.
                 PlaceholderUse::Until(_) => Write::check(placeholder.name, expected),
                 PlaceholderUse::Lasting => continue,
             };
@@ -101,6 +102,8 @@ impl PlaceholderUse {
         longest
     }
 
+    /// The use that the key with this `record` has for a pointer. `strangers` is set if its sender
+    /// may be unauthenticated, and a *leftover* is such a key that can be evicted.
     fn by(record: &Record, now: StoreTime) -> Self {
         let is_running = matches!(record.state, State::InProgress { .. });
         if is_running && record.terms.strangers.is_some() {

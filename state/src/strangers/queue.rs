@@ -32,7 +32,9 @@ const ID_BYTES: usize = 16;
 /// The kinds of eviction queues that each rule has.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Queue {
+    /// The records of one kind of unconfirmed key: refused, failed or held.
     Keys(Leftover),
+    /// The pointers that claims have stored under their keys' other names.
     Placeholders,
 }
 
@@ -110,6 +112,7 @@ impl QueueId {
     pub(super) fn of(subject: &Subject, queue: Queue) -> Self {
         let queue = match queue {
             Queue::Keys(leftover) => leftover.name(),
+            // This word is part of the stored names, so it must not change.
             Queue::Placeholders => "marks",
         };
         let parts = [subject.namespace.as_str(), subject.rule.as_str(), queue];
@@ -165,6 +168,7 @@ impl Strangers {
         batch: &mut Batch,
     ) -> Result<(), StoreError> {
         let written_at = self.side_data.moment().now;
+        // 0 is for the cursor before a queue's entries. The upper half leaves room to count up.
         let mut number = fastrand::u64(1..u64::MAX / 2);
 
         while !batch.items.is_empty() {

@@ -16,6 +16,7 @@ impl Strangers {
         &self,
         names: BTreeSet<Name>,
     ) -> Result<BTreeMap<Name, VersionedRecord>, StoreError> {
+        // A check changes nothing. It expects no entry, so an existing one comes back as `Changed`.
         let checks = names.iter().map(|name| Write::check(*name, None)).collect();
         let answers = self.swap_records(checks).await;
 

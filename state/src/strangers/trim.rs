@@ -58,6 +58,7 @@ impl Plan {
             let count_before = entry.batch.items.len();
 
             for item in std::mem::take(&mut entry.batch.items) {
+                // The items come oldest first, so the first `excess` of them are over the limit.
                 let is_excess = excess > 0;
                 excess = excess.saturating_sub(1);
 
@@ -94,12 +95,14 @@ impl Strangers {
         }
 
         let entries = self.read_queue(id).await?;
+        // Each entry has a copy of the rule's settings, and the newest copy applies.
         let items_max = entries.last().map_or(0, |entry| entry.batch.items_max);
         let refuses_when_full = entries.last().is_some_and(|entry| entry.batch.refuses_when_full);
 
         let plan = if refuses_when_full {
             let outdated = self.count_held(id, &entries, items_max, now).await?;
-            // Such a queue never evicts an item for its length.
+            // This queue has webhook events with an unknown outcome. It never evicts an item for
+            // its length, so it gets no limit here.
             Plan::new(entries, u32::MAX, &outdated, now)
         } else {
             self.mark_not_full(id);

@@ -22,11 +22,12 @@ const NAMESPACES_MAX: usize = 64;
 /// The most example keys for each reason of rejection.
 const EXAMPLES_MAX: usize = 5;
 
-/// A client's library retries a few times, and its developer may ask about any of these requests.
+/// The most earlier request ids in an example. A client's library retries a few times, and its
+/// developer may ask about any of these requests.
 const EARLIER_IDS_MAX: usize = 5;
 
-/// How many of its latest keys a search for a client's name finds. In the search index, one large
-/// client would fill a whole partition.
+/// How many of a client's latest keys are kept, so that a search for the client's name finds them.
+/// They are not in the search index, because one large client would fill a whole partition.
 const LATEST_MAX: usize = 10;
 
 /// A client's daily request counts, with examples of rejections. The maps use each statistic's
@@ -75,8 +76,8 @@ impl Histories {
         let Some(history) = self.history_mut(&who.namespace) else { return };
 
         history.add(now, what, who);
-        // The server counts this retry as a replay, but the gateway has no response for it, and
-        // answers 409.
+        // Only the status of this key's response was kept. The server counts the retry as a replay,
+        // but the gateway has no response to replay, and answers 409.
         if note.detail() == Some(Statistic::StatusOnly) {
             history.add_example(now, Statistic::StatusOnly, who);
         }
@@ -88,6 +89,7 @@ impl Histories {
         }
     }
 
+    /// One history with the sums of the `wanted` namespaces.
     pub(super) fn joined(&self, wanted: impl Fn(&str) -> bool, now: StoreTime) -> History {
         let mut all = History::default();
         for (namespace, history) in &self.0 {
@@ -203,6 +205,7 @@ impl History {
         // can grow.
         examples.truncate(EXAMPLES_MAX - 1);
         examples.insert(0, example);
+        // The latest day comes first, and within a day the key that was rejected most often.
         examples.sort_by_key(|example| Reverse((example.last_at_us / DAY_US, example.count)));
     }
 

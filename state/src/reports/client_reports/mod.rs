@@ -43,6 +43,7 @@ impl ClientReports {
     pub(crate) fn note_results(&self, now: StoreTime, report: &Report) {
         let Report { namespace, counts, .. } = report;
         for count in counts {
+            // `OTHERS` stands for all clients that the gateway has not counted by name.
             if !count.result.is_error() || count.client == OTHERS {
                 continue;
             }
@@ -56,8 +57,9 @@ impl ClientReports {
         }
     }
 
-    /// Whether this client fits the quota of clients whose outcomes are kept. If a rule takes the
-    /// client from a header, an unauthenticated sender can make up any number of clients.
+    /// Whether this client has or gets a place in the quota of clients whose outcomes are kept. If
+    /// a rule takes the client from a header, an unauthenticated sender can make up any number of
+    /// clients.
     fn may_have_history(&self, now: StoreTime, who: &Who) -> bool {
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: HISTORY_US };
         let client = who.client.as_bytes();

@@ -24,6 +24,7 @@ impl Mergeable for Blocked {
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
         if self.until_us < now.0 {
+            // The key has expired, so the counts so far belong to an earlier use of it.
             *self = Self::default();
         }
         self.mismatches += later.mismatches;

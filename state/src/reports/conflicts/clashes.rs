@@ -101,6 +101,7 @@ impl Mergeable for Clashes {
     }
 
     fn delay_s(&self) -> u64 {
+        // Write a suspected duplicate with the next flush. Conflicts can wait.
         if self.0.values().any(|clash| clash.duplicates > 0) { 0 } else { 5 }
     }
 }

@@ -17,11 +17,16 @@ use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, IncidentKind, StoreError};
 use clashes::Clashes;
 
+/// The recent conflicts of all keys are in one list, so the list needs no name.
+const ONLY_LIST: &[u8] = &[];
+
 /// The rejected requests that all servers have seen, with those that this server has not written
 /// yet.
 #[derive(Debug, Default)]
 pub struct Conflicts {
+    /// The keys with recent conflicts, mismatches or suspected duplicates.
     clashes: Buffered<Clashes>,
+    /// Each key's count of rejected requests, by its identity.
     keys: Buffered<Blocked>,
     unauthenticated_quota: Allowances,
 }
@@ -46,7 +51,7 @@ impl Conflicts {
     }
 
     /// Whether a key's rejection count may be stored for `lifetime_us`. Unauthenticated senders'
-    /// keys have a quota.
+    /// keys have a quota, in which this call takes a place.
     fn may_count_for_key(
         &self,
         now: StoreTime,
@@ -56,9 +61,8 @@ impl Conflicts {
     ) -> bool {
         let Some(limits) = who.unauthenticated else { return true };
 
-        // The quota for unauthenticated senders exempts a stuck key if its sender might be
-        // authenticated: that key is never evicted, and operators need to know whether its client
-        // waits.
+        // A stuck key needs no place if its rule may have authentication (`!is_certain`): that key
+        // is never evicted, and operators need to know whether its client waits.
         let is_stuck = matches!(what, Statistic::Held | Statistic::Asking | Statistic::Exhausted);
         if is_stuck && !limits.is_certain {
             return true;
@@ -97,7 +101,7 @@ impl Conflicts {
                 duplicates: 0,
                 last_at_us: now.0,
             };
-            self.clashes.add(&[], now, |clashes| clashes.add(who.identity, clash));
+            self.clashes.add(ONLY_LIST, now, |clashes| clashes.add(who.identity, clash));
         }
     }
 
@@ -106,7 +110,7 @@ impl Conflicts {
         let last_at_us = now.0;
         let clash =
             Clash { namespace, rule, client, label, duplicates: 1, last_at_us, ..Clash::default() };
-        self.clashes.add(&[], now, |clashes| clashes.add(identity, clash));
+        self.clashes.add(ONLY_LIST, now, |clashes| clashes.add(identity, clash));
     }
 
     pub(crate) fn dropped_clashes(&self) -> Dropped {
@@ -127,7 +131,7 @@ impl Conflicts {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn clashes(&self, driver: &Driver) -> Result<Vec<(String, Clash)>, StoreError> {
-        Ok(self.clashes.read(driver.side_data(), &[]).await?.list())
+        Ok(self.clashes.read(driver.side_data(), ONLY_LIST).await?.list())
     }
 
     /// The rejected retries of a key.

@@ -23,7 +23,7 @@ struct Candidate<'a> {
 
 /// Finds likely retries in observe mode, by comparing each request that ran with the latest request
 /// of the same content. Skips failed requests, after which a client is right to use a new key.
-pub(super) async fn note(
+pub(super) async fn store_and_find_retries(
     driver: &Driver,
     tally: &Tally<'_>,
     observations: &[Observation],
@@ -60,6 +60,7 @@ fn group_by_content<'a>(
             continue;
         }
 
+        // Only a request with a key is reported with a fingerprint.
         let has_key = !observation.fingerprint.is_empty();
         // The digest of client and content is in `name`, unless the key takes that field.
         let content = if has_key { &observation.other_name } else { &observation.name };
@@ -78,7 +79,8 @@ fn group_by_content<'a>(
     by_content
 }
 
-/// Whether a request with this `content` may be stored. Unauthenticated senders have a quota.
+/// Whether a request with this `content` may be stored. Unauthenticated senders (*strangers*) have
+/// a quota, in which this call takes a place.
 fn admit(tally: &Tally<'_>, observation: &Observation, content: &[u8]) -> bool {
     let Some(limits) = observation.strangers.map(Strangers::from) else { return true };
 

@@ -22,6 +22,7 @@ pub async fn payments(
     namespace: &str,
     order: Identity,
 ) -> Result<u64, StoreError> {
+    // The name under which 0.5.0 stored the count.
     let name =
         Sha256::new().chain_update(Sha256::digest(namespace)).chain_update(order.0).finalize();
     let table = Table::<PastOrder>::new(driver.side_data(), Collection::Observed);

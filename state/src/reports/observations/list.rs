@@ -150,6 +150,8 @@ impl List {
     /// that it is about.
     pub(super) fn add(&mut self, name: &[u8], listed: Listed) {
         let Listed { what, namespace, rule, client, request, rejected, code, resent, .. } = &listed;
+        // An entry with a reason in `rejected` covers all requests with its method and path.
+        // Findings share an entry if everything that goes into this digest is equal.
         let name = if rejected.is_empty() { name } else { request.as_bytes() };
         let texts = [namespace, rule, client, rejected, code].map(String::as_bytes);
         let kind = [what.statistic().position() as u8, u8::from(*resent)];
@@ -158,6 +160,7 @@ impl List {
         self.put(hex::encode(&key[..12]), listed);
     }
 
+    /// The findings with their corrected counts, the latest first. Omits those whose count is 0.
     pub(super) fn list(self) -> Vec<Listed> {
         let mut list = self.into_latest_first();
         list.retain_mut(|listed| {
@@ -179,7 +182,8 @@ impl ListEntry for Listed {
         let count = self.count.saturating_add(later.count);
         let withdrawn = self.withdrawn + later.withdrawn;
 
-        // A mere withdrawal does not replace the details of the last request.
+        // A correction that only subtracts has the count 0. It does not replace the details of the
+        // last request.
         let details = if later.count > 0 { later } else { self };
         Self { count, withdrawn, ..details }
     }

@@ -19,6 +19,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::observe;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::record::journal::ObservedRun;
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
 
 pub use latest::LISTED_MAX;
@@ -26,7 +27,7 @@ pub use list::{Listed, What};
 pub use orders::ListedOrder;
 
 use list::ListName;
-use tally::{Lists, Tally};
+use tally::{Lists, ONLY_LIST, Tally};
 
 use crate::statistics::Statistics;
 use crate::tables::dropped::Dropped;
@@ -40,7 +41,10 @@ pub struct Observations(Lists);
 #[derive(Debug, Default)]
 pub(crate) struct Reported {
     pub(crate) namespace: String,
+    /// Each observed request, with its *run* if the filter has sent one: the claim and the result
+    /// that an enforcing gateway would have sent.
     pub(crate) observations: Vec<(Observation, Option<ObservedRun>)>,
+    /// The webhook events that the gateway has refused for good.
     pub(crate) refusals: Vec<Observation>,
     /// For each rule, how many requests in observe mode the gateway could not report.
     pub(crate) lost: BTreeMap<String, u64>,
@@ -89,7 +93,8 @@ impl Observations {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn orders_paid_twice(&self, driver: &Driver) -> Result<Vec<ListedOrder>, StoreError> {
-        Ok(self.0.orders.read(driver.side_data(), &[]).await?.into_latest_first())
+        let orders = self.0.orders.read(driver.side_data(), ONLY_LIST).await?;
+        Ok(orders.into_latest_first())
     }
 
     pub(crate) fn dropped(&self) -> Dropped {
@@ -113,6 +118,7 @@ impl Observations {
         let now = driver.moment().now;
         let mut tally = Tally::new(&self.0, statistics, namespace, now);
 
+        // Count what the reports show without the keys' records.
         let mut observations = Vec::new();
         let mut all_runs = Vec::new();
         for (observation, run) in reported.observations {
@@ -121,8 +127,7 @@ impl Observations {
                 run.move_to_store_clock(now, observation.ago_us);
                 vec![(Identity::of(&run.claim.subject), run)]
             } else {
-                let execution = ExecutionId(fastrand::u128(1..).to_be_bytes());
-                observe::deprecated::runs(&observation, namespace, execution, now)
+                runs_from_old_filter(&observation, namespace, now)
             };
 
             let key = runs.last().map(|(identity, run)| (*identity, &run.claim.subject));
@@ -135,11 +140,24 @@ impl Observations {
             tally.add_lost(rule, count);
         }
 
+        // Write the requests into their records, and count what enforcing would have done.
         for (identity, added) in driver.observe(all_runs).await {
             tally.count_added_runs(identity, added);
         }
         driver.bookkeeping().duplicates.note(std::mem::take(&mut tally.duplicates)).await;
 
-        alike::note(driver, &tally, &observations).await
+        // Look for retries that no record shows, because they have a new key or none.
+        alike::store_and_find_retries(driver, &tally, &observations).await
     }
+}
+
+/// Filters up to 0.5.0 send no run, so this derives the runs from the observation's other fields.
+fn runs_from_old_filter(
+    observation: &Observation,
+    namespace: &str,
+    now: StoreTime,
+) -> Vec<(Identity, ObservedRun)> {
+    // The id must be new. Zero is taken by `ExecutionId::OBSERVED`.
+    let execution = ExecutionId(fastrand::u128(1..).to_be_bytes());
+    observe::deprecated::runs(observation, namespace, execution, now)
 }

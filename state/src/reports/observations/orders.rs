@@ -36,23 +36,30 @@ pub(super) type OrderList = LatestList<ListedOrder>;
 const REQUEST_IDS_MAX: usize = 8;
 
 impl ListedOrder {
-    pub(super) fn of(order: &Record, now: StoreTime) -> Self {
-        let Journal { base, runs } = order.journal.as_deref().cloned().unwrap_or_default();
-        let earlier_payments = base
+    /// The summary of the order that has this `record`.
+    pub(super) fn of(record: &Record, now: StoreTime) -> Self {
+        // The journal has the latest observed requests, and the record as it was before them.
+        let Journal { base: earlier_record, runs: latest_requests } =
+            record.journal.as_deref().cloned().unwrap_or_default();
+
+        // A *try* is one key with which the client has tried to pay the order.
+        let earlier_payments = earlier_record
             .iter()
             .flat_map(Record::tries)
             .filter(|tried| tried.has_stored_success())
             .map(|tried| &tried.subject);
-        let latest_payments =
-            runs.iter().filter(|run| run.fate() == Fate::Succeeded).map(|run| &run.claim.subject);
+        let latest_payments = latest_requests
+            .iter()
+            .filter(|run| run.fate() == Fate::Succeeded)
+            .map(|run| &run.claim.subject);
         let request_ids = earlier_payments
             .chain(latest_payments)
             .take(REQUEST_IDS_MAX)
             .map(|subject| subject.request_id.clone())
             .collect();
 
-        let Subject { namespace, rule, client, label, .. } = order.subject.clone();
-        let payments = order.payments() as u64;
+        let Subject { namespace, rule, client, label, .. } = record.subject.clone();
+        let payments = record.payments() as u64;
         Self { namespace, rule, client, order: label, payments, request_ids, last_at_us: now.0 }
     }
 }

@@ -1,5 +1,9 @@
 //! Turns reports of requests in observe mode into statistics, findings and entries of the list of
 //! duplicates.
+//!
+//! A rule in observe mode lets every request pass. A *forecast* says what enforcing would have
+//! answered, and a *finding* is an entry for operators about that, such as "would have been
+//! prevented". Reports arrive in any order, so a later report can replace a request's forecast.
 
 use std::collections::BTreeSet;
 
@@ -26,6 +30,15 @@ use crate::tables::buffered::Buffered;
 /// budgets do not limit clients in observe mode.
 const DAILY_DUPLICATES_MAX: u32 = 10_000;
 
+/// Stands in the list of duplicates for the identity of a request that has no record.
+const NO_RECORD: Identity = Identity([0; 32]);
+
+/// For a finding that is listed by client, path and reason, and not by its key.
+const NO_KEY: &[u8] = &[];
+
+/// All orders that were paid twice are in one list, so the list needs no name.
+pub(super) const ONLY_LIST: &[u8] = &[];
+
 /// The buffered findings and the quotas of observe mode, which a server keeps between gateways'
 /// reports.
 #[derive(Debug, Default)]
@@ -33,6 +46,7 @@ pub(super) struct Lists {
     pub(super) findings: Buffered<List>,
     pub(super) orders: Buffered<OrderList>,
     pub(super) unauthenticated_quota: Allowances,
+    /// The retries that this server has seen in the current window of each retry budget.
     retries: Allowances,
 }
 
@@ -84,7 +98,7 @@ impl<'a> Tally<'a> {
             // somebody should check it.
             self.add_finding(&observation.name, listed, &[Statistic::ObservedResent]);
 
-            let (identity, subject) = key.unwrap_or((Identity([0; 32]), &subject));
+            let (identity, subject) = key.unwrap_or((NO_RECORD, &subject));
             let at = StoreTime(self.now.0.saturating_sub(observation.ago_us));
             self.add_duplicate(identity, subject, Cause::UnknownOutcome, at, at);
         }
@@ -97,9 +111,14 @@ impl<'a> Tally<'a> {
             code: kind.map_or("", Kind::slug).to_owned(),
             ..self.entry(What::Rejected, observation)
         };
-        self.add_finding(&[], listed, &[Statistic::ObservedRejected, Statistic::ObservedStopped]);
+        self.add_finding(
+            NO_KEY,
+            listed,
+            &[Statistic::ObservedRejected, Statistic::ObservedStopped],
+        );
     }
 
+    /// Counts a response that looks like a success, such as a 200, but means that nothing was done.
     pub(super) fn add_response(&self, run: &ObservedRun) {
         if is_not_done_without_error(run.result.as_ref()) {
             self.count(&run.claim.subject, Statistic::NotDoneWithoutError, 1);
@@ -109,12 +128,13 @@ impl<'a> Tally<'a> {
     /// Counts `count` requests of `rule` in observe mode that a gateway could not report.
     pub(super) fn add_lost(&self, rule: String, count: u64) {
         let subject = Subject { namespace: self.namespace.to_owned(), rule, ..Subject::default() };
+        // Cap a false report, so that it cannot overflow the sums.
         let count = count.min(u32::MAX.into());
         self.count(&subject, Statistic::Observed, count);
         self.count(&subject, Statistic::ObservedCannotTell, count);
 
         let listed = Listed { count, ..self.cannot_tell_entry(&subject, CannotTell::ReportLost) };
-        self.add_to_list(ListName::CannotTell, &[], listed);
+        self.add_to_list(ListName::CannotTell, NO_KEY, listed);
     }
 
     /// Adds to the statistics and findings what enforce mode would have done with the observed
@@ -123,7 +143,9 @@ impl<'a> Tally<'a> {
         let AddedRuns { news, record, payments_before } = added;
 
         for News { mut forecast, replaces } in news {
-            if replaces.is_none() && self.may_exceed_budget(&forecast) {
+            // Only a request's first forecast counts against the budgets.
+            let may_exceed_budget = replaces.is_none() && self.count_against_budgets(&forecast);
+            if may_exceed_budget {
                 forecast.cannot_tell.get_or_insert(CannotTell::RetryBudget);
             }
 
@@ -151,7 +173,8 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Lists the findings of `forecast`, and withdraws those of the `replaced` forecast.
+    /// Lists the findings of `forecast`. Those of the `replaced` forecast were wrong, so it
+    /// subtracts them from their counts in the list.
     fn list_forecast(&self, identity: Identity, forecast: &Forecast, replaced: Option<&Forecast>) {
         if let Some(replaced) = replaced {
             for (list, listed) in self.entries(replaced) {
@@ -193,11 +216,11 @@ impl<'a> Tally<'a> {
 
         let key = hex::encode(&identity.0[..12]);
         let listed = ListedOrder::of(record, self.now);
-        self.lists.orders.add(&[], self.now, |list| list.put(key, listed));
+        self.lists.orders.add(ONLY_LIST, self.now, |list| list.put(key, listed));
     }
 
     /// Adds a finding of observe mode to the list for operators, and counts it in these
-    /// `statistics`.
+    /// `statistics`. `name` is the digest of the key or the request content that it is about.
     pub(super) fn add_finding(&self, name: &[u8], listed: Listed, statistics: &[Statistic]) {
         let names: Names<'_> = [self.namespace, &listed.rule, &listed.client];
         for statistic in statistics {
@@ -237,6 +260,8 @@ impl<'a> Tally<'a> {
         entries
     }
 
+    /// An entry for the list `CannotTell`. The request was not rejected: that list uses the format
+    /// of rejections, with its `reason` in the field `rejected`.
     fn cannot_tell_entry(&self, subject: &Subject, reason: CannotTell) -> Listed {
         Listed {
             rejected: reason.name().to_owned(),
@@ -244,9 +269,9 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Whether this server has seen more retries in one window than a retry budget's `min_per_s`
-    /// guarantees.
-    fn may_exceed_budget(&self, forecast: &Forecast) -> bool {
+    /// Counts the request against the retry budgets that it would need. Returns whether this server
+    /// has now seen more retries in one window than a budget's `min_per_s` guarantees.
+    fn count_against_budgets(&self, forecast: &Forecast) -> bool {
         let Forecast { answer, subject, execution, .. } = forecast;
         let Some(Answer::Runs(Budget { rule, client })) = answer else { return false };
 
@@ -263,6 +288,7 @@ impl<'a> Tally<'a> {
     /// Counts a retry against `account`, and returns whether it is within the guaranteed minimum.
     fn admit_retry(&self, execution: ExecutionId, account: &str, limits: Limits) -> bool {
         let lifetime_us = u64::from(limits.window_s) * SECOND_US;
+        // A quota is identified by its `rule`, so the account's name goes there.
         let share = Share { namespace: self.namespace, rule: account, lifetime_us };
 
         let guaranteed = limits.min_per_s.saturating_mul(limits.window_s);
@@ -293,6 +319,7 @@ impl<'a> Tally<'a> {
             earlier_request_id: None,
             created_at_us: created_at.0,
             at_us: at.0,
+            // An observed request was granted no fencing token, so its time tells it apart.
             fence: at.0,
             cause,
             is_observed: true,
