@@ -42,6 +42,7 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
         "sqlite" if url.path.is_empty() => Err("it names no file".to_owned()),
         "sqlite" | "postgres" | "postgresql" => Ok(()),
         other if REDIS_SCHEMES.contains(&other) => Ok(()),
+        // A likely typo, such as `redis-cluster` for `redis+cluster`.
         other if REDIS_SCHEMES.contains(&&*other.replace(['-', '_'], "+")) => {
             Err(format!("write the scheme as `{}:`", other.replace(['-', '_'], "+")))
         }
@@ -99,7 +100,8 @@ pub async fn connect_migrated(
             let task =
                 tokio::task::spawn_blocking(move || migration::sqlite::migrate(&path, &secrets));
             let migration_error = task.await.map_err(migration::failed)?.err();
-            // Another server may have migrated the store meanwhile.
+            // Open the store even if our migration has failed, because another server may have
+            // migrated it meanwhile. If that fails too, the migration's error says more.
             connect(url).await.map_err(|error| migration_error.unwrap_or(error))
         }
         Err(OpenFileError::Other(error)) => Err(error),
@@ -109,6 +111,7 @@ pub async fn connect_migrated(
 #[cfg(feature = "remote")]
 async fn connect_redis(url: &StoreUrl) -> Result<RedisStore, StoreError> {
     let store = RedisStore::connect(url).await?;
+    // Old data need not be migrated first if gateways already use the current format here.
     if store.has_first_format().await? && !store.is_in_use().await? {
         return Err(StoreError::needs_migration());
     }

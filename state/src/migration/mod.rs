@@ -111,7 +111,8 @@ impl<'a> Migration<'a> {
         let lowest_free = self.audit_numbers.last().map_or(0, |last| last + 1);
         let number = at_us.max(lowest_free);
 
-        // `intent` is the old number of an earlier entry.
+        // An entry about a change's outcome points to the earlier entry about its `intent`.
+        // Translate that old number, which counts from 1. An invalid one becomes `null`.
         if let Some(intent) = entry["intent"].as_u64() {
             let index = (intent as usize).wrapping_sub(1);
             entry["intent"] = self.audit_numbers.get(index).copied().into();
@@ -125,6 +126,7 @@ impl<'a> Migration<'a> {
 /// Migrates an operator's token, but does not sign it. Otherwise anyone who can write to the store
 /// could plant an old-format token, and get it signed with the right to read stored responses.
 pub(crate) fn token(id: &str, text: &str) -> Result<Entry, StoreError> {
+    // A token's name is the bytes of its id, padded with zeros to 32 bytes.
     let name = hex::decode(&format!("{id:0<64}")).and_then(|bytes| bytes.try_into().ok());
     let name = name.ok_or_else(|| failed(format_args!("the token {id} is damaged")))?;
     Ok(listed(Collection::Tokens, Name(name), text))

@@ -67,6 +67,7 @@ fn in_one_transaction(path: &Path, secrets: &[String]) -> MigrationResult<()> {
     )?;
     let version: i32 = file.pragma_query_value(None, "user_version", |row| row.get(0))?;
     if version != FIRST_VERSION {
+        // Another server may have migrated the file meanwhile.
         return Ok(());
     }
 
@@ -135,6 +136,7 @@ fn convert(file: &Connection, secrets: &[String]) -> MigrationResult<u64> {
                    WHERE width_s = 60 GROUP BY start_s";
     convert_rows(file, minutes, convert_minute)?;
 
+    // This query has one row, so it inserts one stamp: the store's id and last write time.
     convert_rows(file, "SELECT 1", |_| Ok(Some(migration.stamp())))?;
     Ok(migration.keys)
 }

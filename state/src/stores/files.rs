@@ -15,6 +15,7 @@ pub fn create(file: &Path, folder_mode: u32) -> io::Result<()> {
         return Ok(());
     }
     if let Ok(target) = file.read_link() {
+        // `file` is a symbolic link to a missing file, so create that file.
         return create(&file.with_file_name(target), folder_mode);
     }
 
@@ -27,6 +28,8 @@ pub fn create(file: &Path, folder_mode: u32) -> io::Result<()> {
             DirBuilder::new().mode(folder_mode).create(path)
         };
         match created {
+            // Under `sudo`, hand the new file or folder to the owner of the folder that contains
+            // it.
             Ok(()) => copy_owner(&path.with_file_name("."), path),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             Err(error) => return Err(error),

@@ -45,6 +45,9 @@ pub use risks::StoreRisk;
 /// servers.
 pub const KEPT_LONGER_US: u64 = MINUTE_US;
 
+/// The [`Write::void_after`] of a write that may arrive at any time.
+const NO_DEADLINE: StoreTime = StoreTime(u64::MAX);
+
 /// A key-value store with compare-and-swap.
 #[async_trait]
 pub trait Store: Debug + Send + Sync + 'static {
@@ -99,6 +102,7 @@ pub trait Store: Debug + Send + Sync + 'static {
         collection: Collection,
         names: Vec<Name>,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
+        // Each check expects no entry, so an existing one comes back as `Changed`.
         let checks = names.iter().map(|name| Write::check(*name, None)).collect();
         let results = self.swap(collection, checks).await;
 
@@ -211,8 +215,11 @@ pub type Page = (Vec<Entry>, Option<Cursor>);
 /// An opaque position in a scan. The default is the beginning.
 #[derive(Clone, Debug, Default)]
 pub struct Cursor {
+    /// In Redis, the shard. In Postgres, the collection of the last entry.
     pub(crate) part: usize,
+    /// In Redis, the cursor of `SCAN`. In SQLite, the id of the last row.
     pub(crate) number: u64,
+    /// In Postgres, the name of the last entry.
     pub(crate) name: Vec<u8>,
 }
 
@@ -443,7 +450,7 @@ impl Write {
     pub(crate) fn only_reads(&self) -> bool {
         matches!(self.change, Change::Read)
             && self.counts == Counts::default()
-            && self.void_after == StoreTime(u64::MAX)
+            && self.void_after == NO_DEADLINE
     }
 
     /// A write of `change`, which the caller chose at `now`. The write's deadline is
@@ -472,7 +479,7 @@ impl Write {
             name,
             expected,
             change: Change::Nothing,
-            void_after: StoreTime(u64::MAX),
+            void_after: NO_DEADLINE,
             counts: Counts::default(),
         }
     }

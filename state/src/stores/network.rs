@@ -96,6 +96,7 @@ where
 
     loop {
         sleep(LOOKUP_INTERVAL).await;
+        // If the lookup fails or finds nothing, assume that the addresses have not changed.
         let addresses = match timeout(RENEWAL_INTERVAL, resolve(&hosts)).await {
             Ok(addresses) if !addresses.is_empty() => addresses,
             Ok(_) | Err(_) => known_addresses.clone(),

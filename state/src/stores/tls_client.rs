@@ -113,6 +113,7 @@ struct Verifier {
     /// The certificates in the file `ca`. Empty if `roots` are the system's.
     private_authorities: Vec<CertificateDer<'static>>,
     checks_name: bool,
+    /// Other hosts whose certificates the server may show instead of its own.
     aliases: Vec<ServerName<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -137,6 +138,7 @@ impl Verifier {
     }
 }
 
+/// An authority that cannot be parsed counts as constrained.
 fn has_no_name_constraints(authority: &CertificateDer<'_>) -> bool {
     let Ok(certificate) = Certificate::from_der(authority) else { return false };
     matches!(certificate.tbs_certificate.get::<NameConstraints>(), Ok(None))
@@ -165,7 +167,9 @@ impl ServerCertVerifier for Verifier {
             Err(Error::InvalidCertificate(why))
                 if is_webpki_error(&why, &webpki::Error::CaUsedAsEndEntity)
                     && self.private_authorities.contains(certificate) => {}
-            other => other?,
+            // Every other error, such as an unknown issuer or an expired date, refuses the server.
+            Err(error) => return Err(error),
+            Ok(()) => {}
         }
 
         let has_name = |name: &ServerName<'_>| {
@@ -215,21 +219,12 @@ fn has_legacy_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> b
     let text = host.to_str();
     let is_address = matches!(host, ServerName::IpAddress(_));
 
-    let mut has_alternative = false;
-    for name in &alternatives {
-        if let GeneralName::DnsName(name) = name
-            && is_address
-            && name.as_str() == text
-        {
-            return true;
-        }
-        has_alternative |= if is_address {
-            matches!(name, GeneralName::IpAddress(_))
-        } else {
-            matches!(name, GeneralName::DnsName(_))
-        };
+    if is_address && has_dns_name(&alternatives, &text) {
+        return true;
     }
-    if has_alternative {
+
+    // The common name counts only if no alternative name is of the host's kind.
+    if has_name_of_kind(&alternatives, is_address) {
         return false;
     }
 
@@ -237,11 +232,33 @@ fn has_legacy_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> b
     let Some(common_name) = attributes.find(|attribute| attribute.oid == COMMON_NAME) else {
         return false;
     };
-    let common_name = common_name.value.value();
-    match (common_name.strip_prefix(b"*."), text.split_once('.')) {
+    matches_common_name(common_name.value.value(), &text, is_address)
+}
+
+fn has_dns_name(alternatives: &[GeneralName], host: &str) -> bool {
+    alternatives
+        .iter()
+        .any(|name| matches!(name, GeneralName::DnsName(name) if name.as_str() == host))
+}
+
+/// Whether `alternatives` have an IP address if the host `is_address`, and a DNS name otherwise.
+fn has_name_of_kind(alternatives: &[GeneralName], is_address: bool) -> bool {
+    alternatives.iter().any(|name| {
+        if is_address {
+            matches!(name, GeneralName::IpAddress(_))
+        } else {
+            matches!(name, GeneralName::DnsName(_))
+        }
+    })
+}
+
+/// Case does not matter. A leading `*.` stands for one label of a DNS name: `*.example` matches
+/// `db.example`, but not `eu.db.example`. It is no wildcard if the host `is_address`.
+fn matches_common_name(common_name: &[u8], host: &str, is_address: bool) -> bool {
+    match (common_name.strip_prefix(b"*."), host.split_once('.')) {
         (Some(domain), Some((_, parent))) if !is_address => {
             domain.eq_ignore_ascii_case(parent.as_bytes())
         }
-        _ => common_name.eq_ignore_ascii_case(text.as_bytes()),
+        _ => common_name.eq_ignore_ascii_case(host.as_bytes()),
     }
 }

@@ -57,6 +57,7 @@ const OTHER_PATHS: [&str; 4] = ["sslrootcert", "sslcert", "sslkey", "host"];
 const ADDRESS_OPTIONS: [(&str, &str); 4] =
     [("schema", "latchkey"), ("host", ""), ("port", "5432"), ("db", "0")];
 
+/// The characters that are percent-encoded when a URL is printed.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'_').remove(b'-');
 
 // === impl StoreUrl ===
@@ -211,6 +212,7 @@ impl StoreUrl {
     /// If a file cannot be read, or only one of `cert` and `key` is there.
     pub fn certificates(&self) -> Result<Certificates, StoreError> {
         let mut ca_path = self.option_or_alias("ca", "sslrootcert")?;
+        // In libpq, `system` is no file, but means the system's authorities.
         if self.option("sslrootcert") == Some("system") {
             ca_path = None;
         }

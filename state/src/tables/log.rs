@@ -222,6 +222,8 @@ impl Log {
     /// Reserves `count` row numbers that this server has not used, and returns the first.
     fn reserve_numbers(&self, count: u64) -> u64 {
         let now = self.side_data.moment().now.0;
+        // A number is the time in µs, but always above this server's last one. `fetch_update`
+        // returns the previous last number, from which the first reserved one follows again.
         let first_after = |last: u64| now.max(last + 1);
         let reserve = |last: u64| Some(first_after(last) + count - 1);
 

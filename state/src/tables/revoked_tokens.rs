@@ -73,6 +73,7 @@ impl RevokedTokens {
             // Keep the revoked token ids in the store's order, so that all servers drop the same
             // ids from a full list.
             let mut missing_ids = std::mem::replace(&mut *remembered, stored_ids);
+            // A full list has dropped its oldest ids on purpose, so do not bring them back.
             if remembered.len() < REVOKED_MAX {
                 missing_ids.retain(|id| !remembered.contains(id));
                 remembered.extend(missing_ids);

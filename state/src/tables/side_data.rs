@@ -22,11 +22,12 @@ const FORMAT: u8 = 1;
 /// server's success.
 pub(crate) const ROUNDS_MAX: usize = 8;
 
-/// The most compare-and-swap rounds for an entry other than a key's record. All servers can write
-/// one such entry at once, such as a retry budget's account, and the last of them loses one round
-/// to each write of the others. Its caller often cannot repeat the update: a gateway knows nothing
-/// of a refunded retry token. These rounds are enough for 32 servers that each write twice, after
-/// one round to read.
+/// The most compare-and-swap rounds for an entry other than a key's record.
+///
+/// All servers can write one such entry at once, such as a retry budget's account. Each write that
+/// succeeds costs the other servers a round. The caller often cannot repeat a failed update: a
+/// gateway knows nothing of a refunded retry token. So these rounds are enough for 32 servers that
+/// each write twice, after one round to read.
 pub(crate) const UPDATE_ROUNDS_MAX: usize = 2 * 32 + 1;
 
 /// A handle to the stored data other than keys' records. A clone is cheap, and shares the store and
@@ -243,6 +244,7 @@ impl SideData {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn delete(&self, collection: Collection, name: Name) -> Result<bool, StoreError> {
+        // Read first, to learn the version to delete. The read is `Done` if there is no entry.
         let mut write = Write::read(name, None);
         for _ in 0..ROUNDS_MAX {
             let existed = write.expected.is_some();
@@ -337,10 +339,12 @@ impl Text {
     }
 }
 
+/// Encodes `text` for the store, with a new version.
 pub(crate) fn value(text: &str) -> Value {
     Value::new([&[FORMAT], text.as_bytes()].concat())
 }
 
+/// Decodes the text in a stored `value`.
 pub(crate) fn read(value: &Value) -> Result<&str, StoreError> {
     let text = value.bytes.strip_prefix(&[FORMAT]).map(std::str::from_utf8);
     match text {

@@ -124,6 +124,7 @@ impl Sweep {
     ) -> Result<(), StoreError> {
         for _ in 0..PAGES_MAX {
             let page = self.side_data.listed_texts(collection, *cursor, PAGE).await?;
+            // Only a full page has a successor. After a short one, the next run starts over.
             *cursor = page.get(PAGE - 1).map(|last| last.name);
 
             let deleted = self.delete_expired(collection, &page).await?;
@@ -203,6 +204,8 @@ fn should_delete(collection: Collection, name: Name, text: &str, moment: Moment)
     end.has_passed(moment.now) || (end == EntryEnd::Unknown && deletes_damaged)
 }
 
+/// Whether the collection keeps its entries now, because the store's clock is *in doubt*: it has
+/// made a large jump lately, and may be wrong.
 fn must_wait(collection: Collection, moment: Moment) -> bool {
     let waits_in_doubt = matches!(
         collection.expiry(),

@@ -91,6 +91,7 @@ impl<T, E: Encoding<T>> Table<T, E> {
     /// # Errors
     /// If the store cannot be reached, or the entry is unreadable.
     pub async fn get(&self, name: Name) -> Result<Option<T>, StoreError> {
+        // An update that makes no change (`None`) is a read.
         self.update(name, |row, _| (None, row)).await
     }
 

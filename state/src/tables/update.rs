@@ -84,6 +84,7 @@ impl<T> EntryUpdate<T> {
             // A read expects no entry, so it is done if there is none.
             (Swapped::Done, None) => None,
             (Swapped::Changed(current), _) => current,
+            // The write has missed its deadline, and had no effect. Begin again with a read.
             (Swapped::Void, _) => {
                 self.write = Write::read(name, None);
                 self.void_writes += 1;

@@ -1,4 +1,8 @@
 //! Moves everything from one store into another: for copies, backups and restores.
+//!
+//! A *stamp* is the entry with a store's id and last write time. Each part of a store has one, and
+//! servers advance it every second. A stamp can also mark its store as incomplete, or as *moved*:
+//! its data is now in another store. Servers refuse a store with either mark.
 
 mod deprecated;
 
@@ -43,6 +47,7 @@ pub struct Pages<'a> {
 /// [`Self::finish`].
 pub struct Filling<'a> {
     store: &'a dyn Inventory,
+    /// The stamp that marks the store as incomplete meanwhile.
     mark: StoreStamp,
 }
 
@@ -89,7 +94,10 @@ impl<'a> Filling<'a> {
 
     /// Prepares `store` to receive a copy: marks it as incomplete, and empties it. Returns `None`
     /// if a server uses it or it has keys, tokens or an audit log, unless an interrupted copy has
-    /// left them. A store that has moved takes only a `source` that includes it.
+    /// left them.
+    ///
+    /// If `store` has moved, only its own data may come back: `source` must have all that `store`
+    /// had. Any other source is an error.
     ///
     /// # Errors
     /// If the store cannot be read or written.
@@ -226,6 +234,7 @@ pub async fn mark_as_moved(
     place: String,
 ) -> Result<(), StoreError> {
     let mut mark = whole.clone();
+    // Versions up to 0.6.0 do not know `moved_to`, but refuse an incomplete store.
     mark.incomplete = true;
     mark.moved_to = Some(place);
 
@@ -233,7 +242,8 @@ pub async fn mark_as_moved(
     replace_stamps(store, &stamps, &mark).await
 }
 
-/// The facts by which `core` judges `store`.
+/// The stamp of `store`, and whether it has any data. By these, `core` judges whether it is the
+/// expected store.
 ///
 /// # Errors
 /// If the store cannot be read, or is an unfinished copy.
@@ -307,6 +317,8 @@ pub async fn put(
     let mut pending: Vec<_> =
         entries.into_iter().map(|entry| PendingWrite { entry, expected: None }).collect();
     let mut written = Vec::new();
+    // One request takes writes to only one collection. A write that must be repeated with another
+    // expected version returns to `pending`.
     while let Some(collection) = pending.first().map(|write| write.entry.collection) {
         let batch: Vec<_> =
             pending.extract_if(.., |write| write.entry.collection == collection).collect();
@@ -358,6 +370,7 @@ pub async fn copy_log_since(
     to: &dyn Store,
     block_number: u64,
 ) -> Result<(), StoreError> {
+    // The numbers of blocks and entries are times in µs.
     let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
 
     // Copy the audit log's hash chain before its entries. A block is written after the entries that
@@ -374,7 +387,8 @@ pub async fn copy_log_since(
             }
 
             let is_last_page = page.len() < PAGE_SIZE;
-            put(to, page, |_, _| true).await?;
+            let always_overwrite = |_: &mut Entry, _: &Value| true;
+            put(to, page, always_overwrite).await?;
             if is_last_page {
                 break;
             }

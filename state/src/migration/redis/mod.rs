@@ -22,6 +22,9 @@ const PAGE_SIZE: usize = 256;
 
 /// A script that tells whether to migrate: a first-release server has written its `clock` key since
 /// the last migration, or a migration was interrupted.
+///
+/// Such a server leaves a string in `clock`. A migration leaves a hash, with the field `migrating`
+/// until it has ended.
 const IS_NEEDED: &str = "
     for _, clock in ipairs(KEYS) do
         local found = redis.pcall('GET', clock)
@@ -33,11 +36,15 @@ const IS_NEEDED: &str = "
 /// Locks out first-release servers by turning each `clock` key into a hash. Their scripts begin
 /// with `SET clock … GET`, which then fails. So they change nothing from now on, and their gateways
 /// return 503.
-const FENCE: &str = "for _, clock in ipairs(KEYS) do redis.call('DEL', clock) \
+const LOCK_OUT: &str = "for _, clock in ipairs(KEYS) do redis.call('DEL', clock) \
                      redis.call('HINCRBY', clock, ARGV[1], 1) end";
 
 const READ_HASHES: &str = "local all = {} for at, key in ipairs(KEYS) do \
                            all[at] = redis.call('HGETALL', key) end return all";
+
+/// The `SCAN` pattern for old records, `lk:{SHARD}:r:IDENTITY`, and for old statistics of 60
+/// seconds, whose keys begin with `lk:{SHARD}:60`.
+const RECORDS_AND_MINUTES: &str = "lk:{*}:[r6][:0]*";
 
 /// Whether a pass over the old data stores what it converts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,11 +76,11 @@ impl RedisStore {
         // be migrated.
         self.convert(secrets, Pass::DryRun).await?;
 
-        self.script::<()>(FENCE, &in_each_shard("clock"), "migrating").await?;
+        self.script::<()>(LOCK_OUT, &in_each_shard("clock"), "migrating").await?;
         let keys = self.convert(secrets, Pass::Write).await?;
         let counts = self.old_counts().await?;
         raise_counts(self, counts).await?;
-        self.script::<()>(FENCE, &in_each_shard("clock"), "migrated").await?;
+        self.script::<()>(LOCK_OUT, &in_each_shard("clock"), "migrated").await?;
 
         tracing::warn!(
             keys,
@@ -117,7 +124,7 @@ impl RedisStore {
         let mut cursor = 0_u64;
         loop {
             let mut scan = cmd("SCAN");
-            scan.arg(cursor).arg("MATCH").arg("lk:{*}:[r6][:0]*").arg("COUNT").arg(PAGE_SIZE);
+            scan.arg(cursor).arg("MATCH").arg(RECORDS_AND_MINUTES).arg("COUNT").arg(PAGE_SIZE);
             let (next, keys): (u64, Vec<Vec<u8>>) = self.query(0, &scan).await?;
 
             let entries = self.convert_hashes(keys, migration).await?;
@@ -204,6 +211,7 @@ impl RedisStore {
         Ok(())
     }
 
+    /// Runs a Lua script. Only a single server is migrated, so everything goes to shard 0.
     async fn script<T: FromRedisValue>(
         &self,
         script: &str,
@@ -222,7 +230,8 @@ fn replaces_present(migrated: &Entry, present: &Value) -> bool {
 }
 
 /// Parses one counter. Its field name has the statistic, the length of the rule's name, and then
-/// rule and client.
+/// rule and client: `STATISTIC 3 payacme` is of the rule `pay` and the client `acme`. The Redis
+/// `key` ends with the minute's start.
 fn parse_row(key: &str, field: &str, count: &[u8]) -> Option<Row> {
     let [what, length, names] = field.splitn(3, ' ').collect::<Vec<_>>()[..] else { return None };
     let (rule, client) = names.split_at_checked(length.parse().ok()?)?;

@@ -14,6 +14,8 @@ pub(super) type Fields = BTreeMap<String, Vec<u8>>;
 /// Parses a key's record in the first release's format. `None` if the record is damaged.
 pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
     let text = |name| str::from_utf8(fields.get(name)?).ok();
+    // The head has the format's version, a letter for the state, six values, and in `rest` three
+    // words that depend on the state.
     let ["1", letter, execution, fence, attempt, sent, revision, changed_at, rest] =
         words(text("head")?, ' ')?
     else {
@@ -23,6 +25,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
     let history =
         text("past").unwrap_or_default().split_terminator(';').map(past).collect::<Option<_>>()?;
 
+    // Fields that the first release did not have stay empty.
     let record = Record {
         journal: None,
         of_order: None,
@@ -64,6 +67,8 @@ fn fingerprint(text: &str) -> Option<Fingerprint> {
     })
 }
 
+/// Parses an earlier execution of the key: `execution:fence:suspected`. The last word says whether
+/// it is a suspected duplicate.
 fn past(text: &str) -> Option<Past> {
     let [execution, fence, suspected] = words(text, ':')?;
     Some(Past {
@@ -90,6 +95,7 @@ fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Optio
     })
 }
 
+/// Parses a state: `p` is in progress, `c` completed, `r` retryable, and `h` held.
 fn state(letter: &str, words: [&str; 3]) -> Option<State> {
     Some(match (letter, words) {
         ("p", [claimed_at, lease_until, _]) => State::InProgress(InProgress {
@@ -97,11 +103,14 @@ fn state(letter: &str, words: [&str; 3]) -> Option<State> {
             lease_until_us: number(lease_until)?,
             gateway: String::new(),
         }),
+        // The word says who completed the key: an operator, or an execution by its id.
         ("c", ["operator", ..]) => State::Completed(Completed::default()),
         ("c", [by, ..]) => State::Completed(Completed { by: hex::decode(by)?, outcome: None }),
         ("r", [status, not_before, flags]) => State::Retryable(Retryable {
             last_status: number(status)?,
             not_before_us: number(not_before)?,
+            // `flags` has two digits: whether the outcome is unknown, and whether the key was
+            // released.
             unknown: !flags.starts_with('0'),
             released: flags.ends_with('1'),
         }),
@@ -112,6 +121,7 @@ fn state(letter: &str, words: [&str; 3]) -> Option<State> {
     })
 }
 
+/// Splits `text` into exactly `N` words. The last one has all the rest.
 fn words<const N: usize>(text: &str, separator: char) -> Option<[&str; N]> {
     text.splitn(N, separator).collect::<Vec<_>>().try_into().ok()
 }

@@ -60,6 +60,7 @@ pub(super) fn script(
 ) -> Option<Script> {
     let mut rows = Vec::new();
     for (index, addition) in additions.iter().enumerate() {
+        // Only a write that stores a new version can be proved, so skip the additions of others.
         let Some(Write { name, change: Change::Put(written, _), .. }) = writes.get(addition.write)
         else {
             continue;

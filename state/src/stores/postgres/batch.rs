@@ -55,6 +55,8 @@ impl Batch {
 
         for (position, (index, write)) in (1_i32..).zip(writes) {
             let expected_version = write.expected.map_or(NO_ROW, |version| version.0.cast_signed());
+            // The procedure tells the change from the new version: the expected one only compares,
+            // and `NO_ROW` deletes.
             let (new_version, value, end) = match write.change {
                 Change::Nothing | Change::Read => (expected_version, Vec::new(), None),
                 Change::Delete => (NO_ROW, Vec::new(), None),
@@ -92,6 +94,8 @@ impl Batch {
 
     /// Reads each write's result from the stored procedure's `row`, in the caller's order.
     pub(super) fn results(self, row: &Row) -> Vec<Result<SwapResult, StoreError>> {
+        // The procedure returns when it began and ended, and for each write the version that it
+        // found. Where that differs from the expected version, it also returns the row's value.
         let began_us: i64 = row.get(0);
         let ended_us: i64 = row.get(1);
         let versions: Vec<i64> = row.get(2);
@@ -141,6 +145,7 @@ fn bigint_array(writes: &[SentWrite], field: fn(&SentWrite) -> i64) -> Parameter
     parameter(writes.iter().map(field).collect::<Vec<_>>(), Type::INT8_ARRAY)
 }
 
+/// `time` as a `bigint`. A time that does not fit, such as "no deadline", becomes the maximum.
 pub(super) fn signed(time: StoreTime) -> i64 {
     i64::try_from(time.0).unwrap_or(i64::MAX)
 }

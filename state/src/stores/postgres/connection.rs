@@ -25,7 +25,8 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Connects to the first of `hosts` that is of this `kind`.
+    /// Connects to the first of `hosts` that is of this `kind`. `hosts` are indexes into the URL's
+    /// hosts. The connection's `timeline` is 0, for unknown, until the caller sets it.
     pub(super) async fn open(
         settings: &Settings,
         hosts: &[usize],

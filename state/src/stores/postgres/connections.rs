@@ -64,6 +64,7 @@ struct State {
     connecting: usize,
     connect_failure: Option<Failure>,
     lock_failure: Option<Failure>,
+    /// Set once Postgres has reported corruption. All later requests fail with it.
     damaged: Option<StoreError>,
     /// Whether Postgres may still be running timed-out requests whose connections we have closed.
     has_abandoned: bool,
@@ -149,6 +150,7 @@ impl Connections {
             (permit, self.0.acquire_slot(weight).await)
         };
         // Shed load: a request that is sent just before its deadline would only delay the others.
+        // Do not fail here, but wait for the timeout in `send`, which chooses the error.
         let Ok((permit, slot)) = timeout(limit * 3 / 4, admission).await else {
             return std::future::pending().await;
         };
@@ -243,6 +245,8 @@ impl Inner {
         rows
     }
 
+    /// Converts the `error` of a request, and remembers a lock timeout or damage for later
+    /// requests.
     async fn explain(&self, client: &Client, error: &Error) -> StoreError {
         match error.code() {
             Some(&SqlState::LOCK_NOT_AVAILABLE) => {
@@ -296,6 +300,8 @@ impl Inner {
         if let Some(failure) = &state.connect_failure
             && failure.at.elapsed() < RECONNECT_PAUSE
         {
+            // Connecting has just failed, so open no connection now. If the pool has none, fail
+            // fast.
             return if state.pool.len() == 0 { Err(failure.error.clone()) } else { Ok(slot) };
         }
 
@@ -342,6 +348,7 @@ impl Inner {
 
         let instance = match row {
             Ok(row) => row.get(0),
+            // Postgres refuses the query, so the connection works, but its instance is unknown.
             Err(error) if error.as_db_error().is_some() => String::new(),
             Err(error) => return Err(unavailable(&error)),
         };
@@ -349,6 +356,8 @@ impl Inner {
         Ok(())
     }
 
+    /// Opens a new connection, and closes old ones. `has_moved` means that the hosts' names resolve
+    /// to none of their old addresses.
     async fn renew(self: Arc<Self>, has_moved: bool) -> Result<(), StoreError> {
         let connected = self.connect().await;
 

@@ -16,6 +16,7 @@ pub(super) async fn check(client: &Client, settings: &Settings) {
     let Ok(row) = client.query_typed_one(SELECT, &[]).await else { return };
 
     let mut found = Vec::new();
+    // Several hosts in the URL mean a standby too, even if none is connected just now.
     if row.get("is_asynchronous") && (row.get("has_standby") || settings.url.hosts.len() > 1) {
         found.push(StoreRisk::AsynchronousStandby);
         if !settings.risks.list().contains(&StoreRisk::AsynchronousStandby) {

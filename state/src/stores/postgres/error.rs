@@ -46,6 +46,8 @@ pub(super) async fn ensure_not_stalled(
     );
     let rows = client.query_typed(&select, &[]).await.unwrap_or_default();
 
+    // The query returns a row, with what the calls wait for, only if as many are stuck as this
+    // server may have connections.
     let Some(event) = rows.first().map(|row| row.get::<_, &str>(0)) else { return Ok(()) };
     let what = if event == "SyncRep" { "a synchronous standby" } else { event };
     Err(StoreError::Late(format!("Postgres waits for {what}")))
@@ -60,6 +62,7 @@ pub(super) fn cannot_connect(error: &Error) -> StoreError {
         return if is_temporary { unavailable(error) } else { StoreError::Unfit(reason(error)) };
     }
 
+    // Postgres itself has not answered. A broken connection is an outage, but a TLS error is not.
     let io_error = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     let is_outage = match io_error {
         Some(io_error) => !is_tls_error(io_error),

@@ -111,6 +111,7 @@ impl Store for PostgresStore {
         }
 
         let lock_timeout = self.connections.lock_timeout();
+        // The last four arguments are only placeholders for the procedure's results.
         let call = format!(
             "CALL {}.swap('{}ms', $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, '{{}}', '{{}}')",
             self.schema,
@@ -188,6 +189,7 @@ impl Store for PostgresStore {
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
+        // Each counter is spread over rows such as `NAME#0` and `NAME#1`, which are added up below.
         let select = format!("SELECT split_part(counter, '#', 1), n FROM {}.counts", self.schema);
         let statement = || Statement { text: select.clone(), parameters: Vec::new() };
         let rows = self.scan_rows(Scan::Counts, statement).await?;
@@ -245,6 +247,7 @@ impl Inventory for PostgresStore {
              WHERE (collection, name) > ($1, $2) ORDER BY collection, name LIMIT {limit}",
             self.schema
         );
+        // The cursor has the collection (in `part`) and the name of the previous page's last entry.
         let after =
             vec![parameter(from.part as i16, Type::INT2), parameter(from.name, Type::BYTEA)];
         let rows = self.connections.query(select, after).await?;

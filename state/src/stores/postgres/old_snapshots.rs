@@ -1,4 +1,7 @@
 //! Logs who holds the old Postgres snapshot that keeps dead rows, and so makes scans slow.
+//!
+//! A snapshot's *horizon* is the id of the oldest transaction that was open when the snapshot was
+//! taken. Postgres keeps every row that this transaction or a later one has deleted or replaced.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,9 +19,12 @@ const CONFIRMATION_PAUSE: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
-/// What keeps Postgres from removing dead rows for the longest: a session, a replication slot, or a
-/// prepared transaction. Younger snapshots inherit the horizon of an open write, so the writer wins
-/// a tie. Autovacuum has no user, and our own scans are not to blame.
+/// Selects what has the oldest horizon: a session, a replication slot, or a prepared transaction.
+///
+/// If transaction 100 has written and stays open, every later snapshot has the horizon 100 too.
+/// Only ending that transaction helps, so among equal horizons the writer comes first.
+///
+/// Sessions without a user are autovacuum's. They and our own scans are not to blame.
 const OLDEST: &str = "
     SELECT pid, application, horizon::text, extract(epoch FROM now() - began)::bigint, age(horizon)
     FROM (
@@ -56,7 +62,11 @@ struct Warning {
 /// The session, replication slot or prepared transaction that keeps a Postgres snapshot open.
 #[derive(Debug, PartialEq, Eq)]
 struct Holder {
+    /// The holder's process. `None` for a prepared transaction, or a slot that nobody is connected
+    /// to.
     pid: Option<i32>,
+    /// A session's application name. For other holders, [`OLDEST`] puts "replication slot NAME" or
+    /// "prepared transaction NAME" here.
     application: String,
     /// The oldest transaction whose rows the snapshot keeps.
     horizon: String,
@@ -75,10 +85,14 @@ impl Holder {
     /// prepared transaction. Only a session has a process to terminate.
     fn remedy(&self) -> &'static str {
         match self.pid {
-            None if self.application.starts_with("prepared") => "ROLLBACK PREPARED 'NAME'",
+            None if self.has_name_of_prepared_transaction() => "ROLLBACK PREPARED 'NAME'",
             None => "SELECT pg_drop_replication_slot('NAME')",
             Some(_) => "SELECT pg_terminate_backend(PID)",
         }
+    }
+
+    fn has_name_of_prepared_transaction(&self) -> bool {
+        self.application.starts_with("prepared")
     }
 }
 

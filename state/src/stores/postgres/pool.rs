@@ -46,6 +46,7 @@ pub(super) struct Pool {
 struct PooledConnection {
     connection: Connection,
     opened_at: Instant,
+    /// How much of the pipeline the requests in flight occupy. A compare-and-swap counts as 1.
     load: AtomicU64,
 }
 
@@ -90,10 +91,13 @@ impl Pool {
         let too_old =
             self.open.iter().filter(|pooled| pooled.opened_at.elapsed() > LIFETIME).count();
         let all_but_newest = self.open.len().saturating_sub(1);
-        self.open.drain(..too_old.max(1).min(all_but_newest));
+        let at_least_oldest = too_old.max(1);
+        self.open.drain(..at_least_oldest.min(all_but_newest));
     }
 
-    /// Takes a slot on the least loaded connection. `None` if no connection has room.
+    /// Takes a slot on the least loaded connection. `None` if no connection has room. First drops
+    /// the connections that are closed, or that were opened before a failover raised the
+    /// `timeline`.
     pub(super) fn take(&mut self, timeline: u32, weight: Weight) -> Option<Slot> {
         self.open.retain(|pooled| {
             !pooled.connection.client.is_closed() && pooled.connection.timeline == timeline

@@ -21,7 +21,8 @@ use crate::StoreError;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The name of the current WAL file begins with the timeline. Any user may ask for it.
+/// Selects a host's timeline and system identifier. The name of the current WAL file begins with
+/// the timeline, in eight hexadecimal digits, and any user may ask for it. A standby reports 0.
 const TIMELINE: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN '0'
                         ELSE left(pg_walfile_name(pg_current_wal_lsn()), 8) END, system_identifier \
                         FROM pg_control_system()";
@@ -120,6 +121,7 @@ impl Primary {
     /// Connects to the current primary: a writable host with the latest WAL timeline.
     pub(super) async fn connect(&self, settings: &Settings) -> Result<Connection, StoreError> {
         let timeline = self.timeline();
+        // If the timeline is unknown, it is 0, and every host qualifies.
         let hosts: Vec<_> = (0..self.hosts.len())
             .filter(|index| self.hosts[*index].timeline.load(Ordering::Relaxed) >= timeline)
             .collect();
@@ -150,6 +152,7 @@ impl Primary {
                     system.store(row.get(1), Ordering::Relaxed);
                     timeline.store(u32::from_str_radix(row.get(0), 16).ok()?, Ordering::Relaxed);
                 }
+                // The error is not from Postgres, so the connection is broken.
                 Err(error) if error.as_db_error().is_none() => return None,
                 Err(error) => {
                     if is_permanent(&connection.client, &error).await {

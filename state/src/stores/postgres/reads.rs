@@ -84,6 +84,7 @@ fn parse(reads: &[Write], rows: &[SimpleQueryRow]) -> Option<Vec<SwapResult>> {
         // Postgres counts from 1.
         let index = row.get(0)?.parse::<usize>().ok()?.checked_sub(1)?;
         let version = Version(row.get(1)?.parse::<i64>().ok()?.cast_unsigned());
+        // Empty if the entry has the expected version, because its value is not returned then.
         let bytes = hex::decode(row.get(2)?)?;
         *present.get_mut(index)? = Some(Value { version, bytes });
     }

@@ -119,9 +119,12 @@ impl PostgresStore {
 
     /// Fails within the normal request timeout if Postgres is unreachable, or its table is locked.
     async fn check_that_it_answers(&self) -> Result<(), StoreError> {
+        // A read of no entries still reads the clock, and needs the same table lock as a write.
         self.read(Collection::Stamps, &[]).await.map(drop)
     }
 
+    /// Marks this kind of `scan` as slow if Postgres has worked on it for more than a quarter of
+    /// the time limit.
     fn note_duration(&self, scan: Scan, took: Duration) {
         let work = took.saturating_sub(self.connections.round_trip());
         if work > self.connections.time_limit().get() / 4 {

@@ -1,4 +1,5 @@
-//! The schema: created at the first start.
+//! Creates Latchkey's schema in Postgres at the first start, and checks its version and the user's
+//! privileges at each start.
 
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -6,7 +7,10 @@ use tokio_postgres::error::SqlState;
 use super::error::{cannot_connect, reason};
 use crate::StoreError;
 
+/// The script that creates the schema. It calls the schema [`NAME_IN_SCRIPT`].
 const SCHEMA: &str = include_str!("schema.sql");
+const NAME_IN_SCRIPT: &str = "latchkey";
+
 const VERSION: i32 = 1;
 
 /// Creates the schema if it is missing, and checks its version.
@@ -22,11 +26,18 @@ pub(super) async fn prepare(
         if must_exist {
             return Err(StoreError::Absent);
         }
-        let created = client.batch_execute(&SCHEMA.replace("latchkey", schema)).await;
+        // The URL's option `schema` can choose another name than the script has.
+        let script = SCHEMA.replace(NAME_IN_SCRIPT, schema);
+        let created = client.batch_execute(&script).await;
         // Read the version even if creating the schema failed: another server may have created it
         // at the same time.
         selected = client.query_typed(&select, &[]).await;
-        selected = selected.map_err(|error| created.err().unwrap_or(error));
+        if selected.is_err()
+            && let Err(creation_error) = created
+        {
+            // The schema is still missing, and only the first error says why.
+            selected = Err(creation_error);
+        }
     }
 
     let rows = match selected {
@@ -36,6 +47,8 @@ pub(super) async fn prepare(
         }
         Err(error) => return Err(cannot_connect(&error)),
     };
+    // The script inserts exactly one version. A dump that is restored into existing tables adds a
+    // second row, and a restore that has not ended leaves the table empty.
     let [row] = &rows[..] else {
         return Err(StoreError::Unfit(format!(
             "a dump was restored into tables that already existed, or its restore has not ended. \

@@ -51,6 +51,7 @@ impl Settings {
         url.warn_about(&IGNORED_OPTIONS, "Latchkey chooses its value");
 
         let mut config = Config::new();
+        // The URL has either hosts for TCP, or the option `host` with the folder of a Unix socket.
         match (url.option("host"), &url.hosts[..]) {
             (Some(folder), []) => {
                 let port = number_option(url, "port")?.unwrap_or(DEFAULT_PORT);
@@ -67,6 +68,7 @@ impl Settings {
         }
 
         let schema = url.option("schema").unwrap_or("latchkey");
+        // The schema's name goes into SQL unquoted, so allow only safe characters.
         if !schema.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')) {
             return Err(url.invalid("use a schema of a-z, 0-9 and _"));
         }

@@ -36,6 +36,7 @@ pub(super) struct Connection {
     /// Dropping this sender stops the connection's I/O task.
     task: oneshot::Sender<()>,
     failed: AtomicBool,
+    /// When Redis last answered, or when the connection was opened.
     silent_since: Mutex<Instant>,
 }
 
@@ -168,6 +169,8 @@ pub(super) async fn stream(
     Ok(Box::new(tls.connect(server_name, tcp).await?))
 }
 
+/// Converts `error`: to `Unfit` if an operator must change the URL or Redis, and otherwise to the
+/// temporary `Down`.
 fn explain(address: &Address, error: &RedisError) -> StoreError {
     let unfit = |text| StoreError::Unfit(format!("Redis at {address} {text}"));
     match (error.kind(), error.code()) {

@@ -100,6 +100,7 @@ impl CachedConnection {
             return false;
         }
         match self.connected.peek() {
+            // The attempt is still running.
             None => false,
             Some(Ok(connection)) => !connection.works(),
             Some(Err(_)) => true,

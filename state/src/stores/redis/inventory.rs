@@ -36,6 +36,7 @@ impl Inventory for RedisStore {
         for (key, (value, expires_ms)) in found.iter().zip(values) {
             let Some(value) = script::decode_value(value)? else { continue };
             let Some(name) = keys::name(key) else { continue };
+            // The key's collection is the one that gives this key for this name.
             let collection =
                 Collection::find(|collection| keys::entry(*collection, &name) == *key)?;
             entries.push(Entry { collection, name, value, kept: kept(expires_ms) });
@@ -53,5 +54,6 @@ fn kept(expires_ms: u64) -> Kept {
     if expires_ms == 0 {
         return Kept::Listed;
     }
+    // Redis keeps an entry for a margin beyond its expiry time, so take that margin off again.
     Kept::Until(StoreTime(expires_ms.saturating_mul(1_000).saturating_sub(KEPT_LONGER_US)))
 }

@@ -1,5 +1,8 @@
 //! The names of Latchkey's Redis keys.
 //!
+//! An entry's key is `lk:{TAG}:COLLECTION:NAME`, with the 32 raw bytes of its name. A cluster keeps
+//! all keys with the same *hash tag*, the part in braces, in one slot.
+//!
 //! Names are the same on a single server and in a cluster, so you can move data between the two.
 
 use crate::{Collection, Name};
@@ -56,5 +59,6 @@ pub(super) fn name(key: &[u8]) -> Option<Name> {
 
 /// The `SCAN` pattern for the entries of one shard, or of all shards.
 pub(super) fn entries(shard: Option<usize>) -> String {
+    // `???` matches every tag, because each has three characters.
     format!("lk:{{{}}}:*:*", shard.map_or("???", |shard| TAGS[shard].0))
 }

@@ -37,7 +37,7 @@ pub(super) fn address(reply: &Value, queried: &Address) -> Option<Address> {
     let [host, port, ..] = reply.as_sequence()? else { return None };
     let host: Option<String> = redis::from_redis_value_ref(host).ok()?;
     let port = redis::from_redis_value_ref(port).ok()?;
-    // `?` is a node without a host name, in a cluster that prefers them (redis.conf).
+    // A cluster that is set to announce host names sends `?` for a node that has none (redis.conf).
     match (host.filter(|host| !host.is_empty() && host != "?"), queried) {
         (Some(host), _) => Some(Address::Tcp(host, port)),
         (None, Address::Tcp(host, _)) => Some(Address::Tcp(host.clone(), port)),

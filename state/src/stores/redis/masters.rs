@@ -71,6 +71,8 @@ impl Masters {
         self.0.settings.risks.list()
     }
 
+    /// How many keys each server has deleted to free memory. Asks the servers again only if one is
+    /// known to evict. That is the worst risk, so it comes first in the list.
     pub(super) async fn evictions(&self) -> Evictions {
         if let Some(StoreRisk::Evicts(_)) = self.risks().first() {
             let servers = self.0.servers.working();
@@ -137,6 +139,8 @@ impl Masters {
     pub(super) fn watch_policy(&self) {
         self.repeat(POLICY_INTERVAL, |this, deadline| async move {
             let servers = this.servers.working();
+            // Forget the servers that are gone. During an outage all seem gone, so forget none
+            // then.
             if !servers.is_empty() {
                 let is_present = |address: &str| {
                     servers.iter().any(|server| server.address().to_string() == address)
@@ -262,6 +266,8 @@ impl Masters {
         // until now.
         master.record_reply();
 
+        // The script returns each write's error in its reply, so look there for a forbidden
+        // command.
         for result in reply.as_sequence().unwrap_or_default() {
             if let Value::ServerError(error) = result
                 && let Some(error) = forbidden(&error.to_string())

@@ -4,6 +4,9 @@
 //! twice: if an answer is missing, the write may have happened, but it cannot happen after its
 //! deadline, `void_after`.
 //!
+//! A *group* is the shards that one command can use together: a single shard in a cluster, and
+//! otherwise all of them.
+//!
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
 //!
 //! A cluster skips an [extra entry](Store::swap_and_add) that belongs to another shard than its
@@ -53,8 +56,8 @@ pub struct RedisStore {
 /// requests.
 const SMALL_PAGE: usize = 32;
 
-/// The write results and the successful dependent inserts of one group of shards, by their index in
-/// the batch.
+/// What one group of shards has answered: the results of its writes, and the extra entries that it
+/// has created, each by its index in the batch.
 struct GroupAnswers {
     results: Vec<(usize, Result<SwapResult, StoreError>)>,
     added_indexes: Vec<usize>,
@@ -152,7 +155,7 @@ impl RedisStore {
         after: Option<Name>,
         limit: usize,
     ) -> Result<Vec<Vec<u8>>, StoreError> {
-        // `(` excludes the key that follows it.
+        // For `ZRANGEBYLEX`, `(` excludes the key that follows it, and `-` is before all keys.
         let start = after.map(|name| [b"(", &keys::entry(collection, &name)[..]].concat());
         let start = start.as_deref().unwrap_or(b"-");
 
@@ -315,6 +318,7 @@ impl Store for RedisStore {
         for info in nodes.into_values() {
             let node = space_of_node(info)?;
             total.used += node.used;
+            // Keep the limit with the least free memory.
             total.limit = [total.limit, node.limit].into_iter().flatten().min();
         }
         Ok(total)

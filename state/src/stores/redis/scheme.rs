@@ -40,6 +40,8 @@ async fn diagnose(
     host: &Address,
     is_temporary: bool,
 ) -> Option<StoreError> {
+    // Protected mode and a mistake about TLS look like an outage. A wrong topology looks like a
+    // mistake in the settings.
     let advice = if is_temporary {
         let (protection, tls) =
             tokio::join!(protection_advice(settings, host), tls_advice(settings, host));
@@ -61,7 +63,8 @@ async fn protection_advice(settings: &Settings, host: &Address) -> Option<String
 }
 
 async fn tls_advice(settings: &Settings, host: &Address) -> Option<String> {
-    // The probe sends no password, so an error such as `-NOAUTH` counts too.
+    // The probe reads five bytes. It sends no password, so the beginnings of the errors `-NOAUTH`
+    // and `-NOPERM` also show that Redis answers without TLS.
     let reply = timeout(PROBE_TIMEOUT, ping(None, host)).await.ok()?;
     let is_plain = matches!(reply.as_ref(), Ok(b"+PONG" | b"-NOAU" | b"-NOPE"));
     let suffix = match (host, &settings.topology) {

@@ -52,6 +52,7 @@ impl Call {
 
         let expected = write.expected.map(|version| version.0.to_be_bytes().to_vec());
         self.args.push(write.void_after.0.to_string().into_bytes());
+        // An empty version tells the script that the entry must not exist.
         self.args.push(expected.unwrap_or_default());
         self.args.extend(encode_change(&write.change));
     }
@@ -86,6 +87,7 @@ impl Call {
 
     /// A script call that probes one entry in each of `shards`, and changes nothing.
     pub(super) fn checks(shards: impl Iterator<Item = usize>) -> Self {
+        // Any name in the shard will do. Its first four bits choose the shard.
         let name_in = |shard| Name([(shard as u8) << 4; 32]);
         let checks: Vec<_> = shards.map(|shard| Write::check(name_in(shard), None)).collect();
         Self::new(Collection::Records, checks.iter())
@@ -106,6 +108,7 @@ impl Call {
 
     fn command(&self, name: &str, script: &str) -> Cmd {
         let all = || self.keys.iter().chain(&self.args);
+        // Only a hint for the capacity. The number of keys takes at most 20 digits.
         let bytes = name.len() + script.len() + 20 + all().map(Vec::len).sum::<usize>();
         let mut command = Cmd::with_capacity(3 + all().count(), bytes);
         command.arg(name).arg(script).arg(self.keys.len()).arg(&self.keys).arg(&self.args);
@@ -134,11 +137,13 @@ fn encode_value(value: &Value) -> Vec<u8> {
     [&value.version.0.to_be_bytes()[..], &value.bytes[..]].concat()
 }
 
+/// When Redis may drop an entry that expires at `end`, in ms.
 fn dropped_at_ms(end: StoreTime) -> String {
     end.plus(KEPT_LONGER_US).0.div_ceil(1000).to_string()
 }
 
-/// Parses the Lua script's reply to a call with `write_count` writes.
+/// Parses the Lua script's reply to a call with `write_count` writes: the time in s and µs, then a
+/// result for each write, and then 1 or 0 for whether each addition was made.
 pub(super) fn parse_reply(reply: Reply, write_count: usize) -> Result<Answers, StoreError> {
     let Reply::Array(parts) = reply else { return Err(unexpected()) };
     let mut parts = parts.into_iter();
@@ -165,10 +170,14 @@ pub(super) fn unexpected() -> StoreError {
     StoreError::Down("unexpected answer from Redis".to_owned())
 }
 
+/// Parses one write's result: 1 if it is done, 0 if it has missed its deadline, and otherwise the
+/// present entry or an error.
 fn parse_swapped(result: Reply) -> Result<Swapped, StoreError> {
     if let Reply::Int(done) = result {
         return Ok(if done == 1 { Swapped::Done } else { Swapped::Void });
     }
+    // `WRONGTYPE` is no outage: the key holds something that Latchkey did not write. `decode_value`
+    // reports that as unreadable.
     if let Reply::ServerError(error) = &result
         && !error.to_string().contains("WRONGTYPE")
     {

@@ -126,6 +126,8 @@ pub(super) async fn connect(settings: Arc<Settings>, address: Address) -> Connec
     // Sentinels use the same credentials as the Redis servers, or need none.
     let connect = async {
         match Connection::open(&settings, &address, &settings.login()?, 0).await {
+            // The Sentinel may have refused the login, so try without one. Sentinels have only the
+            // database 0.
             Err(StoreError::Unfit(_)) => {
                 Connection::open(&settings, &address, &Login::default(), 0).await
             }

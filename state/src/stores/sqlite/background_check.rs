@@ -23,6 +23,7 @@ const STEP: Duration = Duration::from_millis(10);
 /// The thread that checks the SQLite file for damage. Dropping this stops it.
 #[derive(Debug)]
 pub(super) struct BackgroundCheck {
+    /// Nothing is ever sent. Dropping this sender tells the thread to stop.
     running: Option<mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -91,6 +92,7 @@ fn run(
     let started = Instant::now();
     let mut position = Position { checked_id: 0, last_id: None };
 
+    // Pause before each step. The wait ends early, and the loop with it, once the check is dropped.
     while stopped.recv_timeout(STEP) == Err(RecvTimeoutError::Timeout) {
         let progress = {
             let _log_is_in_use = step_lock.lock();
@@ -108,9 +110,10 @@ fn run(
                 damage.record(what);
                 return;
             }
+            // Another connection has the file locked, so try this step again.
             Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) => {}
             Err(error) => {
-                damage.suspect();
+                damage.require_check_at_start();
                 let error = damage.explain(&error);
                 tracing::error!(
                     %error,

@@ -79,13 +79,13 @@ impl Damage {
 
     /// Makes the next server that starts run a full integrity check of the SQLite file before it
     /// serves.
-    pub(super) fn suspect(&self) {
+    pub(super) fn require_check_at_start(&self) {
         Trust::revoke(&self.path);
     }
 
     /// Remembers that the SQLite file is damaged.
     pub(super) fn record(&self, what: &str) -> StoreError {
-        self.suspect();
+        self.require_check_at_start();
         let path = self.path.display();
         let why = format!(
             "{what}. If a server has {path}, stop it, and move the file away with its -wal and \

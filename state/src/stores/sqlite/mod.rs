@@ -44,6 +44,7 @@ pub struct SqliteStore {
     background_check: OnceLock<BackgroundCheck>,
     reader: Arc<Mutex<Connection>>,
     writer: Writer,
+    /// Set if the file is known to have passed an integrity check.
     trust: OnceLock<Trust>,
     damage: Damage,
     step_lock: StepLock,
@@ -298,6 +299,7 @@ impl Inventory for SqliteStore {
                  stop cleanly or was an older version, or the file has changed or is in doubt"
             );
         }
+        // If somebody has found or suspected damage before, compare the indexes too.
         let thorough = Trust::is_revoked(&self.path);
         self.verify(thorough).await?;
         self.remember_check();

@@ -26,6 +26,7 @@ pub(super) struct OverwriteDetector {
     last_state: Option<FileState>,
     /// The SQLite file and its write-ahead log.
     files: [WatchedFile; 2],
+    /// The files' folder, held open to tell whether it was moved or deleted.
     folder: Option<File>,
     data_version: Option<i64>,
     /// When we last noticed a write by another connection.
@@ -74,6 +75,7 @@ impl OverwriteDetector {
             self.other_write_at = Some(Instant::now());
         }
 
+        // Another server's checkpoint changes the file too, but never makes it smaller.
         let is_shared = self.other_write_at.is_some_and(|at| at.elapsed() < SHARED_FOR);
         let may_be_checkpoint = is_shared && state.bytes >= last_state.bytes;
         if !may_be_checkpoint && !self.is_checking() {

@@ -9,6 +9,7 @@ use crate::{Collection, Entry, Kept, Name, Value, Version};
 /// The table of entries, within the writer's transaction.
 pub(super) struct Rows<'a> {
     pub(super) connection: &'a Connection,
+    /// Whether the file has pages of 512 bytes, as new files do, instead of 4,096.
     pub(super) has_small_pages: bool,
 }
 
@@ -17,6 +18,7 @@ pub(super) struct Rows<'a> {
 pub(super) struct FoundRow {
     id: i64,
     pub(super) version: Version,
+    /// `None` if the entry has no expiry time, as with the record of a running key.
     ends_at_us: Option<i64>,
 }
 

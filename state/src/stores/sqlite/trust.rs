@@ -106,6 +106,8 @@ impl Trust {
         }
     }
 
+    /// Marks the SQLite file as open, and keeps a shared lock on the marker until `Self` is
+    /// dropped.
     fn hold(store: &Path, marker: File) -> io::Result<Self> {
         write(&marker, &open_text(store)?)?;
         flock(&marker, FlockOperation::NonBlockingLockShared)?;

@@ -140,8 +140,10 @@ impl WriterThread {
         // Closing the connection checkpoints the WAL, which is a write too.
         self.overwrites.before_write(&self.connection, &self.damage);
         if self.overwrites.is_checking() {
-            self.damage.suspect();
+            // The check will not end before we stop, so leave it to the next start.
+            self.damage.require_check_at_start();
         }
+        // Skip that checkpoint for a damaged file, which may be a backup that was copied over ours.
         let is_damaged = self.damage.ensure_none().is_err();
         let _kept = keep_log(&self.connection, is_damaged);
     }
@@ -157,6 +159,7 @@ impl WriterThread {
         if let Ok(results) = &committed
             && results.iter().any(|result| matches!(result, JobResult::DropExpired(_)))
         {
+            // The WAL still has the values of the entries that were just deleted, so empty it.
             self.empty_log();
         }
         self.overwrites.after_write(&self.damage);
@@ -195,6 +198,7 @@ impl WriterThread {
         Ok(results)
     }
 
+    /// Truncates the WAL, and warns if another program's reader keeps preventing that.
     fn empty_log(&mut self) {
         let now = Instant::now();
         let is_blocked = {
@@ -234,6 +238,7 @@ fn send_replies(jobs: Vec<Job>, results: Vec<JobResult>) {
             (Job::DropExpired { reply, .. }, JobResult::DropExpired(dropped)) => {
                 let _ = reply.send(Ok(dropped));
             }
+            // Cannot happen: each job has a result of its own kind.
             (Job::Swap { .. } | Job::DropExpired { .. }, _) => {}
         }
     }
