@@ -12,6 +12,7 @@ use rustix::fs::{Access, access};
 use crate::commands::shared::failure::Failure;
 use crate::environment::hide_from_git;
 
+/// Who may read a file. Each value is the file's mode.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Readers {
     Owner = 0o600,
@@ -33,6 +34,7 @@ pub(super) fn read(file: &Path) -> Result<String, Failure> {
 pub(super) fn ensure_writable(file: &Path) -> Result<(), Failure> {
     let existing = file.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
     let file_exists = existing == file;
+    // `existing` must be the file itself and no folder, or else a folder above the file.
     match (file_exists, existing.is_dir()) {
         (true, true) => return Err(unwritable(existing, &ErrorKind::IsADirectory.into())),
         (false, false) => return Err(unwritable(existing, &ErrorKind::NotADirectory.into())),
@@ -42,6 +44,8 @@ pub(super) fn ensure_writable(file: &Path) -> Result<(), Failure> {
     access(existing, Access::WRITE_OK).map_err(|error| unwritable(existing, &error.into()))
 }
 
+/// Creates an empty file that only its owner can read, unless it exists. `0o777` is the mode of new
+/// folders, before the umask.
 pub(super) fn create(file: &Path) -> io::Result<()> {
     latchkey_state::stores::files::create(file, 0o777)
 }

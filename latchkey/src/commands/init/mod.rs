@@ -95,6 +95,8 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
     let signer = GatewaySecrets::Text(secret.clone()).signer().await;
     let has_operator =
         has_operator_token(&driver, &signer).await.map_err(|error| target.failure(&error))?;
+    // `server.store` says whether an earlier run has printed its token. Without that file, this may
+    // be a further machine of a store that has its operators.
     let awaits_token = match &settings.prepared {
         Some(prepared) => !prepared.has_token,
         None => !has_operator,
@@ -135,7 +137,8 @@ async fn print_token(driver: &Arc<Driver>, secret: String, name: &str) -> Result
     let secrets = GatewaySecrets::Text(secret);
     let signer = secrets.signer().await;
     let log = AuditLog::new(Arc::clone(driver), secrets);
-    let rights = Rights::everywhere(Role::Operator, false);
+    let may_see_bodies = false;
+    let rights = Rights::everywhere(Role::Operator, may_see_bodies);
     let (_, token) =
         create_audited(driver, &log, &signer, name, rights, Some(TOKEN_LIFETIME)).await?;
     print_aside(

@@ -1,12 +1,15 @@
 //! Stops `latchkey init` before it switches to a store that lacks the existing keys, whose retries
 //! would run again.
 //!
-//! A copy has the id of its original. So the target must also include what is at each former
-//! address today.
+//! The *target* is the store that `--store` names. A store's *stamp* has its id and the time of its
+//! last write. `prepared` is the store that an earlier `init` has saved in `server.store`.
+//!
+//! The id alone does not show that the target has all keys, because a copy has the id of its
+//! original. So the target must also include what is at each former address today.
 
 use std::path::PathBuf;
 
-use latchkey_core::data_loss::{Verdict, judge};
+use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
 use latchkey_state::{StoreError, StoreUrl};
 
 use super::files;
@@ -20,19 +23,22 @@ use crate::config::{
 use crate::output::print_aside;
 use crate::store::stamp_file;
 
-/// Returns whether the target has been used before.
+/// Fails if a switch to the target would leave keys behind. Returns whether the target has been
+/// used before.
 pub(super) async fn examine(
     target: &Target,
     settings: &Settings,
     variables: &Variables,
 ) -> Result<bool, Failure> {
     target.url.file().map(files::ensure_writable).transpose()?;
+
     let data_dir =
         variables.get("LATCHKEY_DATA_DIR").or(settings.written.get(table::DATA_DIR.name));
     let data_dir = data_dir.map(PathBuf::from);
     let folder = data_dir.clone().or_else(|| default_data_dir(variables));
     let prepared = settings.prepared.clone().map(|prepared| prepared.with_data_dir(folder));
     let expected = stamp_file::expected(prepared.as_ref()).map_err(|why| refusal(&why))?;
+
     let Contents { found, is_in_use } =
         contents_of(&target.url).await.map_err(|error| target.failure(&error))?;
     let verdict = judge(&found, expected.as_ref());
@@ -40,26 +46,30 @@ pub(super) async fn examine(
         return Err(target.failure(&StoreError::moved(address)));
     }
 
-    let is_ours = prepared.is_some() && found.stamp.is_some() && verdict != Verdict::Another;
-    let names_none = prepared.is_none() && settings.store().is_none();
+    let is_prepared_store =
+        prepared.is_some() && found.stamp.is_some() && verdict != Verdict::Another;
+    let settings_name_no_store = prepared.is_none() && settings.store().is_none();
     for old in former_stores(settings, data_dir, variables)? {
         let address = old.address();
         if address == target.url.address() {
             continue;
         }
-        // A move fills a trial copy again.
+
+        // An old copy of `old`, as from a trial, has no data of its own: a move fills it again.
         let is_old_copy = contents_of(&old).await.is_ok_and(|former| former.found.includes(&found));
         let advice = |old: &StoreUrl| advice(old, target, settings, is_in_use && !is_old_copy);
-        let why = match Former::at(&old, &target.url, expected.as_ref().filter(|_| is_ours), 0)
-            .await
-        {
+
+        // If the target is the prepared store, keys of another installation at `old` do not count.
+        let ours = if is_prepared_store { expected.as_ref() } else { None };
+        let moves_followed = 0;
+        let why = match Former::at(&old, &target.url, ours, moves_followed).await {
             Former::Included => continue,
             Former::Gone(next) => {
                 warn_of_gone(&next);
                 continue;
             }
-            Former::NoKeys if names_none => continue,
-            Former::NoKeys | Former::Unreadable if is_ours => {
+            Former::NoKeys if settings_name_no_store => continue,
+            Former::NoKeys | Former::Unreadable if is_prepared_store => {
                 warn_of_gone(&address);
                 continue;
             }
@@ -82,14 +92,29 @@ pub(super) async fn examine(
         return Err(refusal(&why));
     }
 
-    // A further machine has seen no stamp yet, so it cannot tell a fresh start from a wrong store.
+    check_against_prepared(target, &found, verdict, prepared, expected)?;
+    Ok(is_in_use)
+}
+
+/// Fails if the `prepared` store is not at the target, unless a fresh start has replaced it.
+/// Otherwise warns if the target is new, has replaced that store, or lacks writes.
+fn check_against_prepared(
+    target: &Target,
+    found: &Found,
+    verdict: Verdict,
+    prepared: Option<Prepared>,
+    expected: Option<Expected>,
+) -> Result<(), Failure> {
+    // A fresh start is a store that began after the last write that this machine has seen. A
+    // machine whose server has never run has seen none, so any other store counts as wrong.
     let seen = expected.and_then(|expected| expected.seen);
     let is_fresh_start = found
         .stamp
         .as_ref()
         .zip(seen)
         .is_some_and(|(stamp, seen)| stamp.as_seen().began_after(&seen));
-    let is_lost = found.stamp.is_none() || verdict == Verdict::Another && !is_fresh_start;
+    let is_lost = found.stamp.is_none() || (verdict == Verdict::Another && !is_fresh_start);
+
     match (prepared, verdict) {
         (Some(prepared), _) if is_lost => {
             return Err(refusal(&format!(
@@ -112,11 +137,11 @@ pub(super) async fn examine(
         ),
         (_, Verdict::Same | Verdict::Moved(_)) => {}
     }
-    Ok(is_in_use)
+    Ok(())
 }
 
-/// The stores that the settings name and were prepared for, or else the one that `latchkey serve`
-/// would use today.
+/// The store that the settings name, and the prepared store if that is another. With neither, the
+/// store that `latchkey serve` would use today.
 fn former_stores(
     settings: &Settings,
     data_dir: Option<PathBuf>,
@@ -128,12 +153,13 @@ fn former_stores(
         None if settings.prepared.is_some() => None,
         None if let Some(folder) = data_dir => Some(StoreUrl::sqlite(&folder.join(SQLITE_FILE))),
         None => {
-            // These two name what `init` is to prepare.
+            // These two variables are arguments of `init`, so they describe the target.
             let mut variables = variables.clone();
             variables.retain(|name, _| name != "LATCHKEY_STORE" && name != "LATCHKEY_CONFIG");
             resolve_store(None, &Flags::default(), &variables).ok()
         }
     };
+
     let is_named = |prepared: &Prepared| named.as_ref().is_some_and(|url| prepared.is_at(url));
     let prepared = settings.prepared.clone().filter(|prepared| !is_named(prepared));
     Ok(named
@@ -150,6 +176,7 @@ fn warn_of_gone(address: &str) {
     ));
 }
 
+/// The step after which `init` no longer counts `old` as a former store.
 fn how_to_leave(old: &StoreUrl, settings: &Settings) -> String {
     let named = format!("write the new `store` into {}", settings.file.display());
     match &settings.prepared {
@@ -159,11 +186,14 @@ fn how_to_leave(old: &StoreUrl, settings: &Settings) -> String {
     }
 }
 
+/// How to get the keys of `old` into the target, or how to keep the two apart. `has_own_data` is
+/// about the target.
 fn advice(old: &StoreUrl, target: &Target, settings: &Settings, has_own_data: bool) -> String {
     let separate = format!(
         "\nFor a separate installation, such as staging, run this in an empty folder:\n  LATCHKEY_DATA_DIR=. XDG_DATA_HOME=$PWD {}\n",
         crate::store::init_command("server.toml".as_ref(), &target.url)
     );
+
     let how_to_move = how_to_move(old, &target.url);
     if has_own_data {
         return format!(

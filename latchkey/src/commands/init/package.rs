@@ -13,6 +13,7 @@ use crate::config::prepared::PACKAGE_SETTINGS;
 use crate::output::print_aside;
 
 const UNIT: &str = "/usr/lib/systemd/system/latchkey.service";
+/// The unit's sandbox hides these from the server.
 const HIDDEN_FOLDERS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
 pub(super) fn check(settings: &Path, url: &StoreUrl) -> Result<(), Failure> {
@@ -58,6 +59,8 @@ fn is_hidden_from_server(file: &Path) -> bool {
 
     let mut ancestors = file.ancestors().filter_map(|path| path.metadata().ok());
     let is_only_for_root = ancestors.any(|entry| {
+        // The permission bits that can apply to the server's user: those of others, and those of
+        // the group unless that is root's.
         let others = if entry.gid() == 0 { 0o007 } else { 0o077 };
         entry.uid() == 0 && entry.mode() & others == 0
     });

@@ -13,14 +13,18 @@ use crate::environment;
 use crate::output::print_aside;
 
 const STORE_VARIABLE: &str = "LATCHKEY_STORE";
+/// The line in `server.store` which says that the first operator needs no new token.
 const HAS_TOKEN: &str = "HAS_TOKEN=true\n";
 
 pub(super) struct Settings {
     pub(super) file: PathBuf,
+    /// The settings in `file`, by name.
     pub(super) written: BTreeMap<&'static str, String>,
-    /// Those in `server.env`, and in the package's older file `environment`.
+    /// The variables in `server.env`.
     pub(super) saved_variables: Variables,
+    /// The variables in the Debian package's older file `environment`.
     pub(super) package_variables: Variables,
+    /// The store that an earlier `init` has saved in `server.store`.
     pub(super) prepared: Option<Prepared>,
 }
 
@@ -111,6 +115,7 @@ impl Settings {
         ))
     }
 
+    /// Saves the target's address and `id` in `server.store`, unless that file has both already.
     pub(super) fn save_store(
         &self,
         target: &Target,

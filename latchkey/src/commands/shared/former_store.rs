@@ -1,5 +1,8 @@
 //! Finds the keys that a switch to another store, the *target*, would leave behind at a former
 //! address. It follows the marks of moves from that address to the store that has the keys today.
+//!
+//! A *mark* is the new address that `store copy --move` writes into the old store's *stamp*, the
+//! entry with the store's id and the time of its last write.
 
 use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
 use latchkey_state::open::connect;
@@ -65,7 +68,8 @@ pub(crate) fn how_to_move(old: &StoreUrl, new: &StoreUrl) -> String {
 }
 
 impl Former {
-    /// With `ours`, the keys of another installation do not count. `moves` marks have led to `url`.
+    /// Compares the store at `url` with `target`. With `ours`, the keys of another installation do
+    /// not count. `moves` is the number of marks that were followed to reach `url`.
     pub(crate) async fn at(
         url: &StoreUrl,
         target: &StoreUrl,
@@ -86,8 +90,8 @@ impl Former {
         moves: usize,
     ) -> Result<Self, StoreError> {
         let store = wait_for_store(connect(&url.clone().patient().existing())).await?;
-        // This waits for a server's next stamp, which a second address of the store gets, and a
-        // copy does not.
+        // This waits for a running server to write its next stamp. If the target is a second
+        // address of this store, it then shows that stamp too. A mere copy does not.
         let is_served = is_served(&*store).await?;
         let old = find(&*store).await?;
         let new = contents_of(target).await?.found;
@@ -104,8 +108,8 @@ impl Former {
                 None => return Ok(Self::Moved(address)),
             };
 
-            // A mark has no login. The target may be a second address of that store, or its
-            // restored backup.
+            // A mark has no password, so `next` may be unreadable. The target may still be a second
+            // address of that store, or its restored backup, if both are files or both are not.
             let may_be_next = is_included && next.file().is_some() == target.file().is_some();
             let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
             return Ok(match Box::pin(Self::at(&next, target, ours, moves + 1)).await {

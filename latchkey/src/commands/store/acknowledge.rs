@@ -17,6 +17,8 @@ pub(super) async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Res
     let log = open_store::audit_log_to_append(&driver, arguments).await?;
     let failed = |error| opened::failure(&location, &error);
 
+    // A store's stamp has the time of its last write. If this machine has seen a later one, the
+    // store has lost data. Record that loss first, in case no server has.
     let stamps = driver.stamps().await.map_err(failed)?;
     if let Some(stamp) = stamps.first()
         && let Some(seen_here) = store.expected.and_then(|expected| expected.seen)

@@ -1,4 +1,5 @@
-//! Compares the two stores of a copy, before the command empties or closes one of them.
+//! Compares the two stores of a copy, before the command empties or closes one of them. A
+//! store's *stamp* has its id and the time of its last write.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
@@ -21,7 +22,8 @@ use crate::config::{Prepared, process_variables, resolve_prepared};
 /// Fails if two addresses lead to one store. A copy has its original's stamp, so only a write can
 /// tell them apart.
 pub(super) async fn ensure_separate(from: &Opened, to: &Opened) -> Result<(), Failure> {
-    // A replica shows its primary's write late, but refuses a write of its own.
+    // Write in both directions. A replica may show its primary's write too late for this check, but
+    // the write to the replica then fails.
     if is_same_file(from, to) || sees_writes(to, from).await? || sees_writes(from, to).await? {
         return Err(Failure::NotDone(format!(
             "{} and {} are the same store, so there is nothing to copy or close. Nothing was changed.",
@@ -44,16 +46,18 @@ async fn sees_writes(reader: &Opened, writer: &Opened) -> Result<bool, Failure> 
     writer.name_in_error(is_same_store(&writing, &reading)).await
 }
 
-/// Looks up each key of `own` in `other`.
+/// Describes `own` as one side of a move: which of its keys and audit entries `other` lacks.
 pub(super) async fn side(own: &Opened, other: &Opened) -> Result<MoveSide, Failure> {
     let found = own.find().await?;
     let written_at_us = found.stamp.as_ref().map_or(0, |stamp| stamp.written_at_us());
 
-    // A restore would not bring these keys back either.
+    // Keys that operators have deleted in `other` since the last write to `own` do not count as
+    // missing there. A restore would not bring them back either.
     let driver = other.name_in_error(drive(other.store.clone())).await?;
     let removals = other.name_in_error(removed_since(&driver, written_at_us)).await?;
     let deleted: BTreeSet<_> = removals.into_iter().filter_map(|removal| removal.subject).collect();
 
+    // `Keys` is ordered from best to worst. After `SomeOnlyHere`, no page can change the result.
     let mut keys = Keys::None;
     own.read("Comparing", async |mut page| {
         page.retain(is_key);
@@ -84,38 +88,44 @@ pub(super) fn prepared_stores() -> Result<Vec<Prepared>, Failure> {
     Ok(stores)
 }
 
+/// Whether `other` lacks the latest entry of the audit log of `own`.
 async fn has_own_audit_entry(own: &Opened, other: &Opened) -> Result<bool, Failure> {
     let latest = own.name_in_error(own.store.list(Collection::Audit, None, 1)).await?;
     let Some((name, _)) = latest.first() else { return Ok(false) };
 
+    // A read that knows no version gets an existing entry as `Changed(Some(_))`.
     let mut answers = other.store.swap(Collection::Audit, vec![Write::read(*name, None)]).await;
     let answer = other.name_in_error(async { answers.remove(0) }).await?;
     Ok(!matches!(answer.result, Swapped::Changed(Some(_))))
 }
 
+/// The worst result of looking up the keys `entries` in `other`. `deleted` has the identities of
+/// the keys that operators have deleted there, in hex.
 async fn look_up(
     entries: &[Entry],
     other: &Opened,
     deleted: &BTreeSet<String>,
 ) -> Result<Keys, Failure> {
+    // A read that knows no version gets an existing record as `Changed(Some(_))`.
     let reads = entries.iter().map(|entry| Write::read(entry.name, None)).collect();
     let answers = other.store.swap(Collection::Records, reads).await;
 
     let mut keys = Keys::None;
     for (entry, answer) in entries.iter().zip(answers) {
         let answer = other.name_in_error(async { answer }).await?;
-        if record(entry).is_some_and(|own| own.has_expired(answer.now, false)) {
+        let is_clock_in_doubt = false;
+        if record(entry).is_some_and(|own| own.has_expired(answer.now, is_clock_in_doubt)) {
             continue;
         }
 
-        let key = if deleted.contains(&Identity(entry.name.0).to_hex()) {
+        let of_this_key = if deleted.contains(&Identity(entry.name.0).to_hex()) {
             Keys::SomeFreedInOther
         } else if let Swapped::Changed(Some(theirs)) = answer.result {
             compare_records(&entry.value.bytes, &theirs.bytes)
         } else {
             Keys::SomeOnlyHere
         };
-        keys = keys.max(key);
+        keys = keys.max(of_this_key);
     }
     Ok(keys)
 }
@@ -126,6 +136,7 @@ fn compare_records(own: &[u8], theirs: &[u8]) -> Keys {
     }
     match (decode_record(own), decode_record(theirs)) {
         (Ok(own), Ok(theirs)) => Keys::compare(&own, &theirs),
+        // Nothing shows that the other store knows as much, so assume the worst.
         (Err(_), _) | (_, Err(_)) => Keys::SomeOnlyHere,
     }
 }

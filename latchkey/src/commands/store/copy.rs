@@ -1,6 +1,9 @@
 //! `latchkey store copy` and `store backup`: copy all data into an empty store or a new SQLite
 //! file. An incomplete copy is never used. The last step writes the source's *stamp*: its id, and
 //! the time of its last write.
+//!
+//! A *move* (`--move`) then *closes* the source: it marks it with the new address, so that servers
+//! and commands refuse it.
 
 use std::path::{Path, PathBuf};
 
@@ -25,24 +28,30 @@ use crate::output::print_aside;
 use crate::text::time;
 
 pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Result<(), Failure> {
-    let (from, to) = (url("FROM", from)?, url("TO", to)?);
+    let from = parse_url("FROM", from)?;
+    let to = parse_url("TO", to)?;
     announce(&from);
     announce(&to);
-    // This names a file that is no store.
+
+    // Open a SQLite source read-only first, for a clear error if the file is no store.
     from.file().map(Opened::file).transpose()?;
     let from = Opened::at(from.existing()).await?;
     if from.name_in_error(is_served(&*from.store)).await? {
         return Err(still_served(&from));
     }
     from.verify(false).await?;
-    let before = from.name_in_error(whole_stamp(&*from.store)).await?;
+
+    // The stored stamp shows later whether a server has written meanwhile. A store of an older
+    // version has none, so `stamp` makes one for the copy.
+    let stamp_before = from.name_in_error(whole_stamp(&*from.store)).await?;
     let stamp = from.stamp().await?;
 
     let to = Opened::at(to).await?;
     let filling = prepare_target(&from, &stamp, &to, moves).await?;
-    let is_copied = filling.is_some();
-    let keys = if is_copied { fill(&from, &to).await? } else { total_keys(&to).await? };
-    if from.name_in_error(whole_stamp(&*from.store)).await? != before {
+    let needs_copy = filling.is_some();
+    let keys = if needs_copy { fill(&from, &to).await? } else { total_keys(&to).await? };
+
+    if from.name_in_error(whole_stamp(&*from.store)).await? != stamp_before {
         return Err(still_served(&from));
     }
     if let Some(filling) = filling {
@@ -59,7 +68,7 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     }
 
     let count = plain_key_count(keys);
-    let result = if is_copied {
+    let result = if needs_copy {
         format!("Copied {count} with tokens, audit log and statistics to {}", to.url)
     } else {
         format!("{} has the whole copy already, with {count}", to.url)
@@ -76,12 +85,14 @@ async fn prepare_target<'a>(
     to: &'a Opened,
     moves: bool,
 ) -> Result<Option<Filling<'a>>, Failure> {
-    // No server uses the source, so a second address of it shows the same stamp.
+    // `to` may be a second address of the source. No server writes there, so the two would then
+    // show the same stamp.
     let source = from.find().await?;
     if to.find().await.is_ok_and(|target| target.has_data && target.stamp == source.stamp) {
         ensure_separate(from, to).await?;
     }
 
+    // If `to` has moved away earlier, only the store that has its keys today may fill it again.
     let moves_back = moves && is_successor(from, stamp, to).await?;
     let filling =
         to.name_in_error(Filling::begin_from(&*to.store, moves_back.then_some(&source))).await?;
@@ -92,6 +103,7 @@ async fn prepare_target<'a>(
         return Err(not_empty(to));
     }
 
+    // `to` is not empty. A move goes on only if one of the two stores has all that the other has.
     ensure_separate(from, to).await?;
     let source = side(from, to).await?;
     let target = side(to, from).await?;
@@ -151,29 +163,39 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     if file == Path::new("-") || !file.with_file_name(".").is_dir() {
         return Err(Failure::Usage(format!("{name}: name a file in a folder that exists.")));
     }
+
     let Located { url, expected, .. } = locate(arguments, Absent::Tell)?;
     let from = Opened::at(url).await?;
     from.verify(false).await?;
     let found = from.find().await?;
-    from.name_in_error(async { crate::store::admit(&found, expected.as_ref(), false) }).await?;
-    // Before the entries, so that the backup has everything until this time.
+    let must_exist = false;
+    from.name_in_error(async { crate::store::admit(&found, expected.as_ref(), must_exist) })
+        .await?;
+
+    // Read the stamp before the entries, so that the backup has everything until the stamp's time.
     let mut stamp = from.stamp().await?;
-    // A server may start on this file one day. It cannot know which tokens were revoked until then.
+    // A server may start on this file one day. It cannot know which tokens were revoked until then,
+    // so it must distrust all that exist now.
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     stamp.doubts_tokens_before_us =
         stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
+
     let partial = PathBuf::from(format!("{name}.partial"));
     let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
     let filling =
         to.name_in_error(Filling::begin(&*to.store)).await?.ok_or_else(|| not_empty(&to))?;
     let keys = fill(&from, &to).await?;
     to.name_in_error(filling.finish(&stamp)).await?;
+
+    // Close the file before it is renamed.
     drop(to);
     publish(&partial, file)
         .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
+
     let text =
         format!("{name} has {}, as of {}.\n", plain_key_count(keys), time(stamp.written_at_us()));
     report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
+
     if let Err(error) = async { setup::note_backup(&*drive(from.store.clone()).await?).await }.await
     {
         print_aside(&format!(
@@ -186,15 +208,17 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
             from.url
         ));
     }
-    // A nightly job must not replace the good backups.
-    Found { stamp: Some(stamp), ..found }.loss(expected.as_ref()).map_or(Ok(()), |loss| {
-        let lost = data_loss::sentence(&data_loss::view(&loss));
-        Err(Failure::NotDone(format!("{lost} This backup lacks them too, so keep the older ones.")))
-    })
+
+    // Fail if the store has lost keys, so that a nightly job does not replace the good backups.
+    let backed_up = Found { stamp: Some(stamp), ..found };
+    let Some(loss) = backed_up.loss(expected.as_ref()) else { return Ok(()) };
+    let lost = data_loss::sentence(&data_loss::view(&loss));
+    Err(Failure::NotDone(format!("{lost} This backup lacks them too, so keep the older ones.")))
 }
 
-/// Gives a closed SQLite file its name, also through a power failure.
+/// Renames the closed SQLite file `partial` to `file`, so that the name survives a power failure.
 fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
+    // SQLite removes its write-ahead log once all data is in the file itself.
     if Path::new(&format!("{}-wal", partial.display())).exists() {
         return Err(std::io::Error::other(
             "the disk is full, or another program has the file open",
@@ -208,10 +232,14 @@ fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
 async fn fill(from: &Opened, to: &Opened) -> Result<usize, Failure> {
     let mut keys = 0;
     let write = async |page: Vec<Entry>| {
+        // `true` replaces whatever `to` has under an entry's name.
         let written = to.name_in_error(put(&*to.store, page, |_, _| true)).await?;
         keys += count_keys(&written);
         Ok(())
     };
+
+    // Servers may write during a backup, and the scan misses some of their audit entries. So copy
+    // the latest part of the audit log again afterwards, or it would look tampered with.
     let block_number = from.name_in_error(latest_block_number(&*from.store)).await?;
     from.read("Copying", write).await?;
     from.name_in_error(copy_log_since(&*from.store, &*to.store, block_number)).await?;
@@ -224,7 +252,7 @@ fn plain_key_count(keys: usize) -> String {
     if keys == 1 { "1 key".to_owned() } else { format!("{keys} keys") }
 }
 
-fn url(name: &str, text: &str) -> Result<StoreUrl, Failure> {
+fn parse_url(name: &str, text: &str) -> Result<StoreUrl, Failure> {
     let url = parse_store(text).map_err(|why| Failure::Usage(format!("{name}: {why}")))?;
     if url.has_password() {
         let why =

@@ -1,5 +1,8 @@
 //! Decides whether `store copy --move` may open a moved store again. Servers that still name that
 //! store would start on it, so only the store with the latest keys may move back.
+//!
+//! Say that A has moved to B. A's *stamp*, the entry with its id and the time of its last write,
+//! then has a *mark* with B's address. To move back, `from` is B, and `to` is A.
 
 use latchkey_core::data_loss::{SeenStamp, StoreStamp};
 use latchkey_state::transfer::find;
@@ -13,17 +16,21 @@ use crate::output::print_aside;
 use crate::store::stamp_file;
 
 /// Whether `to` has moved, and its keys are in `from` today. `stamp` is that of `from`.
+/// Fails if `from` is a backup or an old copy.
 pub(super) async fn is_successor(
     from: &Opened,
     stamp: &StoreStamp,
     to: &Opened,
 ) -> Result<bool, Failure> {
-    let mark = find(&*to.store).await.ok().and_then(|found| found.stamp);
-    let Some(moved_to) = mark.and_then(|mark| mark.moved_to) else { return Ok(false) };
+    let stamp_of_to = find(&*to.store).await.ok().and_then(|found| found.stamp);
+    let Some(moved_to) = stamp_of_to.and_then(|stamp| stamp.moved_to) else { return Ok(false) };
+
     let saved = saved_stamps(stamp.id)?;
     if moved_to != from.url.address() {
-        // The store may have moved on, or have a new address.
-        let is_live = match Former::at(&to.url, &from.url, None, 0).await {
+        // B may have moved on to `from`, or `from` may be a new address of B. Follow the marks from
+        // A, and check that `from` has all that is at their end.
+        let moves_followed = 0;
+        let is_live = match Former::at(&to.url, &from.url, None, moves_followed).await {
             Former::Included => true,
             // With nothing at the marked address to compare, `from` could be any old copy. So a
             // server of this machine must have used it.

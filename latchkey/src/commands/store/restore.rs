@@ -84,8 +84,8 @@ pub(super) async fn restore(
         ))
     };
 
-    // An emptied store has no id to compare. After a fresh start, our own older backups have the
-    // former id.
+    // An emptied store has no id, so first compare the backup with the store that this machine
+    // expects. Another id is fine if that store began after the backup, as after a fresh start.
     let is_predecessor = expected
         .and_then(|expected| expected.seen)
         .is_none_or(|seen| seen.began_after(&stamp.as_seen()));
@@ -98,6 +98,8 @@ pub(super) async fn restore(
     let driver = to.name_in_error(drive(to.store.clone())).await?;
     let log = audit_log_to_append(&driver, arguments).await?;
 
+    // `filling` is `Some` if the store is empty: it then takes the backup's stamp. Otherwise the
+    // backup is merged in, and `is_own` says whether it is from this store or its predecessor.
     let filling = to.name_in_error(Filling::begin(&*to.store)).await?;
     let is_own = to
         .name_in_error(driver.stamps())
@@ -116,9 +118,10 @@ pub(super) async fn restore(
     let written_at_us = stamp.written_at_us();
     let tokens_before = token::all(&driver).await?;
     let removed = to.name_in_error(removed_since(&driver, written_at_us)).await?;
-    let mut report = add(&backup, &to, &driver, &removed).await?;
+    let mut report = add_entries(&backup, &to, &driver, &removed).await?;
     match filling {
         Some(filling) => {
+            // The empty store lacks all that has happened since the backup.
             let now = driver.moment().now;
             stamp.record_unwitnessed(Loss::new(stamp.id, Cause::Older, at_us, now.0), now);
             to.name_in_error(filling.finish(&stamp)).await?;
@@ -138,6 +141,7 @@ pub(super) async fn restore(
     };
     to.name_in_error(log.append(&[entry])).await?;
 
+    // Report the earliest loss that reaches beyond the backup, or that nobody has acknowledged.
     let losses =
         to.name_in_error(driver.stamps()).await?.into_iter().filter_map(|stamp| stamp.loss);
     let loss = losses
@@ -173,6 +177,7 @@ pub(super) async fn removed_since(
     let mut before = None;
     loop {
         let mut page = driver.side_data().audit_entries().latest(before, 500).await?;
+        // An audit entry's number is its time in microseconds.
         page.retain(|(number, _)| *number >= since_us);
         let Some((last, _)) = page.last() else { return Ok(removed) };
         before = Some(*last);
@@ -189,13 +194,13 @@ pub(super) async fn removed_since(
 }
 
 /// Adds the backup's entries to the store `to`, except what operators have `removed` since.
-async fn add(
+async fn add_entries(
     backup: &Opened,
     to: &Opened,
     driver: &Driver,
     removed: &[AuditEntry],
 ) -> Result<Report, Failure> {
-    // A token's name is its id, and zeros.
+    // An entry's name is 64 hex digits: a key's identity, or a token's id padded with zeros.
     let subjects = removed.iter().filter_map(|entry| entry.subject.as_ref());
     let removed_names: BTreeSet<_> = subjects.map(|subject| format!("{subject:0<64}")).collect();
 
