@@ -107,7 +107,9 @@ fn find<'a>(
     )))
 }
 
-/// People paste a name as they see it: as `error[name]`, a flag, a variable, an error's `type`, or `rules[0].ttl_s`.
+/// People paste a name as they see it: as `error[name]`, a flag, a variable, an error's `type`,
+/// or `rules[0].ttl_s`. So keep only letters and dots, and drop a known prefix:
+/// `Idempotency-Key-Reused` becomes `keyreused`.
 fn normalized(name: &str) -> String {
     let name = name.rsplit(['/', '#']).next().unwrap_or(name).to_ascii_lowercase();
     let name = ["error[", "warning[", "note["]

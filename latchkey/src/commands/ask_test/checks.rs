@@ -45,7 +45,8 @@ pub(super) struct Checks<'a> {
     /// How long a question is repeated.
     wait: Duration,
     findings: Findings,
-    /// Of the successful payments. The first one is often slow, because the service is cold.
+    /// The shortest time that a successful payment took, or `MAX` before the first. The first
+    /// payment is often slow, because the service is cold.
     shortest_payment: Duration,
 }
 
@@ -70,11 +71,13 @@ enum Race {
     Ended,
 }
 
-/// The questions about a payment that has succeeded.
+/// The result of asking about a successful payment until the answer is `done`.
 struct Search {
     last: Reply,
+    /// Whether any answer was `not_done`.
     was_denied: bool,
-    /// Whether the first question got a valid answer. A later one may come after the lag.
+    /// Whether the first question got a valid answer. Only that proves the absence of a lag,
+    /// because a replica may have caught up before a later question.
     is_prompt: bool,
     took: Duration,
 }
@@ -293,7 +296,8 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Only both results together tell the mistakes with fences apart.
+    /// Sends a closed attempt, and then one below a closed fence. Only both results together show
+    /// the mistake: a service that compares with `<` runs the first, and one with `==` the second.
     async fn ask_then_pay(&mut self) -> Result<(), Stop> {
         print_aside("Asking, and then sending that attempt\n");
         let attempt = SampleAttempt::first();
@@ -349,7 +353,8 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// The first of `asked` has the highest fence.
+    /// Closes each of `asked` with a question, and then sends the payment `sent`. The first of
+    /// `asked` has the highest fence.
     async fn close_and_send(
         &mut self,
         asked: &[&SampleAttempt],
@@ -477,6 +482,7 @@ impl<'a> Checks<'a> {
         let service = self.service;
         let attempt = SampleAttempt::first();
         let mut paying = std::pin::pin!(service.pay(&attempt));
+        // `Some` if the payment ends within `delay`. No question is sent then.
         let early = if delay.is_zero() { None } else { timeout(delay, &mut paying).await.ok() };
         let (payment, statement) = if let Some(payment) = early {
             (payment, Statement::NoAnswer)

@@ -124,6 +124,8 @@ fn test(arguments: &AskTestArguments) -> Result<Report, Failure> {
     Ok(Report::new(checks.into_findings().complete(stop), service.payments()))
 }
 
+/// Runs `checks` until they end or a signal arrives. The outer error means that signals cannot be
+/// caught, and no check has run.
 async fn until_interrupted(
     checks: impl Future<Output = Result<(), Stop>>,
 ) -> std::io::Result<Result<(), Stop>> {

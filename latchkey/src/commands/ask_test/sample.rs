@@ -93,7 +93,7 @@ pub(super) struct Sample {
 
 /// What all attempts of a key share.
 pub(super) struct Operation {
-    /// The derived key.
+    /// The derived key, which a gateway sends to the service in place of the client's key.
     pub(super) key: String,
     pub(super) first_attempt_at: StoreTime,
     client_key: String,
@@ -159,6 +159,7 @@ impl Sample {
         WebhookUrl::parse(&url).map_err(|why| {
             format!("--pay: {why}. Write for example https://payments.example/payments.")
         })?;
+        // Each new key has other random values, so a placeholder in the host gives two hosts.
         if host_of(&url) != host_of(&SampleAttempt::first().operation.fill(&self.url)) {
             return Err("--pay: the host has a placeholder. Name one host.".to_owned());
         }

@@ -131,6 +131,7 @@ impl Service {
         };
 
         let now = now();
+        // Ask as a server would after a request that has just timed out.
         let unknown = UnknownOutcome {
             reason: Reason::Timeout,
             last_status: None,
@@ -144,6 +145,7 @@ impl Service {
             subject: &self.sample.subject(attempt),
             unknown: &unknown,
             first_attempt_at: attempt.operation.first_attempt_at,
+            // An attempt's fence, the number that orders attempts, is the time of its start.
             last_attempt_at: StoreTime(attempt.fence.0),
         };
 
@@ -160,7 +162,7 @@ impl Service {
     /// Sends the attempt at once, also if you await the result later.
     pub(super) fn pay(&self, attempt: &SampleAttempt) -> impl Future<Output = Payment> {
         // The payment is in the list before it is sent, because Ctrl-C can come before its
-        // response.
+        // response. The response replaces `effect` and the fields below it.
         let mut payment = Payment {
             key: attempt.operation.key.clone(),
             attempt: attempt.number,
@@ -196,7 +198,8 @@ impl Service {
         }
     }
 
-    /// The service's answers show that the response was misleading.
+    /// Corrects the effect of `payment` in the report, if the service's answers show that its
+    /// response was misleading.
     pub(super) fn note_effect(&self, payment: &Payment, effect: Effect) {
         self.update(&Payment { effect, ..payment.clone() });
     }
@@ -246,6 +249,8 @@ fn effect(status: u16, outcome: Option<&[u8]>) -> Effect {
         return Effect::Unclear;
     }
     match meaning(Origin::Upstream(status), &response, OnAmbiguous::Ask, &Statuses::default()) {
+        // A redirect may lead to a receipt. But 307 and 308 only ask for the same request at
+        // another URL.
         Meaning::Final(kind) if kind.may_be_receipt() && !matches!(status, 307 | 308) => {
             Effect::Paid
         }

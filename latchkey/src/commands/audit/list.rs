@@ -45,7 +45,7 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
     if arguments.server.json {
         print_json(&serde_json::to_string(&page).unwrap_or_default());
     } else if !entries.is_empty() {
-        print(&log(entries, arguments.wide));
+        print(&entry_table(entries, arguments.wide));
     }
 
     let count = entries.len();
@@ -73,7 +73,7 @@ fn full_page(client: &Client, query: &AuditQuery) -> Result<AuditPage, Failure> 
     Ok(page)
 }
 
-fn log(entries: &[AuditEntry], wide: bool) -> String {
+fn entry_table(entries: &[AuditEntry], wide: bool) -> String {
     let mut head = vec!["NUMBER", "WHEN", "WHO", "FROM", "ACTION", "SUBJECT", "OUTCOME", "REASON"];
     if wide {
         head.extend(["INTENT", "REQUEST"]);
@@ -129,7 +129,9 @@ fn action_with_flags(entry: &AuditEntry) -> String {
     format!("{action}{force}{days}{despite}")
 }
 
-/// The result, in one word.
+/// The result, in one word. An *intent* is the entry that is written before a change. A later entry
+/// without an outcome means "unknown" for a change of a key, and for an action that this version
+/// does not know (`None`). Other actions have no outcome to report.
 fn outcome(entry: &AuditEntry) -> &'static str {
     match (entry.phase, entry.outcome, entry.action.known()) {
         (Phase::Intent, _, _) => "(intent)",

@@ -55,7 +55,7 @@ pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
 
     let verified = verify(&log, retention, arguments).await?;
     if arguments.store.json {
-        // Texts and numbers, which serialise.
+        // It has only texts and numbers, so serialising cannot fail.
         print_json(&serde_json::to_string(&verified).unwrap_or_default());
     } else {
         print(&report(&verified));

@@ -114,7 +114,8 @@ fn check_files(arguments: &CheckArguments, network: Network) -> Result<Output, I
     };
     let code = findings.exit_code(arguments.strict);
 
-    // A job may treat any message of a check that passes as a failure.
+    // A CI job may treat any text on standard error as a failure. So a check that passes shows the
+    // hint only at a terminal, and only if it would fail with --strict.
     let shows_hint =
         !arguments.json && (code > 0 || (is_for_people() && findings.exit_code(true) > 0));
     let stderr = match findings.all().first() {

@@ -68,12 +68,14 @@ fn check(
 
     // A recording does not show which listener is behind its host.
     let best = verdicts.into_iter().max_by_key(|verdict| (verdict.guarded, verdict.errors));
+    // Without any filter, only list the recorded calls.
     let Some(mut verdict) = best else {
         return printed(&Survey::of(&mut recording)?, arguments.json, false);
     };
 
     for found in findings.all().iter().filter(|found| found.lint.severity() != Severity::Note) {
-        // The rules were played as if they enforced, so a warning for that time is no mere note.
+        // The rules were played as if they enforced. So a finding that is only a note while a rule
+        // observes becomes a warning. `Error` is the lowest `Severity`, so errors stay.
         let severity = found.severity().min(Severity::Warning).name();
         let what = format!("{} ({})", found.what, found.place);
         verdict.add(found.lint.id(), severity, what, found.instead.clone());

@@ -59,8 +59,8 @@ pub(super) fn write(
     Ok(notes)
 }
 
-/// Returns what it did. A gateway may be using the file, and servers are upgraded first, so it
-/// stays.
+/// Writes the filter unless `file` exists, and returns a note for the user. It replaces no other
+/// filter, because a gateway may be using that one, and servers must be upgraded before gateways.
 fn write_filter(file: &Path) -> io::Result<String> {
     let name = file.display();
     if is_taken(file) {
@@ -69,7 +69,7 @@ fn write_filter(file: &Path) -> io::Result<String> {
     if file.exists() {
         return Ok(format!("the filter is in {name}"));
     }
-    // The next run would keep half a filter.
+    // Remove the file after an error, or the next run would keep half a filter.
     fs::write(file, FILTER).inspect_err(|_| drop(fs::remove_file(file)))?;
     Ok(format!("wrote the filter to {name}"))
 }

@@ -130,7 +130,8 @@ pub struct EnvoyConfigArguments {
 
 pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     let servers = &arguments.state;
-    if (1..servers.len()).any(|index| servers[..index].contains(&servers[index])) {
+    let has_duplicate = (1..servers.len()).any(|index| servers[..index].contains(&servers[index]));
+    if has_duplicate {
         return unusable("--state names one server twice. Name each server once");
     }
 
@@ -175,6 +176,7 @@ fn write_only_filter(arguments: &EnvoyConfigArguments) -> Result<Output, String>
 fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
     match &arguments.config {
         Some(file) => Document::read(file),
+        // `&[]` keeps the paths of the default rule, and 0 is its index.
         None => arguments.order.flags(&[]).add_to(&default_rules(arguments.platform)?, 0),
     }
 }
@@ -182,7 +184,7 @@ fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
 fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     let rules = &rules(&arguments)?;
     let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
-    // Only --into takes their defaults away.
+    // Both flags have a default, except with --into, which does not get here.
     let (Some((state, more_servers)), Some(filter)) = (state.split_first(), filter) else {
         return Err("pass --state and --filter".into());
     };
@@ -223,6 +225,7 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
         Vec::new()
     } else if has_only_senders(rules) {
+        // Senders of webhooks have no API key, so do not create one.
         api_keys::given()?
     } else {
         api_keys::find(listen, folder.as_deref())?

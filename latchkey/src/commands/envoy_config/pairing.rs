@@ -94,6 +94,8 @@ fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<Stri
     // A filter has the names of its fields as plain text, for its error messages.
     let ours = String::from_utf8_lossy(FILTER);
     let theirs = String::from_utf8_lossy(filter);
+    // `ours` must have the name too, since the user's own names, such as a header's, are in no
+    // filter.
     let lacks = |field: &&str| !theirs.contains(field) && ours.contains(field);
 
     if pairing != Pairing::Existing && lacks(&FIELD_OF_0_4) {
@@ -110,7 +112,8 @@ fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<Stri
     fields.into_iter().find(lacks).map(|field| format!("is too old for `{field}` in the rules"))
 }
 
-/// Older filters have these words in other texts, so a search for them would prove nothing.
+/// Whether the rules use a field or a kind of part that came with 0.6.0. Older filters have these
+/// words in other texts, so the caller searches the filter for [`FIELD_OF_0_6`] instead.
 fn has_words_of_0_6(value: &Value) -> bool {
     match value {
         Value::Object(fields) => fields.iter().any(|(name, field)| {
@@ -125,6 +128,7 @@ fn has_words_of_0_6(value: &Value) -> bool {
     }
 }
 
+/// Whether the rule has a path template such as `/carts/{cart}`, or redefines what a success is.
 fn has_values_of_0_6(rule: &Rule) -> bool {
     let is_template =
         |path: &PathMatch| matches!(path, PathMatch::Regex(regex) if regex.template().is_some());
@@ -142,6 +146,7 @@ pub(super) fn is_name_of_a_release(filter: &str) -> bool {
     let version =
         filter.strip_prefix("latchkey_plugin-").and_then(|rest| rest.strip_suffix(".wasm"));
     version.is_some_and(|version| {
+        // Exactly three numbers, as in `0.7.0`.
         version.split('.').map(|number| number.parse::<u32>().is_ok()).eq([true; 3])
     })
 }

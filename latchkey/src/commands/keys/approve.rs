@@ -55,6 +55,7 @@ pub(super) fn run(
         return Err(Failure::NotDone(why.to_owned()));
     }
 
+    // Only a proposal to reopen an order names an upstream key: that of the failed payment.
     if let Some(upstream_key) = &proposal.upstream_key {
         print_aside(&details::all(&detail));
         return reopen::confirm_and_send(&client, change, &detail, upstream_key);

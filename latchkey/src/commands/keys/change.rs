@@ -94,7 +94,8 @@ impl Wanted {
         let mut standing = doubts.against(self.status).to_vec();
         standing.retain(|doubt| !doubt.is_overridden(&self.despite, self.force));
         if self.response.is_some() {
-            // Only the server knows whether this response means a success.
+            // Only the server knows whether this response means a success. So count only the doubts
+            // that speak against both a success and a failure.
             standing
                 .retain(|doubt| doubts.success.contains(doubt) && doubts.failure.contains(doubt));
         }
@@ -145,7 +146,8 @@ impl Wanted {
     }
 }
 
-/// Changes the keys, up to [`BULK_MAX`] with each call.
+/// Changes the keys, up to [`BULK_MAX`] with each call. `result` ends the preview: it describes
+/// what a resolve records, and is empty for other actions.
 pub(super) fn change_keys(
     which: &Which,
     change: &ChangeArguments,
@@ -211,7 +213,8 @@ fn check_role(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A session stays in progress after an unseen end, but you decide it like a held key.
+/// Under `one_at_a_time`, a session stays in progress for a while if nobody has seen its request
+/// end. Operators decide it like a held key.
 fn state_to_decide(key: &KeySummary) -> Open<KeyState> {
     if key.frees_itself_at_us.is_some() { KeyState::Held.into() } else { key.state }
 }
@@ -238,7 +241,7 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
         plan += &format!("\nNote{about}: {note}\n");
     }
 
-    // Older servers do not say how long a result stays.
+    // Older servers do not say how long a result stays, which gives 0.
     let shortest_us = keys.iter().map(|key| key.resolved_retention_us).min().unwrap_or(0);
     if action == KeyAction::Resolve && shortest_us > 0 {
         let retention = latchkey_api::keys::retention::rounded_down(shortest_us);
@@ -247,6 +250,7 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
         );
     }
 
+    // After a timeout, a gateway *listens*: it still waits for the service's late answer.
     let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
     if listening > 0 {
         plan += &format!("\nWarning, timed out ({listening}): {STILL_LISTENING}\n");
@@ -258,7 +262,7 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
 pub(super) fn report(results: &[Operated], as_json: bool) {
     if as_json {
         let all = Results::new(results);
-        // Texts and numbers, which serialise.
+        // It has only texts and numbers, so serialising cannot fail.
         print_json(&serde_json::to_string(&all).unwrap_or_default());
     } else if let [one] = results {
         print(&format!("{}: {}\n", one.outcome.text(outcome_word), text::shown(&one.detail)));

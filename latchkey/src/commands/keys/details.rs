@@ -158,6 +158,7 @@ fn facts(detail: &KeyDetail) -> String {
         }
         Some(_) | None => String::new(),
     };
+    // After a timeout, a gateway *listens*: it still waits for the service's late answer.
     let listening = key.listening_until_us.map(|until| {
         let left = text::span(until.saturating_sub(now));
         format!("{} (in {left}): the service may still be working", text::time(until))

@@ -1,5 +1,5 @@
 //! Looks up the keys that a `latchkey keys` command works on: by name, or by filters such as
-//! `--rule`.
+//! `--rule`. A key's *identity* is the digest under which it is stored.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -104,7 +104,8 @@ pub(super) fn detail_by(
     let identity = if is_identity(name) {
         name.to_owned()
     } else {
-        one(client, name, of_client, lookup)?.0.identity
+        let (key, _now_us) = one(client, name, of_client, lookup)?;
+        key.identity
     };
 
     client.get(&format!("/keys/{identity}"), &()).map_err(|failure| {

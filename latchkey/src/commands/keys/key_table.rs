@@ -82,6 +82,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
 }
 
 fn cause(key: &KeySummary) -> String {
+    // The service has confirmed that no attempt so far has taken effect, or ever will.
     if key.closed {
         return "Did not run".to_owned();
     }

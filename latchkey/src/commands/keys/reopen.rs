@@ -128,7 +128,8 @@ fn try_meant_by_order(tries: &[OrderTry]) -> Option<&OrderTry> {
     (only.is_pending && !was_reopened).then_some(only)
 }
 
-/// Reopens the order, or approves that. The call speaks for all attempts that `detail` shows.
+/// Reopens the order, or approves a proposal to do so. The request declares all attempts of the try
+/// as failed that `detail` shows.
 pub(super) fn confirm_and_send(
     client: &Client,
     change: &ChangeArguments,

@@ -81,8 +81,8 @@ fn list(BudgetList { budgets, total, .. }: BudgetList) {
     let mut table = Table::new(&heads);
     for budget in budgets {
         let BudgetView { spent, quota, left, shed_in_a_minute, first_executions, .. } = budget;
-        let numbers =
-            [spent, quota, left, shed_in_a_minute, first_executions].map(|n| n.to_string());
+        let numbers = [spent, quota, left, shed_in_a_minute, first_executions]
+            .map(|number| number.to_string());
         let raise = budget
             .raise
             .map(|raise| format!("+{}/s until {}", raise.per_s, text::time(raise.until_us)));

@@ -76,6 +76,7 @@ pub(crate) fn report(arguments: &ReportArguments) -> Result<(), Failure> {
     let namespace = namespace.clone();
     let language = *language;
 
+    // --link and --reason require each other, so without a reason this prints the report.
     let Some(reason) = reason.clone() else {
         let query = ReportQuery { client, namespace, language };
         return api.show("/report", &query, |report: ClientReport| {

@@ -37,6 +37,7 @@ pub(crate) fn run(
         spans: Some(false),
         ..StatisticsQuery::default()
     };
+    // A `Whole` has the sums of one rule and client over the whole time.
     let mut clients = client.get::<Statistics>("/statistics", &query)?.body.wholes;
     let errors = error_rows(&clients);
     let with_conflicts: Vec<_> = conflicting(&clients).into_iter().cloned().collect();
@@ -72,7 +73,8 @@ pub(crate) fn run(
     let mut table =
         Table::new(&["IDENTITY", "LABEL", "TWICE", "RUNNING", "REUSED", "RULE", "CLIENT", "LAST"]);
     for key in keys.iter().take(KEYS_MAX).cloned() {
-        let numbers = [key.duplicates, key.conflicts, key.mismatches].map(|n| n.to_string());
+        let numbers =
+            [key.duplicates, key.conflicts, key.mismatches].map(|number| number.to_string());
         let rest = [key.rule, key.client, text::time(key.last_at_us)];
         table.add([short(&key.identity), key.label].into_iter().chain(numbers).chain(rest));
     }
@@ -142,7 +144,9 @@ fn by_client(clients: &[Whole]) -> Table {
             sums.state_failures,
         ];
         table.add(
-            [rule.to_owned(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())),
+            [rule.to_owned(), client.clone()]
+                .into_iter()
+                .chain(numbers.map(|number| number.to_string())),
         );
     }
     table

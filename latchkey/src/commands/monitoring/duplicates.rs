@@ -110,7 +110,8 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A line with the requests of an entry that no key and no order leads to.
+/// A line with the ids of an entry's requests, for an operator who cannot find them by a key or an
+/// order. `None` for other entries.
 fn requests(entry: &DuplicateEntry) -> Option<String> {
     let [id, request] = [&entry.id, &entry.request_id].map(|id| text::shown(id));
     let is_nameless = entry.label.is_empty() && entry.upstream_key.is_empty();

@@ -14,7 +14,7 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
 }
 
 fn print_observations(mut list: ObservationList) {
-    // Servers write their sums a few seconds after their lists.
+    // Servers write their sums a few seconds after their lists, so the sum may still be too low.
     list.day.orders_paid_twice =
         list.day.orders_paid_twice.max(list.orders_paid_twice.len() as u64);
     let Some(summary) = list.day.summary() else {

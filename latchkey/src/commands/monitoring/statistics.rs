@@ -1,5 +1,5 @@
 //! `latchkey stats`: prints the outcomes of recent requests by rule or client, and how many keys
-//! are unfinished.
+//! are unfinished. A `Whole` has the sums of one rule or client over the whole time range.
 
 use clap::Args;
 use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, KeyState};
@@ -49,7 +49,7 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
     let query = StatisticsQuery {
         minutes: Some(minutes),
         by: Some(arguments.by),
-        // JSON output has everything.
+        // Only the JSON output has the sums for each span of time.
         spans: Some(arguments.watched.server.json),
         spans_from_s: None,
         rule: arguments.rule.clone(),
@@ -126,7 +126,11 @@ fn print_observed(wholes: &[Whole]) {
             observed.resent,
         ];
         let numbers = numbers.into_iter().chain(has_orders.then_some(observed.orders_paid_twice));
-        table.add([rule.clone(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())));
+        table.add(
+            [rule.clone(), client.clone()]
+                .into_iter()
+                .chain(numbers.map(|number| number.to_string())),
+        );
     }
     if !observing.is_empty() {
         print(&format!("\nObserve mode\n{}", table.lines()));
@@ -186,12 +190,13 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "FOUND RUNNING",
     ]);
 
-    // Servers up to 0.6.0 counted failures under no rule.
-    let has_more = |whole: &&Whole| {
+    // Servers up to 0.6.0 counted failures under no rule. Leave out a row without a rule that has
+    // nothing else.
+    let is_shown = |whole: &&Whole| {
         !whole.rule.is_empty()
             || whole.requests + whole.sums.unkeyed + whole.sums.state_failures > 0
     };
-    for whole in wholes.iter().filter(has_more) {
+    for whole in wholes.iter().filter(is_shown) {
         let Sums { first_executions, re_executions, mismatches, failures, .. } = whole.sums;
         table.add([
             if whole.rule.is_empty() { unnamed.to_owned() } else { whole.rule.clone() },
@@ -225,12 +230,12 @@ fn share(number: u64, rate: f64) -> String {
     if number == 0 { "0".to_owned() } else { format!("{number} ({:.1}%)", rate * 100.0) }
 }
 
-/// How long claims took: an upper bound.
+/// An upper bound of the store's latency for claims. `ms` is `None` without claims, or above 1 s.
 fn bound(whole: &Whole, ms: Option<u64>) -> String {
-    let none = whole.sums.claim_ms.iter().all(|number| *number == 0);
+    let has_no_claims = whole.sums.claim_ms.iter().all(|number| *number == 0);
     match ms {
         Some(ms) => format!("{ms} ms"),
-        None if none => String::new(),
+        None if has_no_claims => String::new(),
         None => "> 1 s".to_owned(),
     }
 }
@@ -253,7 +258,10 @@ fn open_keys(statistics: &Statistics) -> String {
     }
     rows.extend([
         ("stuck", number(open.stuck)),
-        ("oldest running", open.oldest_in_progress_s.map(|s| format!("{s}s")).unwrap_or_default()),
+        (
+            "oldest running",
+            open.oldest_in_progress_s.map(|age| format!("{age}s")).unwrap_or_default(),
+        ),
         ("suspected duplicates, ever", ever.suspected_duplicates.to_string()),
         ("take-overs, ever", ever.take_overs.to_string()),
         ("holds, ever", ever.holds.to_string()),

@@ -39,7 +39,7 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
 fn lines(status: &Status) -> String {
     let mut lines = String::new();
     if !status.must_act {
-        // Scripts compare the released sentence.
+        // Scripts compare this exact sentence, so a pipe always gets it.
         let calm = if is_for_people() {
             text::shown(&status.calm_headline())
         } else {

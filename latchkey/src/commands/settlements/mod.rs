@@ -125,6 +125,7 @@ fn start(
     }
 
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    // `seen` stands for the previewed changes. The server makes no others.
     let SettlementPreview { choices, seen, .. } = preview;
     let start = StartSettlement { name, file: asked.file, choices, seen, reason };
     let started: Settlement = client.post("/settlements", &start).map_err(unknown_if_unclear)?;

@@ -118,6 +118,7 @@ impl Client {
 
     fn download(&self, path: &str, query: &impl Serialize) -> Result<Body, Failure> {
         let response = self.send_get(path, query)?;
+        // `read` turns the response into the server's error. If it finds none, this is not our API.
         if response.status() != 200 {
             return Err(self
                 .read::<Value>(response)
@@ -133,7 +134,7 @@ impl Client {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, Failure> {
-        // The API's types are texts and numbers, which serialise.
+        // The API's types have only texts and numbers, so serialising cannot fail.
         self.post_text(path, serde_json::to_string(body).unwrap_or_default())
     }
 
@@ -163,7 +164,8 @@ impl Client {
         sent.map_err(|why| self.failed(&why))
     }
 
-    /// Operations respond with 404, 409 or 504 and an outcome. Everything else is a problem.
+    /// Parses the body. A change of a key has a normal body with its outcome also with 404, 409 or
+    /// 504. Other errors of the admin API come as `application/problem+json`.
     fn read<T: DeserializeOwned>(
         &self,
         response: Response<Body>,

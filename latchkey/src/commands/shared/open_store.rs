@@ -94,6 +94,7 @@ pub(crate) async fn open(
 /// A command's store, and what this machine knows of it.
 pub(crate) struct Located {
     pub(crate) url: StoreUrl,
+    /// The id and the last known write of the store, if `latchkey init` has prepared it here.
     pub(crate) expected: Option<Expected>,
     must_exist: bool,
 }

@@ -105,6 +105,7 @@ pub(crate) fn check_no_key_is_left<'a>(
     let mut input = std::io::Read::take(std::io::stdin().lock(), LINE_BYTES_MAX);
     let read = std::io::Read::read_to_end(&mut input, &mut rest);
     read.map_err(|why| Failure::Usage(format!("Standard input cannot be read: {why}.")))?;
+    // If the limit is used up, more keys may follow behind the white space.
     if rest.trim_ascii().is_empty() && input.limit() > 0 {
         return Ok(());
     }

@@ -96,7 +96,7 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
     }
 
     if store.json {
-        // Texts and numbers, which serialise.
+        // It has only texts and numbers, so serialising cannot fail.
         let created = Created { token: &secret, info: &info };
         print_json(&serde_json::to_string(&created).unwrap_or_default());
     } else {
@@ -209,6 +209,8 @@ pub(super) struct InDoubt {
 }
 
 pub(super) async fn in_doubt(driver: &Driver) -> Result<InDoubt, Failure> {
+    // The *stamp*, the store's entry about itself, has the time before which tokens are distrusted,
+    // or 0.
     let stamps = driver.stamps().await.map_err(unavailable)?;
     let before_us = stamps.iter().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(0);
     let mut tokens = token_infos(driver).await.map_err(unavailable)?;
@@ -229,7 +231,7 @@ async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
         )));
     }
 
-    // A damaged one can be revoked, too.
+    // A damaged token can be revoked too. Only its id is known, so the other fields are fillers.
     let info = known.unwrap_or_else(|| TokenInfo {
         id: id.clone(),
         name: String::new(),

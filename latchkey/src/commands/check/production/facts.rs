@@ -80,6 +80,7 @@ impl<'a> Facts<'a> {
     }
 }
 
+/// The response, or the result `Unknown` for the item that needs it.
 pub(super) fn known<T>(response: &Result<T, String>) -> Judgement<&T> {
     response.as_ref().map_err(|_| Unknown.with_remedy("The server could not be asked.", RUN_STATUS))
 }
@@ -106,10 +107,12 @@ fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
         sleep(Duration::from_millis(300));
         let mut setup: Setup = get(client, "/setup", &())?;
         setup.servers.retain(|server| setup.now_us.saturating_sub(server.seen_at_us) <= SILENCE_US);
-        let expected = setup.servers.len();
+        let recently_seen = setup.servers.len();
+        // An entry has the time of its renewal, so it differs from the first one once it is
+        // renewed.
         setup.servers.retain(|server| !first.servers.contains(server));
 
-        let have_all_renewed = expected > 0 && setup.servers.len() == expected;
+        let have_all_renewed = recently_seen > 0 && setup.servers.len() == recently_seen;
         if have_all_renewed || began.elapsed() > Duration::from_micros(SILENCE_US) {
             return Ok(setup);
         }

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+/// `Ok` if the item holds so far. `?` ends the judging of an item with its first flaw.
 pub(super) type Judgement<T = ()> = Result<T, Flaw>;
 
 /// The worst comes first.

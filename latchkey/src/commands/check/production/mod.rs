@@ -83,6 +83,7 @@ pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output
         let facts = Facts::gather(filters, &server);
         let line = |item: &Item| Line::of(*item, judge(*item, &facts, findings), accept, envoy);
         let lines: Vec<_> = Item::value_variants().iter().map(line).collect();
+        // Results are ordered from the worst, so this counts failures and unknown items.
         let open = lines.iter().filter(|line| line.result <= ItemResult::Unknown).count();
         let stdout = if arguments.json {
             format!("{:#}\n", json!({"passed": open == 0, "items": lines, "note": note(&facts)}))
@@ -94,6 +95,8 @@ pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output
     with_checked_filters(envoy, &arguments.resources, arguments.against.as_deref(), network, check)
 }
 
+/// What to say above the list: the first failed call to the server, or else the findings of
+/// `latchkey status` if an operator must act.
 fn note(facts: &Facts<'_>) -> Option<String> {
     match facts.setup.as_ref().and(facts.hour.as_ref()).and(facts.status.as_ref()) {
         Ok(status) => status.must_act.then(|| {
@@ -109,6 +112,7 @@ fn note(facts: &Facts<'_>) -> Option<String> {
 fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
     let own = match item {
         Item::Routes => traffic::routes(facts),
+        // These two need only a filter here. The findings of `latchkey check`, below, decide them.
         Item::Clients | Item::Orders => facts.filters().map(drop),
         Item::Retention => facts.each_rule(rules::retention),
         Item::Timeout => traffic::timeout(facts),
@@ -126,6 +130,7 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
         Item::Alerts => servers::alerts(facts),
         Item::OnCall => servers::on_call(facts),
         Item::Enforced => facts.each_rule(rules::enforced),
+        // Ask about a service that sheds load with 503 only if a rule would then hold the key.
         Item::Shedding if facts.rules().is_ok_and(|mut all| all.all(rules::decides_503)) => Ok(()),
         Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts | Item::Shedding => {
             Err(ItemResult::Question.because(item.explained().0))

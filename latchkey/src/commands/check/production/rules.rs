@@ -94,12 +94,15 @@ pub(super) fn unknown_outcomes(Rule { name, terms, key, .. }: &Rule) -> Judgemen
     unknown_if(terms.on_ambiguous == OnAmbiguous::Ask && !key.is_session, what)
 }
 
+/// Whether a 503 of the service needs no operator by default: the rule does not hold keys with
+/// unknown outcomes, or it says what a 503 means.
 pub(super) fn decides_503(Rule { terms, statuses, .. }: &Rule) -> bool {
     terms.on_ambiguous != OnAmbiguous::Hold
         || statuses.word(503).is_some()
         || statuses.conditions.iter().any(|(_, condition)| condition.statuses.contains(&503))
 }
 
+/// Each rule must choose its `on_store_loss` in writing. The default does not count.
 pub(super) fn store_loss(facts: &Facts<'_>) -> Judgement {
     for filter in facts.filters()? {
         for (index, rule @ Rule { name, .. }) in filter.config().rules.iter().enumerate() {

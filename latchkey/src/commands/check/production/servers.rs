@@ -88,24 +88,25 @@ pub(super) fn two_servers(facts: &Facts<'_>) -> Judgement {
     facts.filters()?.iter().try_for_each(|filter| can_use_two(filter, &servers))
 }
 
+/// Whether a gateway with this `filter` can reach two of the running `servers`.
 fn can_use_two(filter: &Filter<'_>, servers: &[&ServerSetup]) -> Judgement {
     let mut endpoints = BTreeSet::new();
-    let mut listed = BTreeSet::new();
-    let mut has_own_address = false;
+    let mut listed_servers = BTreeSet::new();
+    let mut lists_a_servers_ip = false;
     for server in servers {
         let Some(own) = address(server) else { continue };
         for endpoint in filter.servers.iter().filter(|endpoint| may_lead_to(endpoint, own)) {
             endpoints.insert((&endpoint.host, endpoint.port));
-            listed.insert(&server.id);
-            has_own_address |= endpoint.host.parse() == Ok(own.ip());
+            listed_servers.insert(&server.id);
+            lists_a_servers_ip |= endpoint.host.parse() == Ok(own.ip());
         }
     }
 
-    if endpoints.len() >= 2 && listed.len() >= 2 {
+    if endpoints.len() >= 2 && listed_servers.len() >= 2 {
         let checked = servers.iter().filter(|server| server.is_checked_by_envoy).count();
         return fails_if(checked < 2, "No running Envoy checks the health of both servers.");
     }
-    fails_if(has_own_address, "Envoy has the address of only one running server.")?;
+    fails_if(lists_a_servers_ip, "Envoy has the address of only one running server.")?;
 
     // Behind a Service or a load balancer, only the gateways' calls show where an address leads.
     let hash = hash(filter);
@@ -114,6 +115,8 @@ fn can_use_two(filter: &Filter<'_>, servers: &[&ServerSetup]) -> Judgement {
     unknown_if(called < 2, "Gateways with this configuration have not called both servers.")
 }
 
+/// Whether Envoy's `endpoint` may be the server that listens on `own`. A host name may lead to any
+/// IP address, and a server on an unspecified address may have any.
 fn may_lead_to(endpoint: &Endpoint, own: SocketAddr) -> bool {
     let is_other_host = endpoint.host.parse::<IpAddr>().is_ok_and(|listed| listed != own.ip());
     endpoint.port == own.port() && (own.ip().is_unspecified() || !is_other_host)
@@ -186,6 +189,7 @@ pub(super) fn on_call(facts: &Facts<'_>) -> Judgement {
     )
 }
 
+/// The hash by which gateways tell servers which configuration they run.
 fn hash(filter: &Filter<'_>) -> String {
     hex::encode(&Sha256::digest(filter.text().unwrap_or_default()))
 }

@@ -33,6 +33,8 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
         // Retries of one stuck key get this error too, so count only as many as there were attempts
         // without a result.
         let lost = sums.count_of(RequestResult::OutcomeUnknown).min(sums.unknown_results);
+        // `sums.unknown` counts the failures that may have had an effect, as after a lost response.
+        // If these are the majority, the item's usual advice about timeouts does not fit.
         let are_mostly_errors = 2 * sums.unknown > sums.unknown_results;
         if are_many(lost, &sums) && are_mostly_errors {
             return Err(Fail.with_remedy(what, RUN_STATUS));
@@ -43,7 +45,7 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
 }
 
 pub(super) fn client_keys(facts: &Facts<'_>, Rule { name, key, .. }: &Rule) -> Judgement {
-    // Scanners have no name.
+    // Leave out requests without a client, which may come from scanners.
     let named = last_hour(facts, |whole| whole.rule == *name && !whole.client.is_empty())?;
     let wrong = named.count_of(RequestResult::KeyMissing)
         + named.count_of(RequestResult::KeyInvalid)
@@ -66,6 +68,7 @@ pub(super) fn client_keys(facts: &Facts<'_>, Rule { name, key, .. }: &Rule) -> J
     Ok(())
 }
 
+/// Adds up the wanted rows. A `Whole` has the whole hour's sums for one rule and client.
 fn last_hour(facts: &Facts<'_>, is_wanted: impl Fn(&Whole) -> bool) -> Judgement<Sums> {
     let mut sums = Sums::default();
     for whole in known(&facts.hour)?.wholes.iter().filter(|whole| is_wanted(whole)) {

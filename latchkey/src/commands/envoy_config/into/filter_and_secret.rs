@@ -44,6 +44,7 @@ pub(super) fn write(
         return Ok(Vec::new());
     }
 
+    // Envoy already has a filter or a variable that the old configuration mentions.
     let is_wanted = |name: &str| arguments.files.is_some() || !users_files.mentioned(name);
     let filter = new.filter.as_str();
     let is_ours = pairing::is_own_name(filter)

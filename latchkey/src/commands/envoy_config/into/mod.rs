@@ -65,6 +65,8 @@ fn add(mut files: UsersFiles, arguments: &EnvoyConfigArguments) -> Result<Output
 
     let mut warnings = as_lines(&new.dropped);
     let replaces_rules = arguments.write && arguments.config.is_some();
+    // At a terminal, show these warnings before the file changes, and ask. Otherwise they come
+    // last.
     if !warnings.is_empty() && replaces_rules && terminal::is_interactive() {
         print_aside(&std::mem::take(&mut warnings));
         if !terminal::agrees().unwrap_or(false) {
