@@ -13,8 +13,9 @@ const CLIENT: &str = "acme";
 
 const KEY_BYTES_MIN: usize = 16;
 
-/// Each client with its key, for a gateway at `listen`. None if the example's will do. If other
-/// machines can connect and you have set no keys, the secrets' file in `folder` gets a random one.
+/// Each client with its key, for a gateway at `listen`. Empty if the example's will do. If
+/// other machines can connect and you have set no keys, the secrets' file in `folder` gets a random
+/// key.
 pub(crate) fn find(
     listen: SocketAddr,
     folder: Option<&Path>,

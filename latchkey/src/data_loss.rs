@@ -9,7 +9,7 @@ pub(crate) const ADVICE: &str = "Restore your latest backup, if you have not yet
     `latchkey store acknowledge --reason TEXT`.";
 
 pub(crate) fn sentence(StoreLoss { cause, from_us, until_us }: &StoreLoss) -> String {
-    // Whole seconds that contain all of it.
+    // Times are shown in whole seconds. Round the end up, so that the range covers the whole loss.
     let from = time(*from_us);
     let until = time(until_us.saturating_add(999_999));
     format!(

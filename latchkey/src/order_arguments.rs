@@ -38,6 +38,7 @@ pub struct OrderArguments {
 }
 
 impl OrderArguments {
+    /// `whole_paths` replace the rule's paths, and must match exactly. If empty, the paths stay.
     pub(crate) fn flags(&self, whole_paths: &[String]) -> OrderFlags {
         OrderFlags {
             once_per: self.once_per.clone(),

@@ -211,7 +211,9 @@ fn prepared_store(
     Ok(prepared.map(|prepared| prepared.with_data_dir(data_dir(settings, variables).ok())))
 }
 
-/// After `latchkey init`, only a setting that says so creates a second store on this machine.
+/// Whether a missing or empty store is an error. After `latchkey init`, a server must not create a
+/// second store on this machine by accident. So `store_must_exist` alone decides only if it is set,
+/// if `store` is set, or if the settings file names a data directory.
 fn must_exist(settings: &Settings, variables: &Variables) -> Result<bool, ConfigError> {
     let chosen = settings.get(table::STORE_MUST_EXIST);
     let directory = settings.get(table::DATA_DIR);
@@ -231,7 +233,7 @@ fn must_exist(settings: &Settings, variables: &Variables) -> Result<bool, Config
         }
     }
 
-    // The settings' folder may have been renamed.
+    // The pointer file shows that `init` has run here, even if the settings' folder was renamed.
     let default_directory = default_data_dir(variables);
     Ok(default_directory.is_some_and(|folder| folder.join(prepared::POINTER_FILE).exists()))
 }

@@ -1,5 +1,5 @@
 //! What `latchkey init` leaves next to `server.toml`. People replace that file, so it must not be
-//! the only one that knows the store.
+//! the only one that knows the store. A store's *stamp* has its id and the time of its last write.
 //!
 //! | file | has |
 //! |---|---|
@@ -31,9 +31,11 @@ pub struct Prepared {
     pub(crate) url: StoreUrl,
     /// A copy of the store has the same id.
     pub(crate) id: u64,
+    /// Whether `init` need not print the first operator's token any more.
     pub(crate) has_token: bool,
     /// Whether `url` has its options. 0.7.0 saved none.
     has_options: bool,
+    /// The content of `server.store`.
     text: String,
     data_dir: PathBuf,
 }
@@ -104,7 +106,7 @@ impl Prepared {
         Self { data_dir: folder.unwrap_or(self.data_dir), ..self }
     }
 
-    /// The id does not count here: an old copy has it too.
+    /// Whether `url` is the prepared address. The id does not count here: an old copy has it too.
     pub(crate) fn is_at(&self, url: &StoreUrl) -> bool {
         self.url.to_string() == url.clone().absolute().to_string()
             && (!self.has_options || self.url.address() == url.address())
@@ -119,8 +121,8 @@ impl Prepared {
         }
     }
 
-    /// A drill on a copy has the same id, and must not share the file. So the name depends on the
-    /// settings.
+    /// The `last-write-…` file. A server that runs on a copy of the store, for a drill, has the
+    /// same id, and must not share the file. So the name depends on the path of the settings.
     pub(crate) fn stamp_file(&self) -> PathBuf {
         let file = self.file();
         let file = file.canonicalize().unwrap_or(file);
@@ -187,8 +189,8 @@ pub(crate) fn find_settings(variables: &Variables) -> Vec<PathBuf> {
     paths.into_iter().map(PathBuf::from).filter(is_prepared).collect()
 }
 
-/// The settings file that is named, or else the one from `init`. Whoever names only a store means
-/// no file.
+/// The settings file that is named, or else the one from `init`. `None` if only a store or a data
+/// directory is named.
 pub(super) fn settings_file(
     named: Option<&Path>,
     flags: &Flags,

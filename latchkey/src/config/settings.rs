@@ -126,6 +126,7 @@ fn argument(Row { name, kind, default, help, .. }: Row) -> Arg {
 /// The settings that you have set. A flag overrides a variable, and a variable overrides the file.
 pub(super) struct Settings {
     set: BTreeMap<&'static str, Setting>,
+    /// The store that `latchkey init` has prepared for the settings file.
     pub(super) prepared: Option<Prepared>,
     /// The variables in the file of secrets that `latchkey init` has written. All other sources
     /// override them.

@@ -51,11 +51,12 @@ fn issuer_url(text: &str) -> Result<IssuerUrl, String> {
 
     let is_local =
         ["127.0.0.1", "localhost", "[::1]"].contains(&url.url().host_str().unwrap_or(""));
-    let is_safe = url.url().scheme() == "https" || url.url().scheme() == "http" && is_local;
+    let is_safe = url.url().scheme() == "https" || (url.url().scheme() == "http" && is_local);
     if is_safe { Ok(url) } else { Err(format!("invalid address {text:?}. {example}.")) }
 }
 
-/// A group with its rights. Groups can contain `=`, as in LDAP.
+/// Parses a group with its rights, such as `sre=operator+bodies@cards`. The name of a group can
+/// contain `=`, as in LDAP.
 fn group(text: &str) -> Result<(String, Rights), String> {
     let invalid = || {
         format!(

@@ -123,8 +123,9 @@ fn first_expiry(setting: Row, path: &Path) -> Option<(&'static str, u64)> {
     Some((setting.name, certificates.iter().filter_map(expiry).min()?))
 }
 
-/// webpki tells the date only in the error of its first check, which saves us a second parser:
-/// `check_issuer_independent_properties` in its `verify_cert.rs`.
+/// When `certificate` expires, as a Unix time. webpki tells that date only in an error. So verify
+/// the certificate at the end of time, which saves us a second parser. It needs no authorities,
+/// because `check_issuer_independent_properties` in webpki's `verify_cert.rs` runs first.
 fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
     let usage = KeyUsage::server_auth();
     let end_of_time = UnixTime::since_unix_epoch(Duration::MAX);

@@ -1,4 +1,8 @@
 //! Reads from Envoy's statistics what a stop would cut off or lose.
+//!
+//! An *execution* is the filter's work on one request. It ends with a *report*, which tells a
+//! server the result. After a timeout, an execution still waits for the service's *late answer*.
+//! A gauge is `None` if Envoy has not shown it.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +35,7 @@ pub(super) struct Heartbeat {
 }
 
 impl Heartbeat {
+    /// Notes when the work has ended, and returns `true` until a server has answered after that.
     pub(super) fn is_awaited(&mut self, activity: &Activity) -> bool {
         if activity.workers_reporting.is_some() || !activity.unfinished().is_empty() {
             self.after_work = None;

@@ -1,7 +1,9 @@
-//! Drains an Envoy, so that its stop cuts off no request and loses no report.
+//! Drains an Envoy, so that its stop cuts off no request and loses no *report*, by which the
+//! filter tells a server a request's result.
 //!
 //! Envoy's image has no `latchkey`, so the hook in `deploy/kubernetes/gateway.yaml` takes the same
-//! steps in bash. Its pod always has today's filter, so it takes each missing gauge for hidden.
+//! steps in bash. Its pod always has today's filter, so the hook assumes that a missing gauge is
+//! hidden by a `stats_matcher`.
 
 mod activity;
 mod admin;
@@ -105,6 +107,7 @@ impl Drain {
             Listeners::Open => (QUIET_WHILE_OPEN, LEAVING_MAX.min(self.timeout / 2)),
             Listeners::Closed => (QUIET_WHEN_CLOSED, self.timeout),
         };
+        // `%7C` is `|` in a URL.
         let path =
             format!("stats?filter={}%7Clatchkey_state_reached_at", GAUGES.replace('|', "%7C"));
         let mut busy_at = Instant::now();

@@ -163,6 +163,7 @@ pub(crate) fn plain(markdown: &str) -> String {
         .join("\n")
         .replace("**", "");
 
+    // `[text](page.md)` becomes `text`.
     while let Some(middle) = text.find("](")
         && let Some(start) = text[..middle].rfind('[')
         && let Some(length) = text[middle..].find(')')

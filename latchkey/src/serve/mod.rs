@@ -54,7 +54,8 @@ pub use error::ServeError;
 /// Kubernetes (30 s) and systemd (90 s) wait longer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the server tries to save its last stamp.
+/// How long the server tries to save the store's last *stamp*: its id, and the time of its last
+/// write.
 const LAST_STAMP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the runtime waits for its threads at the end.
@@ -82,8 +83,8 @@ pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
 
     state_runtime.shutdown_timeout(THREADS_TIMEOUT);
     admin_runtime.shutdown_timeout(THREADS_TIMEOUT);
-    // Closing a file can take longer than the runtimes wait, and the next start would take that for
-    // a crash.
+    // Close a SQLite file here, without a time limit. That can take longer than the runtimes wait,
+    // and the next start would take an unclosed file for a crash.
     drop(file_store);
     served
 }
@@ -352,14 +353,16 @@ impl Server {
         }
 
         let _ = stop.send(true);
-        self.endpoint.end_streams(true);
+        let ends_later_streams = true;
+        self.endpoint.end_streams(ends_later_streams);
         let drained = tokio::select! {
             drained = tokio::time::timeout(DRAIN_TIMEOUT, &mut serving) => drained.is_ok(),
             () = signals.next() => false,
         };
 
         // Without the store, the statistics and reports of the last seconds are lost.
-        let _ = tokio::time::timeout(FLUSH_INTERVAL, self.endpoint.flush(true)).await;
+        let is_last_flush = true;
+        let _ = tokio::time::timeout(FLUSH_INTERVAL, self.endpoint.flush(is_last_flush)).await;
         if let Some(file) = &self.stamp_file {
             // Without the store, the file keeps the stamp that it has.
             let _ = tokio::time::timeout(LAST_STAMP_TIMEOUT, file.close(&self.driver)).await;

@@ -39,6 +39,7 @@ async fn ready(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Response {
+    // `HC` stands for Envoy's health check.
     if headers.get("user-agent").is_some_and(|agent| agent == "Envoy/HC") {
         health.note_check_by_envoy();
     }
@@ -50,7 +51,8 @@ async fn ready(
     let Err(why) = ready else { return "the store answers\n".into_response() };
 
     // Envoy now sends its calls elsewhere, but it does not move streams.
-    endpoint.end_streams(false);
+    let ends_later_streams = false;
+    endpoint.end_streams(ends_later_streams);
 
     let detail = format!("Not ready: {}.", why.trim_end_matches('.'));
     // Behind one address for all servers, Envoy's next check can then reach another server.

@@ -1,4 +1,7 @@
 //! Opens the store, for the server and for commands.
+//!
+//! A store's *stamp* is the entry with its id and the time of its last write. `expected` is the id
+//! that `latchkey init` has saved on this machine, with the last stamp that a server has seen here.
 
 mod deprecated;
 pub(crate) mod stamp_file;
@@ -158,7 +161,7 @@ async fn open_once(
 }
 
 fn log_opened(location: &str, found: &Found, expected: Option<Expected>) {
-    // `init` itself writes the first stamp.
+    // `init` itself writes the first stamp, at the store's birth. Only a later one shows a server.
     let was_served = found.stamp.as_ref().is_some_and(|stamp| stamp.at_us > stamp.born_us + 1);
     if was_served && expected.is_some_and(|expected| expected.seen.is_none()) {
         warn!("{NO_STAMP_FILE}");

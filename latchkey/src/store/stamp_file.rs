@@ -19,6 +19,8 @@ use crate::config::Prepared;
 /// The file has one line of JSON: `[id, created, last written]`, with times in µs.
 pub(crate) struct StampFile {
     path: PathBuf,
+    /// A link to `path` that is named after the store's address. It still leads to the file if the
+    /// settings' folder is renamed.
     link: PathBuf,
     /// The folder of a SQLite store. A snapshot of it would also bring back an old stamp file in
     /// it.
@@ -50,6 +52,8 @@ impl StampFile {
     /// after that check.
     pub(crate) async fn exchange(&self, driver: &Driver) -> Result<(), String> {
         let mut saved = self.saved.lock().await;
+        // `None` as the namespace means all of them. The driver returns no stamp until it has
+        // compared `saved` with the store.
         let Some(newer) = driver.exchange_seen_stamp(*saved, None) else { return Ok(()) };
         if Some(newer) == *saved {
             return Ok(());

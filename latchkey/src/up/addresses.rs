@@ -12,8 +12,8 @@ use tokio::net::TcpSocket;
 
 use super::child::log;
 
-/// Holds `port` on loopback, or any port if that is in use. Envoy would share it with another
-/// Envoy.
+/// Holds `port` on loopback, or any port if that is in use. Envoy cannot do this check, because it
+/// would share a used port with another Envoy.
 pub(super) fn free(port: u16) -> Result<TcpSocket> {
     let bind = |port| hold((Ipv4Addr::LOCALHOST, port).into());
     bind(port).or_else(|_| bind(0)).context("cannot listen on 127.0.0.1")

@@ -9,8 +9,9 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::task::JoinHandle;
 
-/// Becomes the program, and stops its process group when standard input closes. The kernel closes
-/// it also if this process is killed.
+/// A shell script that becomes the program. First it starts a background job, which waits on a copy
+/// of standard input (descriptor 3), and stops the process group (`kill 0`) when that closes. The
+/// kernel closes it also if this process is killed.
 const GUARD: &str = r#"exec 3<&0; (read -r _ <&3; kill 0) >/dev/null 2>&1 & exec "$@" 3<&-"#;
 
 /// How long a program may take to stop, before it is killed.
@@ -19,6 +20,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 pub(super) struct Child {
     name: &'static str,
     process: tokio::process::Child,
+    /// The standard input of [`GUARD`]. Dropping it stops the process.
     guard: Option<ChildStdin>,
     logging: JoinHandle<()>,
 }
@@ -26,6 +28,7 @@ pub(super) struct Child {
 /// Writes a line of the log.
 pub(super) fn log(name: &str, text: &str) {
     let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+    // Leave out the date: `2026-01-31T` has 11 bytes.
     crate::output::print_aside(&format!("{} {name:<7} {}\n", &time[11..], text.trim_end()));
 }
 

@@ -22,7 +22,7 @@ const IN_PACKAGE: &str = "envoy/_bin/envoy";
 /// The hashes of the package's files, with a line for each version.
 const PINS: &str = include_str!("envoy.pip.txt");
 
-/// The default timeout of an execution.
+/// As long as a rule gives the service for a response by default.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

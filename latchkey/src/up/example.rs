@@ -78,6 +78,7 @@ impl Example {
         }
 
         // The key replaces each `{name}` that is left.
+        // After the split, every second piece is a name, and `step_by` skips it.
         let mut path = path.split(['{', '}']).step_by(2).collect::<Vec<_>>().join(key);
         if path.contains(|sign: char| !sign.is_ascii_alphanumeric() && !"/-_.".contains(sign)) {
             path = quoted(&path);

@@ -171,8 +171,10 @@ pub(super) fn rules(arguments: &UpArguments) -> Result<Document> {
 }
 
 fn built_in_rules(arguments: &UpArguments, namespace: &str) -> Result<Document> {
+    // The first `local` in the file is its namespace.
     let text = RULES.replacen("local", namespace, 1);
     let rules = Document { name: "rules.json".to_owned(), text };
+    // The flags change the rule at index 0.
     Ok(arguments.order.flags(&arguments.path).add_to(&rules, 0)?)
 }
 

@@ -11,6 +11,8 @@ use latchkey_core::record::OnAmbiguous;
 pub(super) fn check(deciding: &[String], trials: &[String], config: &Config) -> Result<()> {
     for (flag, values) in [("--ask", deciding), ("--ask-trial", trials)] {
         for value in values {
+            // This only parses the value to find its rule. So it adds a trial like an --ask, for
+            // which `decides` is true.
             let mut asked = AskedRules::default();
             // The server reports an invalid value.
             if asked.add(value, false).is_err() {

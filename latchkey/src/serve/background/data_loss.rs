@@ -46,6 +46,7 @@ impl Task for WatchDataLoss {
 
         let open_loss = match &stamped {
             Err(damage @ StoreError::Damaged(_)) => {
+                // Damage has no end. With `MAX`, it is logged once.
                 Some(OpenLoss { until_us: u64::MAX, message: damage.to_string() })
             }
             Ok(()) | Err(_) => self.driver.last_loss().map(|loss| OpenLoss {
@@ -55,6 +56,8 @@ impl Task for WatchDataLoss {
         };
         self.report(open_loss);
 
+        // After a loss, look for requests that have run again because the store had lost their
+        // keys.
         let now = self.driver.moment().now;
         self.endpoint.note_incidents(now, &self.driver.find_repeated().await);
 

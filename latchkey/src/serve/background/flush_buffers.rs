@@ -17,6 +17,7 @@ impl Task for FlushBuffers {
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
-        Ok(self.endpoint.flush(false).await?)
+        let is_last_flush = false;
+        Ok(self.endpoint.flush(is_last_flush).await?)
     }
 }

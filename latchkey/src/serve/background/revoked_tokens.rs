@@ -13,6 +13,7 @@ impl Task for RememberRevokedTokens {
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
+        // Reading the ids also remembers them, and writes back those that the store has lost.
         self.0.ids().await?;
         Ok(())
     }

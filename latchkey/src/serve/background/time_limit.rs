@@ -37,10 +37,12 @@ impl Task for FollowTimeLimit {
     async fn run(&mut self) -> Result<(), TaskError> {
         let Some(limit) = self.driver.time_limit() else { return Ok(()) };
         let gateways_ms = self.endpoint.gateways().timeouts_ms();
+        // The set is sorted, so the store's limit follows the longest timeout of any gateway.
         limit.follow(gateways_ms.last().copied().unwrap_or(TIMEOUT_MS));
 
         let round_trip_ms = self.driver.round_trip_us() / 1_000;
-        let needed_ms = timeout_needed_ms(PLAIN_ROUND_TRIPS, round_trip_ms, 0);
+        let transfer_ms = 0;
+        let needed_ms = timeout_needed_ms(PLAIN_ROUND_TRIPS, round_trip_ms, transfer_ms);
         let fits = gateways_ms.iter().all(|ms| u64::from(*ms) >= needed_ms)
             && limit.get().as_millis() >= store_timeout_ms(needed_ms).into();
         self.runs_too_short = if fits { 0 } else { self.runs_too_short + 1 };

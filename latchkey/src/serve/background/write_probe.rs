@@ -38,6 +38,8 @@ impl Task for WriteProbe {
     async fn run(&mut self) -> Result<(), TaskError> {
         if self.proven_at.elapsed() >= PROOF_INTERVAL {
             self.proven_at = Instant::now();
+            // After a success, `probe` writes nothing until the store may be full. This makes it
+            // write.
             self.driver.forget_proof_of_space();
         }
 

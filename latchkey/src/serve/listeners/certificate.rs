@@ -18,6 +18,7 @@ pub(crate) type Certificate = watch::Receiver<Tls>;
 pub(crate) struct Tls {
     pub(super) config: Arc<ServerConfig>,
     verifier: Option<Arc<dyn ClientCertVerifier>>,
+    /// For each setting, the Unix time at which the first certificate in its file expires.
     pub(crate) expiries: Vec<(&'static str, u64)>,
 }
 
@@ -66,5 +67,6 @@ pub(super) async fn revoked(mut certificate: Certificate, chain: Vec<Certificate
         }
     }
 
+    // The caller has no certificate, or no new files can come. So nothing can revoke it.
     std::future::pending().await
 }

@@ -40,6 +40,7 @@ pub(crate) fn allow_many_files() -> u32 {
         warn!(%error, "cannot allow more open files: gateways may have to wait for a connection");
     }
     let files = getrlimit(Resource::Nofile).current;
+    // `None` means that there is no limit.
     files.and_then(|files| files.try_into().ok()).unwrap_or(u32::MAX)
 }
 

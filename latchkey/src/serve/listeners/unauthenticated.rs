@@ -61,6 +61,8 @@ impl Unauthenticated {
         open_connections: usize,
     ) {
         self.queue.push_back(Connection { caller, address, task, accepted_at: Instant::now() });
+        // Forget ended connections once they clearly outnumber the open ones, and not on each
+        // accept.
         if self.queue.len() + self.authenticated.len() > 2 * open_connections + 64 {
             self.prune();
             self.authenticated.retain(|task| !task.is_finished());
@@ -69,6 +71,7 @@ impl Unauthenticated {
 
     /// Leaves only the connections in the queue that are open and still unauthenticated.
     fn prune(&mut self) {
+        // Keep this set from growing without a limit.
         if self.authenticated_addresses.len() > GATEWAYS_MAX as usize {
             self.authenticated_addresses.clear();
         }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 const FRESH: Duration = Duration::from_secs(10);
 
 /// How old it may be if reading takes longer than [`READ_TIMEOUT`]. That happens with a far store,
-/// and until the sweep has unlisted a flood of keys that wait for a retry.
+/// and while a flood of keys that wait for a retry is still in the list of unfinished keys.
 const STALE: Duration = Duration::from_secs(90);
 const READ_TIMEOUT: Duration = Duration::from_millis(1_500);
 

@@ -317,11 +317,12 @@ fn write_refused_events(text: &mut Text, refusals: &Refusals) {
     }
 
     text.family(&families::LAST_REFUSED_EVENT);
-    // The latest event comes first, so it is added last.
+    // The latest event comes first in the list. In reverse, its time overwrites the earlier ones.
     let mut last_times = BTreeMap::new();
     for event in refusals.events.iter().rev() {
         last_times.insert((&*event.rule, &*event.reason), event.last_at_us);
     }
+    // As above, this sample shows that the store was read.
     last_times.insert(("", ""), 0);
     for ((rule, reason), at_us) in last_times {
         text.sample(

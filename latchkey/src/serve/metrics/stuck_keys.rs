@@ -44,8 +44,8 @@ impl StuckKeys {
 async fn count(driver: &Driver, asked: &AskedRules) -> Result<StuckCounts, StoreError> {
     let mut held = ByRule::new();
     let mut out_of_attempts = ByRule::new();
-    // The alerts see by these series that the server asks, also if the service answers between two
-    // scrapes.
+    // Each rule whose service is asked gets a series, even with 0 keys. Alerts then know that the
+    // server asks, also if the service always answers between two scrapes.
     let mut asking: ByRule = asked.deciding_rules().map(|rule| (rule.to_owned(), 0)).collect();
 
     let mut records = driver.open_records(ReadLimits::STUCK);

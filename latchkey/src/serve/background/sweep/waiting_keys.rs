@@ -21,6 +21,7 @@ impl Task for SweepWaitingKeys {
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
+        // `Unconfirmed` keys have an attempt that may have had an effect.
         for kind in [Waiting::Unconfirmed, Waiting::WithoutEffect] {
             let mut step = self.driver.sweep_waiting(kind, None, STEP_RECORDS).await?;
             while step.next.is_some() {
