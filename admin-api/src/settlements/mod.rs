@@ -83,8 +83,9 @@ pub fn encode_file(bytes: &[u8]) -> String {
     data_encoding::BASE64.encode(bytes)
 }
 
-/// Matches the file with all open keys, and gives the plan to `finish`. Keep the operator's turn and
-/// the lane for as long as the result takes much memory.
+/// Matches the file with all open keys, and gives the plan to `finish`. It also returns two
+/// permits: the operator's turn (one file at a time for each operator), and the lane (a share of
+/// the server's memory). Keep both for as long as the result takes much memory.
 async fn planned<T: Send + 'static>(
     admin: &Admin,
     uploader: Uploader,
@@ -101,6 +102,7 @@ async fn planned<T: Send + 'static>(
     let planning = tokio::task::spawn_blocking(move || {
         let table = file::table(&records, &choices.sheet)?;
         drop(records);
+        // Reject the name of a column that the file does not have.
         for name in &choices.keep_columns {
             table.column(name)?;
         }
@@ -297,6 +299,7 @@ async fn resume(
     switch(&admin, &actor, &id, SettlementState::Running, "Continued").await
 }
 
+/// Stops or continues a settlement. One that is done, or has this `state` already, stays as it is.
 async fn switch(
     admin: &Admin,
     actor: &Actor,

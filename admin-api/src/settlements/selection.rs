@@ -65,6 +65,7 @@ pub(super) fn split(keys: &[Selected], change: SelectionChange) -> ApiResult<(Ta
     }
 
     let template = Template::of(change)?;
+    // This divisor is never 0: without a response, the JSON is `null`.
     let response_bytes = serde_json::to_string(&template.paid).map_or(1, |json| json.len());
     let keys_max = RESPONSES_BYTES_MAX / response_bytes;
     if keys.len() > keys_max {

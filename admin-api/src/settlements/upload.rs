@@ -33,7 +33,7 @@ const SMALL_LANES: usize = 2;
 
 const SMALL: Limits = Limits { memory_mib: 32, processor_s: 1, records_bytes: 2 << 20 };
 
-/// With the second in a small lane, a file is rejected within 8 s.
+/// A file gets 1 s in a small lane and 7 s here, so it is rejected within 8 s.
 const LARGE: Limits =
     Limits { memory_mib: 192, processor_s: 7, records_bytes: file::RECORDS_BYTES_MAX };
 
@@ -101,8 +101,8 @@ impl Default for Uploads {
 }
 
 impl Uploads {
-    /// Reads a file in Base64. Returns the records for [`file::table`], and the lane to use them
-    /// in.
+    /// Reads a file in Base64. Returns its encoded cells, the records, for [`file::table`], and the
+    /// lane to use them in.
     pub(super) async fn read(
         &self,
         base64: String,

@@ -19,6 +19,7 @@ const LINES_MAX: usize = 100_000 + super::TITLE_LINES_MAX;
 /// What the cells may cost, in bytes: [`CELL_BYTES`] for each, and all copies of their texts.
 pub(crate) const TABLE_BYTES_MAX: usize = 96 << 20;
 pub(crate) const CELL_BYTES: usize = 48;
+/// For how many copies of a cell's text the limit makes room.
 const COPIES: usize = 4;
 
 /// No file within the limits has longer records. The longest are those of lines with one short

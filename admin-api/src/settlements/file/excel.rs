@@ -8,7 +8,7 @@ use calamine::{Data, DataRef, Reader, SheetType, SheetVisible, Xls, XlsOptions, 
 use super::cells::CellWriter;
 use super::{damaged, value};
 
-/// How an xls file begins.
+/// How an xls file begins: the signature of Microsoft's compound file format.
 pub(super) const XLS_START: &[u8] = b"\xd0\xcf\x11\xe0";
 
 /// An xls file is read as a whole, with its empty cells.
@@ -53,7 +53,8 @@ fn visible_sheets<'a>(book: &impl Reader<Cursor<&'a [u8]>>) -> Result<Vec<String
     let mut all_names = std::collections::HashSet::new();
     let mut visible = Vec::new();
     for sheet in book.sheets_metadata() {
-        // Calamine finds a sheet by its name, so it could return a hidden twin of a visible sheet.
+        // Calamine finds a sheet by its name, so it could return a hidden sheet that has the name
+        // of a visible one.
         if !all_names.insert(sheet.name.to_lowercase()) {
             return Err(damaged(&"two of its sheets have the same name"));
         }

@@ -94,6 +94,7 @@ fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, 
         excel::read_xls(bytes, writer)?;
     } else if bytes.starts_with(zip::ENTRY) {
         let archive = zip::Archive::open(bytes)?;
+        // Both ods and xlsx files are ZIP archives. Only ods has `content.xml`.
         if let Some(content) = archive.unpack("content.xml")? {
             ods::read(&content, &archive.unpack("styles.xml")?.unwrap_or_default(), writer)?;
         } else if archive.has_only_text_files() {
@@ -197,6 +198,8 @@ fn header(lines: &[Line]) -> Option<usize> {
     let (index, best) = lines.iter().enumerate().take(TITLE_LINES_MAX).max_by_key(rank)?;
 
     let score = header_score(best);
+    // A file may have no header. The best line is data if not all of its cells look like names, and
+    // a line below repeats one of them, as with `paid` under `paid`.
     let is_data = score < best.cells.len().cast_signed()
         && lines[index + 1..].iter().take(TITLE_LINES_MAX).any(|line| shares_a_cell(line, best));
     (score > 0 && !is_data).then_some(index)
@@ -218,7 +221,8 @@ fn shares_a_cell(line: &Line, other: &Line) -> bool {
     line.cells != other.cells && pairs.any(|(a, b)| a == b && !a.trim().is_empty())
 }
 
-/// Names that differ from each other, and fit into templates.
+/// Names that differ from each other, and can stand between the braces of a template such as
+/// `order-{id}`. An empty or repeated name gets its column's number: `column 3`, `Date 4`.
 fn names(header: Vec<String>) -> Vec<String> {
     let tidy = |name: String| {
         let name: String = name.trim().chars().take(COLUMN_NAME_MAX).collect();
@@ -257,7 +261,8 @@ impl Table {
 }
 
 impl Line {
-    /// A cell, without the spaces around it and the ways to keep a number's leading zeros.
+    /// A cell, without the spaces around it, and without the marks that keep a number's leading
+    /// zeros in a spreadsheet: `="007"`, `"007"` and `'007` are all `007`.
     pub(crate) fn cell(&self, column: usize) -> &str {
         let is_blank = |c: char| c.is_whitespace() || ['\u{200b}', '\u{feff}'].contains(&c);
         let text = self.cells.get(column).map_or("", |cell| cell.trim_matches(is_blank));

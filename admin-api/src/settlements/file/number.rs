@@ -13,6 +13,7 @@ const MINUS_SIGNS: [char; 2] = ['-', '\u{2212}'];
 /// Whether `cell` is an amount below zero: `-12.50`, `$-12.50`, `12,50-` or `(12.50)`.
 pub(crate) fn is_negative(cell: &str) -> bool {
     let Some(first_digit) = cell.find(|c: char| c.is_ascii_digit()) else { return false };
+    // `12,-` and `12.-` are no negative amounts: the dash stands for zero cents.
     let has_sign = cell[..first_digit].contains(MINUS_SIGNS)
         || cell[..first_digit].contains('(')
         || (cell.ends_with('-') && !cell.ends_with(",-") && !cell.ends_with(".-"));
@@ -61,7 +62,8 @@ pub(crate) fn decimal_mark<'a>(cells: impl Iterator<Item = &'a str>) -> Option<c
     marks.all(|mark| mark == first).then_some(first)
 }
 
-/// `cell` as JSON has it outside of quotes. The digits stay as they are.
+/// `cell` as a JSON number or boolean: `1.234,50 €` becomes `1234.50`. The digits stay as they are.
+/// `mark` is the column's decimal mark, which decides whether `1,234` is 1234 or 1.234.
 pub(crate) fn json(cell: &str, mark: Option<char>) -> Result<String, String> {
     match (read(cell, '.'), read(cell, ','), mark) {
         (Some(point), Some(comma), None) if point != comma => Err(format!(

@@ -180,6 +180,7 @@ impl SheetStyles {
     }
 }
 
+/// Whether `tag` says to show a sheet. `None` if it does not say.
 fn display(tag: &BytesStart<'_>) -> Option<bool> {
     attribute(tag, "table:display").map(|text| !matches!(text.trim(), "false" | "0"))
 }

@@ -39,6 +39,7 @@ impl Template {
                 continue;
             };
 
+            // `{order:06}` is the column `order`, with 6 digits.
             let padded = name
                 .rsplit_once(":0")
                 .and_then(|(name, digits)| Some((name, digits.parse().ok()?)));
@@ -76,7 +77,8 @@ impl Template {
         Ok(text + &self.end)
     }
 
-    /// The text if the cells of `line` have moved so that the first slot's cell is in `column`.
+    /// The text for a line with shifted cells, as after an unquoted comma: the first slot reads
+    /// `column`, and the other slots move by the same distance.
     /// `None` if a cell is empty, or if the text would have more than `bytes_max`.
     pub(crate) fn fill_from(&self, line: &Line, column: usize, bytes_max: usize) -> Option<String> {
         let first_column = self.slots.first()?.1.column;

@@ -15,15 +15,20 @@ const SEPARATORS: [u8; 4] = *b",|;\t";
 /// How many lines decide about the separator.
 const SAMPLE: usize = 200;
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+const DOS_END_OF_FILE: char = '\u{1a}';
+
 /// Writes the lines as one sheet, and returns their separator.
 pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, String> {
     let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
-    let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\u{1a}', '\0']);
+    let text = text.trim_start_matches(BYTE_ORDER_MARK).trim_end_matches([DOS_END_OF_FILE, '\0']);
     if text.contains('\0') || text.trim_start().starts_with(['<', '{']) || text.starts_with("%PDF")
     {
         return Err(damaged(&"it is not CSV, xlsx, xls or ods"));
     }
 
+    // For Excel, a first line such as `sep=;` names the separator. The cells then begin in the
+    // second line. `line` counts from 0.
     let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
     let (text, separator, mut line) = match first.trim_matches('"').as_bytes() {
         [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', named, ..] if named.is_ascii() => {
@@ -37,6 +42,8 @@ pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, Stri
     writer.begin_sheet("")?;
     let mut start = 0;
     while reader.read_record(&mut record).map_err(|why| damaged(&why))? {
+        // Messages need the line numbers of an editor. So count the empty lines that the CSV reader
+        // has skipped, and the line breaks within quotes.
         let end = usize::try_from(reader.position().byte()).unwrap_or(text.len());
         let raw = text.get(start..end).unwrap_or_default();
         let content = raw.trim_start_matches('\n');
@@ -58,6 +65,7 @@ pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, Stri
 fn decode(bytes: &[u8]) -> Cow<'_, str> {
     let encoding = match (Encoding::for_bom(bytes), bytes) {
         (Some((encoding, _)), _) => encoding,
+        // Without a byte order mark, UTF-16 shows in the zero byte of each ASCII character.
         (None, [1..=255, 0, _, 0, ..]) => UTF_16LE,
         (None, [0, 1..=255, 0, ..]) => UTF_16BE,
         (None, _) if str::from_utf8(bytes).is_ok() => UTF_8,

@@ -7,7 +7,8 @@ use latchkey_core::time::DAY_S;
 /// Spreadsheets keep 15 digits of a number.
 const EXACT_BELOW: f64 = 1e15;
 
-/// A number as a spreadsheet shows it. With an exponent, it counts as damaged later.
+/// A number as a spreadsheet shows it. A number that has lost digits gets an exponent, as in
+/// `1.23457E+15`, by which templates recognise and reject it.
 pub(crate) fn number(value: f64) -> String {
     if value.abs() >= EXACT_BELOW {
         return format!("{value:.5E}").replace('E', "E+");

@@ -47,7 +47,7 @@ pub(crate) fn clipped(text: &str) -> String {
 }
 
 /// `name` without what spreadsheets and people change: its case, its punctuation, leading zeros,
-/// separators of thousands, and decimals that are zero.
+/// separators of thousands, and decimals that are zero. `AB-007` and `ab7` both become `ab7`.
 pub(crate) fn outline(name: &str) -> String {
     let without_decimals =
         [".0", ".00", ",0", ",00"].iter().find_map(|suffix| name.strip_suffix(suffix));

@@ -8,7 +8,7 @@ use flate2::bufread::DeflateDecoder;
 
 use super::{damaged, too_large};
 
-/// How an entry begins.
+/// How an entry begins: the signature of its local header.
 pub(super) const ENTRY: &[u8] = b"PK\x03\x04";
 
 const UNPACKED_BYTES_MAX: u64 = 64 << 20;
@@ -16,6 +16,16 @@ const ENTRIES_MAX: usize = 1_000;
 
 /// The length of an entry's header, up to its name.
 const HEADER_BYTES: usize = 30;
+
+// Where the header has its fields, in bytes from its start.
+const METHOD_AT: usize = 8;
+const SIZE_LOW_AT: usize = 18;
+const SIZE_HIGH_AT: usize = 20;
+const NAME_LENGTH_AT: usize = 26;
+const EXTRA_LENGTH_AT: usize = 28;
+
+/// The compression method of an entry that is not compressed.
+const METHOD_STORED: usize = 0;
 
 /// The entries of a zip file that is within the limit.
 pub(super) struct Archive<'a>(Vec<Entry<'a>>);
@@ -44,11 +54,12 @@ impl<'a> Archive<'a> {
                 Some(&[low, high]) => usize::from(u16::from_le_bytes([low, high])),
                 _ => 0,
             };
-            let is_stored = field(8) == 0;
-            let stored_bytes = field(18) | field(20) << 16;
-            let name_end = HEADER_BYTES + field(26);
-            let input = entry.get(name_end + field(28)..).unwrap_or_default();
+            let is_stored = field(METHOD_AT) == METHOD_STORED;
+            let stored_bytes = field(SIZE_LOW_AT) | field(SIZE_HIGH_AT) << 16;
+            let name_end = HEADER_BYTES + field(NAME_LENGTH_AT);
+            let input = entry.get(name_end + field(EXTRA_LENGTH_AT)..).unwrap_or_default();
 
+            // Unpack the entry without keeping it, to learn its real size.
             let mut stream = DeflateDecoder::new(input);
             let unpacked = io::copy(&mut stream.by_ref().take(bytes_left), &mut io::sink());
             let cost = stream.total_out() + stream.total_in();
@@ -69,7 +80,7 @@ impl<'a> Archive<'a> {
     }
 
     /// Whether it has CSV files or similar ones, and no workbook. Some providers deliver a long
-    /// report like that.
+    /// report like that. An xlsx file has entries that end with `.rels`.
     pub(super) fn has_only_text_files(&self) -> bool {
         let has = |ending: &[u8]| {
             self.0.iter().any(|entry| entry.name.to_ascii_lowercase().ends_with(ending))

@@ -56,13 +56,16 @@ pub(super) fn of(
     entries: &[&Entry<'_>],
     has_creation_times: bool,
 ) -> Beginning {
-    // Without ids, another failure has ended another payment.
+    // The steps of this payment are the lines with its id. If the file has no ids, all lines count
+    // but the other failures, each of which has ended another payment.
     let is_step = |entry: &&Entry<'_>| {
         entry.index == failure.index
             || (entry.payment_id == failure.payment_id
                 && (!entry.payment_id.is_empty() || entry.role != Role::Unpaid))
     };
     let steps: Vec<&Entry<'_>> = entries.iter().copied().filter(is_step).collect();
+    // `payment_id` is the id of the earliest step in the file. If that step refers to a still
+    // earlier one, the file lacks the beginning.
     let refers_to_missing_step =
         steps.iter().any(|step| !step.referred_id.is_empty() && step.payment_id == step.own_id);
     if refers_to_missing_step {

@@ -75,6 +75,8 @@ fn drop_if_doubted(admin: &Admin, plan: &mut Plan, candidate: &Candidate, others
 fn remedies(case: &Case<'_>, doubts: &[Doubt], lacks_zone: bool) -> Vec<MissingChoice> {
     let has = |kind| doubts.iter().any(|doubt| doubt.kind == kind);
     let mut remedies = Vec::new();
+    // The time of the export can make up for a missing or vague time of the line, but not for a
+    // line that is surely older than the key's last attempt.
     if let Some(evidence) = case.evidence
         && case.decision == Decision::Release
         && has(DoubtKind::OldEvidence)

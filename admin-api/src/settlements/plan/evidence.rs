@@ -51,6 +51,8 @@ impl Statements {
         line_time: Option<TimeRange>,
         record: &Record,
     ) -> Evidence {
+        // "Now" does not count for a key that has run again: this same file may have released it,
+        // and would then be older than the last attempt.
         let counts = !self.is_exported_now || doubt::accepts_export_from_now(record);
         let exported_at = if counts { self.exported_at } else { None };
         Evidence { exported_at, ..self.evidence(line_time) }
@@ -67,6 +69,8 @@ pub(super) const fn named_by(by: MatchBy) -> NamedBy {
 
 /// Whether a payment at `line_time` is too old to be the request of `record`.
 pub(super) fn is_before_request(line_time: Option<TimeRange>, record: &Record) -> bool {
+    // Ask `core` as if the line resolved the key, with no other keys and no statements about the
+    // file, and look only for the doubt about the line's age.
     let case = Case {
         record,
         decision: Decision::Resolve(FinalKind::Succeeded),

@@ -61,7 +61,8 @@ const ID_WORDS: [&str; 6] =
 /// A text that many keys share says nothing, so only its first keys count.
 const KEYS_PER_TEXT_MAX: usize = 8;
 
-/// How a cell becomes a key's name. Simpler ones come first.
+/// How a cell becomes a key's name. With the prefix `order-` and 3 digits, the cell `7` becomes
+/// `order-007`. With 0 digits, the cell gets no leading zeros. Simpler forms sort first.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 struct Form<'a> {
     prefix: &'a str,
@@ -100,6 +101,8 @@ pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, Stri
 
     let ((form, column), best) =
         found.iter().max_by_key(|(way, keys)| (keys.len(), Reverse(**way)))?;
+    // A rival finds at least half as many keys as the best form, in other lines than that form
+    // does. The guess would then be unsafe.
     let is_rival = |other: &HashMap<usize, usize>| {
         2 * other.iter().filter(|(key, line)| best.get(key) != Some(line)).count() >= best.len()
     };
@@ -111,6 +114,8 @@ pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, Stri
 
 /// The cells that could stand for `name`. For `order-007`, these are also `007` and `7`.
 fn forms(name: &str, by: MatchBy) -> Vec<(&str, Form<'_>)> {
+    // A prefix can end at the first digit, or after the last mark before that digit. It cannot have
+    // a brace, because it becomes the text of a template.
     let word = name.find(|c: char| c.is_ascii_digit() || c == '{').unwrap_or(name.len());
     let after_mark = name[..word].rfind(['-', '_', ':', '/']).map_or(0, |index| index + 1);
     let mut forms = Vec::new();
@@ -136,6 +141,7 @@ pub(super) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
     };
     let has_name = |column: usize| {
         let name = plain(&table.columns[column]);
+        // The result of an earlier settlement has our own column `latchkey_result`.
         !name.starts_with("latchkey") && RESULT_WORDS.iter().any(|word| name.ends_with(word))
     };
 

@@ -4,6 +4,9 @@
 //! Providers write a line for each attempt, and some for each step of an attempt. So `Failed` and
 //! then `Paid` is a paid order. At most one line of a history changes the key, and the others
 //! explain why not.
+//!
+//! A line *resolves* a key by recording it as paid, or *releases* it so that its retry runs. "You"
+//! is the operator, who says which values mean paid, and can select the types of lines that count.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -38,7 +41,9 @@ pub(super) struct LineHistories<'a> {
     /// Whether each line has the time at which its payment began.
     pub(super) has_creation_times: bool,
     pub(super) response: ResponseTemplate,
+    /// The size of all responses that were filled in so far.
     pub(super) response_bytes: usize,
+    /// The choices with which the operator could decide more keys.
     pub(super) missing: BTreeSet<MissingChoice>,
 }
 
@@ -338,12 +343,15 @@ impl LineHistories<'_> {
         entry.role == Role::Undecided || is_left_out
     }
 
+    /// Whether lines with this key's name can be about other payments: the file names keys by their
+    /// label, and the rule uses one label for several payments.
     fn has_instalments(&self, key: &OpenKey) -> bool {
         key.record.terms.label_repeats && self.statements.by == MatchBy::Label
     }
 
     fn fill(&mut self, entry: &Entry<'_>) -> Result<Paid, String> {
         if self.response_bytes > RESPONSES_BYTES_MAX {
+            // Nobody sees this error, because `decide` then rejects the whole file.
             return Err(String::new());
         }
         let paid = self.response.fill(entry.line)?;
@@ -385,6 +393,8 @@ impl LineHistories<'_> {
                 ));
             }
 
+            // A line such as `Pending` may still be paid. Without ids, it is open if it came after
+            // the failure. With ids, it is open unless a failed line has its id.
             let has_no_result = if entry.payment_id.is_empty() {
                 entry.is_later_than(failure)
             } else {
@@ -401,6 +411,8 @@ impl LineHistories<'_> {
     }
 
     fn ruling(entry: &Entry<'_>, conclusion: &Conclusion<'_>) -> Ruling {
+        // The lines that the conclusion is about get its verdict. All others say why they do not
+        // count.
         let deciding = match conclusion {
             Conclusion::Change { entry: deciding, paid, evidence }
                 if deciding.index == entry.index =>

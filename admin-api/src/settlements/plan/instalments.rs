@@ -36,6 +36,7 @@ impl<'a> Earlier<'a> {
             }
         }
 
+        // An empty id means that the line has none.
         begun_ids.remove("");
         paid_ids.remove("");
         Self { record, begun_ids, paid_ids, paid_values }
@@ -43,8 +44,8 @@ impl<'a> Earlier<'a> {
 
     /// Whether `entry` may belong to an earlier instalment, so that it cannot resolve the key.
     pub(super) fn may_have(&self, entry: &Entry<'_>) -> bool {
-        // Without ids, `Settled` after `Authorised` can be a step, but a second `Authorised` is
-        // not.
+        // Take an earlier instalment that says `Authorised`, in a file without ids. A later
+        // `Settled` can be its next step, but a second `Authorised` is a new payment.
         let may_be_next_step = entry.payment_id.is_empty()
             && entry.role == Role::Paid
             && !self.paid_values.is_empty()

@@ -24,7 +24,7 @@ const LIMITS: ReadLimits =
 pub(crate) struct OpenKey {
     pub(crate) identity: Identity,
     pub(crate) state: KeyState,
-    /// An open record has no response, so it is small.
+    /// A record without a final result (an open one) has no response, so it is small.
     pub(crate) record: Record,
 }
 
@@ -72,8 +72,8 @@ impl OpenKey {
         name_of(&self.record, by)
     }
 
-    /// The names that only the earlier tries of an order have. A declined try no longer has its
-    /// client's key.
+    /// The names that only the earlier tries of an order have. A try is one key that was sent for
+    /// the order. A declined try no longer has its client's key.
     pub(crate) fn earlier_names(&self, by: MatchBy) -> impl Iterator<Item = &str> {
         let names = self.record.tries().map(move |order_try| name_of(order_try, by));
         names.filter(move |name| !name.is_empty() && *name != self.name(by))

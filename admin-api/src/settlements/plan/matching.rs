@@ -66,7 +66,8 @@ struct Outline {
     client: String,
 }
 
-/// Stuck keys that a text may mean.
+/// Stuck keys that a text may mean: by another spelling, or because a spreadsheet has rounded a
+/// long number to a text such as `1.23457E+15`.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Similar {
     Spelling(Outline),
@@ -183,6 +184,7 @@ impl<'a> Matcher<'a> {
         if !key.is_stuck() {
             return;
         }
+        // Index the key for lines that name its client, and for lines whose client is unknown.
         for client in BTreeSet::from([String::new(), outline(client)]) {
             let similar = Outline { name: outline(name), client };
             self.by_outline.entry(similar).or_default().push(index);
@@ -287,6 +289,8 @@ impl<'a> Matcher<'a> {
         first
     }
 
+    /// The keys whose name is `text`, or with `--contains` a word of it. `None` if no key has such
+    /// a name.
     fn match_exactly(&mut self, line: &Line, text: &str, client: &str) -> Option<Match> {
         let mut name = text;
         if self.choices.contains && !self.by_name.contains_key(&(text, client)) {
@@ -328,6 +332,8 @@ impl<'a> Matcher<'a> {
         Some(Match::SeveralKeys { count: found.len(), differ_in_client_or_rule })
     }
 
+    /// Looks for a stuck key in a line that names none exactly: in another spelling, as a word in
+    /// the cell, or in another column. It blocks the keys that it finds.
     fn match_nearly(&mut self, line: &Line, name: Option<&String>, client: &str) -> Option<Match> {
         if let Some(name) = name {
             let similar = Vec::from_iter(self.by_spelling(name, client));
@@ -372,6 +378,8 @@ impl<'a> Matcher<'a> {
         Some(Match::Unclear { why, key: Some(key) })
     }
 
+    /// Blocks the stuck keys that another sheet mentions. That sheet is not settled, and may have
+    /// the line that says "paid".
     fn block_keys_on(&mut self, sheet: &Sheet) {
         // If the sheet has our column, its other numbers are amounts and counts.
         let wanted = plain(&self.table.columns[self.matches.name_columns[0]]);
@@ -436,11 +444,13 @@ impl<'a> Matcher<'a> {
         })
     }
 
-    /// Returns the first of the keys.
+    /// Blocks every change of these keys, and returns the first of them.
     fn block(&mut self, all_similar: Vec<Similar>, why: impl Fn() -> String) -> Option<usize> {
         let mut first = None;
         for similar in all_similar {
             let is_new = self.already_blocked.insert(similar.clone());
+            // If an earlier line has blocked these keys, only the first one is needed, to return
+            // it.
             let wanted = if is_new { usize::MAX } else { 1 };
             let keys: Vec<usize> = match similar {
                 Similar::Spelling(outline) => {

@@ -1,5 +1,8 @@
 //! Classifies a line of a payment provider's export: whether it is about a payment at all, and with
 //! which result.
+//!
+//! "You" is the operator, who says which values mean paid or not paid, and can select the types of
+//! lines that count.
 
 use latchkey_api::settlements::{ALL_LINES, SettleChoices};
 
@@ -248,6 +251,8 @@ impl Meanings {
     fn sign_of_another_kind(&self, line: &Line) -> Option<String> {
         for type_column in &self.type_columns {
             let column = Some(type_column.column);
+            // Any other kind than a payment counts only if you have selected lines by this very
+            // column.
             let is_meant = match type_column.kind(line) {
                 Kind::Payment => true,
                 Kind::Fee => self.has_selection() && column == self.selection_column,

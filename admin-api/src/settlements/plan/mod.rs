@@ -51,13 +51,14 @@ pub(super) const DEFAULT_STATUS: u16 = 201;
 pub(crate) struct Plan {
     pub(crate) table: Table,
     pub(crate) keys: Vec<OpenKey>,
-    /// With the guesses.
+    /// The operator's choices, and our guesses for those that were left open.
     pub(crate) choices: SettleChoices,
     pub(crate) meanings: Meanings,
     pub(crate) times: Option<LineTimes>,
     matches: Matches,
     /// One for each line. Empty if no column names the keys.
     pub(crate) rulings: Vec<Ruling>,
+    /// The choices with which the operator could decide more keys.
     pub(crate) missing: BTreeSet<MissingChoice>,
     /// The names that have several payments, but no open key whose rule could say whether that is
     /// right.
@@ -76,6 +77,7 @@ impl Plan {
         {
             (choices.by, choices.template) = guess;
         }
+        // The column with the result. `None` asks for a guess, and an empty name means no column.
         let name = choices.column.take().or_else(|| guess::column(&table, &choices));
         let column = match name {
             Some(name) if !name.is_empty() => table.columns[table.column(&name)?].clone(),
@@ -123,6 +125,8 @@ impl Plan {
         indexes
     }
 
+    /// Gives each line its ruling. The lines of a stuck key are decided together. It also notes the
+    /// names without an open key that were paid twice.
     fn rule_lines(&mut self, statements: Statements) -> Result<(), String> {
         let status = self.choices.status.unwrap_or(DEFAULT_STATUS);
         let id_column = guess::payment_id_column(&self.table, &self.matches.name_columns);
@@ -145,6 +149,7 @@ impl Plan {
             rulings.push(self.ruling_on_its_own(found, &entry.role));
             match found {
                 Match::Key(key) if self.keys[*key].is_stuck() => {
+                    // A column such as `Paid at` says nothing about the time of a failure.
                     if let Some(times) = &self.times
                         && (entry.role == Role::Paid || !times.dates_only_payments)
                     {

@@ -23,7 +23,8 @@ pub(super) enum PaidLines<'a> {
     Unclear(&'a Entry<'a>, &'a Entry<'a>),
 }
 
-/// Gives the lines that refer to each other one `payment_id`.
+/// Gives the lines that refer to each other one `payment_id`: that of the earliest step in the
+/// file. If C refers to B, and B to A, all three get A.
 pub(super) fn join_steps(entries: &mut [Entry<'_>]) {
     let with_id = entries.iter().filter(|entry| !entry.own_id.is_empty());
     let referred: HashMap<&str, &str> =
@@ -38,7 +39,8 @@ pub(super) fn join_steps(entries: &mut [Entry<'_>]) {
     }
 }
 
-/// Whether nothing in the file tells the payments of two lines apart.
+/// Whether nothing in the file tells the payments of two lines apart. Different ids do that only
+/// among lines of one type, because an authorisation and its capture can have their own ids.
 pub(super) fn may_be_one_payment(one: &Entry<'_>, other: &Entry<'_>) -> bool {
     one.payment_id.is_empty()
         || other.payment_id.is_empty()
@@ -53,6 +55,8 @@ pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
     let mut first_with_id = None;
     let mut first_of_step = HashMap::new();
     for entry in paid.iter().copied() {
+        // The first line with this value and type, which may be `entry` itself. Without ids, only
+        // an exact copy of that line is the same payment.
         let same_step =
             *first_of_step.entry((plain(entry.value), &entry.line_type)).or_insert(entry);
         let lacks_id = same_step.payment_id.is_empty() || entry.payment_id.is_empty();
@@ -78,6 +82,8 @@ pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
 pub(super) fn may_undo(failure: &Entry<'_>, paid: &Entry<'_>) -> bool {
     let is_capture = CAPTURE_PARTS.iter().any(|part| plain(failure.value).contains(part));
     let lacks_id = failure.payment_id.is_empty() || paid.payment_id.is_empty();
+    // Lines of one type without ids are usually attempts, of which only a later one can undo the
+    // payment. For anything else that may belong to it, an equal or unknown time is enough.
     if lacks_id && !is_capture && failure.line_type == paid.line_type {
         return failure.is_later_than(paid);
     }

@@ -51,7 +51,8 @@ pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
     }
 }
 
-/// Drops the changes that the preview `seen` did not have.
+/// Drops the changes that the operator's preview did not have. `seen` comes from that preview: the
+/// digests of its changes, joined and in Base64.
 pub(crate) fn keep_seen(plan: &mut Plan, seen: &str) {
     let seen = BASE64.decode(seen.as_bytes()).unwrap_or_default();
     let seen: HashSet<_> = seen.chunks(DIGEST_BYTES).collect();

@@ -61,6 +61,7 @@ impl ResponseTemplate {
         let mut is_escaped = false;
         let mut marks = vec![None; table.columns.len()];
         for (before, slot) in body.iter().flat_map(|body| &body.slots) {
+            // Follow the quotes of the template, to know whether this slot is within a JSON string.
             for character in before.chars() {
                 is_quoted ^= character == '"' && !is_escaped;
                 is_escaped = character == '\\' && !is_escaped;
@@ -76,6 +77,8 @@ impl ResponseTemplate {
             });
         }
 
+        // Check the template before any line is read. `1` is valid within quotes and outside of
+        // them, so it stands for each cell.
         if is_json && let Some(body) = &body {
             let texts = body.slots.iter().map(|(before, _)| before.as_str());
             check_json(&texts.chain([body.end.as_str()]).collect::<Vec<_>>().join("1"))?;

@@ -12,6 +12,7 @@ pub(crate) struct Ruling {
     pub(crate) detail: String,
     /// The index of the one key that the line names, or nearly names.
     pub(crate) key: Option<usize>,
+    /// The response to record, if the line resolves its key.
     pub(crate) paid: Option<Paid>,
     /// What a change rests on.
     pub(crate) evidence: Option<Evidence>,

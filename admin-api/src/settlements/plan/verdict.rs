@@ -35,6 +35,7 @@ pub(crate) enum LineVerdict {
     Kept,
 }
 
+/// How many lines have each verdict.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Tally(pub(crate) BTreeMap<LineVerdict, usize>);
 

@@ -28,6 +28,7 @@ impl Widths {
             .into_iter()
             .max_by_key(|(width, lines)| (*lines, Reverse(width.abs_diff(header))));
 
+        // A column without a name in the file has got one such as `column 7`.
         let is_spare = |column: usize| {
             let filled = table.lines.iter().filter(|line| !line.cell(column).is_empty());
             table.columns[column] == format!("column {}", column + 1)

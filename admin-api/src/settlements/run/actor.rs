@@ -27,6 +27,7 @@ pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) ->
         return Err(ApiError::new(Code::Forbidden, why));
     };
 
+    // To record a response, the operator's token must be signed with the gateways' secret.
     if part.steps().any(|step| step.paid.is_some()) {
         actor.check_signed()?;
     }

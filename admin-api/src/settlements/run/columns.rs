@@ -87,6 +87,7 @@ pub fn restore_columns(result: &str, base64: String, sheet: &str) -> Option<Stri
         }
         restored.extend([&csv_line(&cells, *separator), "\r\n"]);
     }
+    // Only stuck keys without a line may follow. Their result is in the last column but one.
     for row in rows {
         let row = row.ok()?;
         if row.iter().nth_back(1) != Some(NOT_IN_FILE) {

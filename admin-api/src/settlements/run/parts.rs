@@ -3,6 +3,9 @@
 //!
 //! They are encrypted like responses. A file can have clients' keys, and the store's administrators
 //! must not be able to record responses by writing a part.
+//!
+//! `is_signed` says whether the operator's token was signed with the gateways' secret. Only then
+//! may a part record responses.
 
 use latchkey_api::csv::csv_line;
 use latchkey_api::keys::operations::{BULK_MAX, SeenKey};
@@ -83,7 +86,7 @@ pub(crate) struct SavedLine {
     pub(crate) detail: String,
     /// Its change, until that has a result.
     pub(crate) step: Option<Step>,
-    /// From then on, the verdict that it had before.
+    /// Once the change has a result: the verdict that the line had before, such as `ToRelease`.
     pub(crate) planned: Option<LineVerdict>,
 }
 
@@ -92,7 +95,7 @@ pub(crate) struct SavedLine {
 pub(crate) struct Step {
     pub(crate) identity: String,
     pub(crate) seen: SeenKey,
-    /// Without it and without `keep_days`, the key is released.
+    /// The response that resolves the key. Without it and without `keep_days`, the key is released.
     pub(crate) paid: Option<Paid>,
     /// What it rests on, so that its doubts can be checked again. Release 0.3.0 did not store it.
     #[serde(default)]
@@ -156,6 +159,7 @@ pub(crate) fn split(plan: Plan) -> Vec<Part> {
     parts.push(part);
 
     for details in absent.chunks(KEYS_WITHOUT_LINE_PER_PART) {
+        // The file's own columns stay empty. The first empty cell here only adds a separator.
         let line = |detail: &String| text(&[]) + &csv_line(&["", NOT_IN_FILE, detail], separator);
         let keys_without_line = details.iter().map(line).collect();
         parts.push(Part { keys_without_line, ..Part::empty(separator) });
@@ -294,6 +298,8 @@ pub(crate) async fn read(
         return Err(ApiError::new(Code::NotFound, "The store has lost the file. Settle it again."));
     };
 
+    // A text that cannot be decrypted is taken as plain JSON, as a server without a secret writes
+    // it. Anybody with the store could have written it, so it counts as unsigned.
     let (json, is_signed) = Cipher::new(&admin.settings.secrets, name)
         .await?
         .open(&content)

@@ -75,8 +75,10 @@ pub(crate) struct Progress {
     pub(crate) state: SettlementState,
     /// Why a server has stopped it.
     pub(crate) problem: Option<String>,
+    /// How many keys it was to change when it started.
     changes: usize,
     pub(crate) tally: Tally,
+    /// In how many batches, called parts, its lines are stored.
     pub(crate) parts: usize,
     /// The first part without results.
     pub(crate) next: usize,
@@ -181,6 +183,7 @@ pub(crate) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
 
 /// A settlement within the namespaces that `actor` can change.
 pub(crate) async fn get(admin: &Admin, actor: &Actor, id: &str) -> ApiResult<Progress> {
+    // An update that changes nothing only reads.
     let (progress, _) = update(admin, id, |_, _| false).await?;
     actor.changes().covers(&progress.scope).then_some(progress).ok_or_else(not_found)
 }

@@ -13,7 +13,8 @@ use super::progress::{self, Progress, SETTLEMENTS_MAX};
 use crate::Admin;
 use crate::http::problem::{ApiError, ApiResult};
 
-/// An amount of settlements, and of their parts. 1,024 parts are about 200 MB.
+/// An amount of settlements, and of their parts (stored batches of lines). 1,024 parts are about
+/// 200 MB.
 #[derive(Clone, Copy)]
 struct Amount {
     settlements: usize,

@@ -1,8 +1,9 @@
 //! The background worker for settlements (bulk decisions of stuck keys). It changes one batch, or
 //! part, at a time.
 //!
-//! The lease only saves work. If a part runs twice, its keys are no longer as the preview saw them,
-//! so the second run changes nothing.
+//! A worker takes a lease on a settlement, so that other servers leave it alone. `taken` is the
+//! settlement's progress at that moment. The lease only saves work. If a part runs twice, its keys
+//! are no longer as the preview saw them, so the second run changes nothing.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -137,7 +138,8 @@ async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
             Err(error) => return stop(admin, taken, error).await,
         };
 
-        // The store's administrators can write a part, but cannot sign it.
+        // Only a signed actor may record responses. The store's administrators can write a part,
+        // but cannot sign it, so the part must be signed too.
         actor.is_signed &= is_signed;
         change(admin, &actor, taken, &mut part).await?;
         parts::write(admin, taken, taken.next, &part, is_signed).await?;
@@ -194,7 +196,8 @@ async fn stop(admin: &Admin, taken: &Progress, error: ApiError) -> ApiResult<()>
     Ok(())
 }
 
-/// Replaces the steps of `part` with their results.
+/// Replaces the steps of `part` with their results. If the store fails or confirms nothing, it
+/// returns an error, so that the part runs again, up to [`TRIES_MAX`] times.
 async fn change(
     admin: &Arc<Admin>,
     actor: &Actor,
@@ -233,8 +236,9 @@ async fn change(
         }
     }
 
+    let is_bulk = true;
     let results =
-        operations::commit(Arc::clone(admin), actor, &taken.reason, changes, true).await?;
+        operations::commit(Arc::clone(admin), actor, &taken.reason, changes, is_bulk).await?;
 
     // While this server was slow, another one may have taken over and changed the keys.
     let has_other_try = taken.tries > 1 || is_taken_over(admin, taken).await;
@@ -263,6 +267,7 @@ async fn change(
 }
 
 async fn is_taken_over(admin: &Admin, taken: &Progress) -> bool {
+    // An update that changes nothing only reads.
     let current = progress::update(admin, &taken.id, |_, _| false).await;
     current.is_ok_and(|(current, _)| current.runner != taken.runner)
 }

@@ -31,7 +31,7 @@ fn limit_self(memory_mib: u64, processor_s: u64) -> io::Result<()> {
     lower(Resource::Core, 0, 0)?;
     // The first limit sends SIGXCPU, which tells the server the cause. The second one kills.
     lower(Resource::Cpu, processor_s, processor_s.saturating_add(1))?;
-    // Only Linux counts mapped memory as data, and the allocator uses no other.
+    // The allocator takes all its memory by `mmap`, and only Linux counts that towards this limit.
     if cfg!(target_os = "linux") {
         lower(Resource::Data, memory_mib << 20, memory_mib << 20)?;
     }

@@ -87,7 +87,7 @@ async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
     let ((), received) = tokio::join!(sending, output.read_to_end(&mut records));
 
     if received.map_err(failed)? > limits.records_bytes {
-        // This also waits, so that the reader's memory is free before the lane is.
+        // This also waits, so that the reader's memory is free before the next upload may begin.
         reader.kill().await.map_err(failed)?;
         return Err(ReadError::Memory);
     }
@@ -99,8 +99,9 @@ fn start(limits: Limits) -> io::Result<Child> {
     let mut command = command(limits)?;
     match command.spawn() {
         // After `prlimit --data` on a running server, the allocator's reserve alone exceeds the
-        // limit, and `posix_spawn` cannot map its stack. With a group, Rust forks instead, which
-        // maps nothing. It is the second choice, because a fork pauses the server's threads.
+        // limit, and `posix_spawn` cannot map its stack. If the command sets a group id, even the
+        // one that it has, Rust forks instead, which maps nothing. It is the second choice, because
+        // a fork pauses the server's threads.
         Err(why) if why.kind() == io::ErrorKind::OutOfMemory => {
             command.gid(getegid().as_raw()).spawn()
         }

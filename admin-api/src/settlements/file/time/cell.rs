@@ -76,7 +76,8 @@ impl WrittenTime {
         DateOrder::ALL.iter().any(|order| written.date(*order).is_some()).then_some(written)
     }
 
-    /// What a clock on the wall can have shown. `None` if the date is invalid in this order.
+    /// The earliest and the latest local time that the text can mean: `14:30` lasts from 14:30:00
+    /// to 14:30:59.999999. `None` if the date is invalid in this order.
     pub(super) fn first_and_last_moment(&self, order: DateOrder) -> Option<(DateTime, DateTime)> {
         let first = self.date(order)?.to_datetime(self.clock);
         let last = first.checked_add(self.precision - SignedDuration::from_micros(1)).ok()?;
@@ -142,6 +143,7 @@ impl WrittenTime {
                 let (digits, after_fraction) = leading_digits(fraction);
                 let digits = &digits[..digits.len().min(6)];
                 microsecond = format!("{digits:0<6}").parse::<i32>().ok()?;
+                // Each decimal makes the time ten times as precise.
                 precision = digits.bytes().fold(precision, |longer, _| longer / 10);
                 rest = after_fraction;
             }
@@ -179,6 +181,7 @@ fn date_parts(date: &str) -> Option<[DatePart; 3]> {
         parts.push(match word.len() {
             1 | 2 if is_number => DatePart::Short(word.parse().ok()?),
             4 if is_number => DatePart::Year(word.parse().ok()?),
+            // A month's name, or its beginning, such as `Mar`.
             3.. => {
                 let word = word.to_lowercase();
                 let (month, _) = (1..).zip(MONTHS).find(|(_, name)| name.starts_with(&word))?;

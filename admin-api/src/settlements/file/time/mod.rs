@@ -96,7 +96,8 @@ const STATED_RANGE_US_MAX: u64 = 25 * HOUR_US;
 /// Reads the time of each line.
 pub(crate) struct LineTimes {
     date_column: usize,
-    /// Whether the column is a guess such as `Paid at`. An old failure could look new by it.
+    /// Whether the column is a guess such as `Paid at`, whose times count only for paid lines. An
+    /// old failure could look new by it.
     pub(crate) dates_only_payments: bool,
     clock_column: Option<usize>,
     zone_column: Option<usize>,
@@ -257,8 +258,9 @@ impl LineTimes {
         WrittenTime::parse(&format!("{day} {clock}")).or_else(|| WrittenTime::parse(date))
     }
 
-    /// Your choice settles what the file leaves open. Against a zone that the file names, it is
-    /// only a second opinion.
+    /// The zone that the file names: in the time itself, else in the header, else in a column for
+    /// zones. The operator's choice settles only what the file leaves open. If the two disagree,
+    /// both count, and the zone is disputed.
     fn zone(&self, line: &Line, written: &WrittenTime) -> LineZone {
         let clear = |zone| LineZone { zone, is_disputed: false };
         let in_column = self.zone_column.map_or("", |column| line.cell(column));
@@ -296,8 +298,10 @@ pub(crate) fn is_exported_now(choices: &SettleChoices) -> bool {
     choices.exported_at.trim().eq_ignore_ascii_case(EXPORTED_NOW)
 }
 
-/// The stated time of the export, which replaces the choice. `now` stays, because it counts for
-/// less than a time. It is later at the start, but a start makes only the changes of its preview.
+/// Returns when the operator says that the file was exported, and writes that time back to
+/// `choices` in UTC. The word `now` stays in `choices`, because it proves less than a time: it does
+/// not count for a key that has run again. `now` is later when the settlement starts than in its
+/// preview, but a start makes only the changes of its preview.
 pub(crate) fn fix_export_time(
     choices: &mut SettleChoices,
     now: StoreTime,
@@ -397,6 +401,10 @@ fn possible_orders(table: &Table, column: usize) -> Vec<DateOrder> {
     if orders.is_empty() { DateOrder::ALL.to_vec() } else { orders }
 }
 
+/// The column with the lines' times, among those whose names have only known words. The best is a
+/// time of creation, then a neutral one such as `Date`, then one such as `Paid at`. The last resort
+/// is a column whose times cannot be read, so that its lines count as unreadable and not as
+/// undated.
 fn guess_column(table: &Table) -> Option<usize> {
     let mut first_neutral = None;
     let mut first_of_payment = None;
@@ -443,7 +451,8 @@ fn without_brackets(name: &str) -> &str {
     }
 }
 
-/// A time of day without the day, around 1900, on which a spreadsheet stores it.
+/// The time of day in `cell`. A spreadsheet stores a time alone on its first day, around 1900, so
+/// `1899-12-31T14:30:00` is `14:30:00`.
 fn clock(cell: &str) -> &str {
     let is_first_day = cell.starts_with("1899-") || cell.starts_with("190");
     match cell.split_once('T') {

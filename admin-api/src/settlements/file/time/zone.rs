@@ -1,5 +1,7 @@
 //! Parses the time zones in payment providers' exports. A name such as `CST` can mean several
 //! zones.
+//!
+//! `wall` is a local time without a zone, as a clock on the wall shows it.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
