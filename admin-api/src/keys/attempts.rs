@@ -54,6 +54,7 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
                 What::Claimed,
                 &format!("{attempt} Run by {}.", record.gateway),
             )];
+            // The record has only the lease's end. The last renewal was one lease before that.
             let renewed = StoreTime(lease_until.0.saturating_sub(record.terms.lease_us));
             if renewed > *claimed_at {
                 all.push(entry(renewed, What::Renewed, "The lease was renewed."));
@@ -97,6 +98,7 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
     let claimed =
         Happening { sentence, ..entry(StoreTime(record.fence.0), What::Claimed, &attempt) };
 
+    // The key has a final result, but one of its attempts is still unknown.
     let is_unsure = !record.unresolved() && Standing::of(record) == Standing::Unknown;
     let sentence = if is_unsure {
         Some(format!("{detail} An attempt may have succeeded all the same."))
@@ -129,6 +131,7 @@ fn happening(
 /// For example `Attempt 2. Status 503. The service has closed it without an effect.`
 fn describe_attempt(record: &Record, attempt: &Attempt, now: StoreTime) -> String {
     let name = match attempt.number {
+        // 0 means that the attempt's number is not known.
         0 => "An earlier attempt.".to_owned(),
         number => format!("Attempt {number}."),
     };

@@ -52,10 +52,13 @@ pub(super) async fn detail(
     let operator_actions = operator_actions(admin, &identity, first_used_at.0).await?;
 
     let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
-    // A deleted key may have had this identity.
+    // `blocked` counts rejected retries. A deleted key may have had this identity, so counts from
+    // before this key's first use are not its own.
     let blocked = if blocked.last_at_us >= first_used_at.0 { blocked } else { Default::default() };
 
     let mut proposal = proposal::read(admin, identity, &record).await?;
+    // Only those who could record a proposal's response see it: operators of this namespace whose
+    // token is signed with the gateways' secret.
     let may_see_response = actor.is_signed && actor.changes().has(&record.subject.namespace);
     if let Some(proposal) = &mut proposal
         && !may_see_response

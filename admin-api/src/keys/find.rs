@@ -76,13 +76,15 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
         SearchTerms { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
 
     let mut found = search_among(admin, &terms, WaitingKeys::Some).await?;
+    // The first search reads only some of the keys that wait for a retry, because all can take
+    // seconds.
     if found.keys.is_empty() && found.more {
         found = search_among(admin, &terms, WaitingKeys::All).await?;
     }
 
     if found.keys.is_empty() {
-        // This is never exact. Key B was rejected while key A held their order, and B's id must not
-        // release A.
+        // The text may be the id of a rejected request. Such a match never counts as `exact`: key B
+        // was rejected while key A held their order, and B's id must not release A.
         let identities = reported::of_rejected_request(admin, &terms.scope, query).await?;
         let keys = summaries(admin, &terms, identities).await?;
         found.keys.extend(keys.into_iter().filter(|key| terms.allows(key)).take(FOUND_MAX));
@@ -108,6 +110,8 @@ async fn search_among(
 
     let is_whole = |key: &KeySummary| terms.rank(key) == Some(Rank::Whole);
     let mut client = None;
+    // The index has no key with this whole name. Try keys that it lacks, and take the text as a
+    // client's name.
     if !read.iter().any(is_whole) {
         let mut identities =
             unindexed::identities(admin, query, &terms.scope, &terms.keys, &within).await?;
@@ -141,10 +145,11 @@ enum Rank {
 }
 
 impl SearchTerms<'_> {
-    /// The key, or the try of an order that the text names.
+    /// The key, or the try of an order that the text names. A try is one key that was sent for the
+    /// order.
     ///
-    /// Key A was declined, and key B is stuck. Whoever searches for A gets A's fence, so that a script cannot
-    /// release B by A's name.
+    /// Key A was declined, and key B is stuck. Whoever searches for A gets A's fence (the version
+    /// that a change must name), so that a script cannot release B by A's name.
     fn summary(&self, admin: &Admin, identity: Identity, record: &Record) -> KeySummary {
         let clients_key = |tried: &Record| {
             self.keys.iter().find(|key| tries::has_clients_key(identity, tried, key))
@@ -182,6 +187,7 @@ impl SearchTerms<'_> {
         let is_id =
             [&found.upstream_key, &found.request_id].iter().any(|id| id.eq_ignore_ascii_case(text));
         let is_identity = text.len() >= IDENTITY_DIGITS_MIN && found.identity.starts_with(lower);
+        // An observed order is also found with a name before its label, as in `payments:1001`.
         let is_named_order =
             found.observed && text.split_once(':').is_some_and(|(_, order)| order == found.label);
         if is_id || is_identity || is_named_order || label == *lower || keys.contains(&found.key) {

@@ -21,7 +21,8 @@ pub(super) fn of_record(record: &Record, moment: Moment) -> Headline {
     of_try(record, moment)
 }
 
-/// The headline of one try. A key's record is its only try.
+/// The headline of one try: one of the keys that were sent for an order. Outside of an order, a
+/// key's record is its only try.
 pub(super) fn of_try(tried: &Record, moment: Moment) -> Headline {
     match (tried.try_standing().unless_lost(tried, moment.now, moment.resumed_at), &tried.state) {
         (Standing::Running, _) => Headline::Running,

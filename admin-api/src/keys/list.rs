@@ -66,13 +66,15 @@ pub(crate) async fn list(
     }))
 }
 
-/// Only a list that asks for waiting keys takes the time to read all of them.
+/// How many of the keys that wait for a retry must be read. Only a list that asks for such keys
+/// takes the time to read all of them.
 const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
     match (query.stuck, query.state) {
         (Some(true), _) => WaitingKeys::Skipped,
         _ if matches!(query.needs_approval, Some(true)) => WaitingKeys::Skipped,
         _ if matches!(query.asking, Some(true)) => WaitingKeys::Skipped,
         _ if matches!(query.in_flight, Some(true)) => WaitingKeys::Skipped,
+        // Here `in_flight` is false, which asks for exactly the waiting keys.
         (None, None) if query.in_flight.is_some() => WaitingKeys::All,
         (Some(false), None) | (_, Some(KeyState::Retryable)) => WaitingKeys::All,
         (_, Some(_)) => WaitingKeys::Skipped,

@@ -19,7 +19,8 @@ use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
 
-/// How old the keys may be that are counted. Reading them takes at most a tenth of the time.
+/// How old the keys may be that are counted. After a slow read, they may be ten times as old as it
+/// took, so that the server spends at most a tenth of its time reading.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// How old they may be if reading takes longer than [`WAIT_FOR_FRESH`], because very many keys are
@@ -143,7 +144,8 @@ pub(crate) async fn open_keys(admin: &Admin, waiting: WaitingKeys) -> ApiResult<
     cached_or_read(admin, waiting, |last| last.began >= now).await
 }
 
-/// The same as they were a moment ago.
+/// The same as they were a moment ago. If a new read takes longer than [`WAIT_FOR_FRESH`], it goes
+/// on in the background, and an older read answers if there is one.
 pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> {
     let reader = Arc::clone(admin);
     let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
@@ -192,6 +194,8 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
         WaitingKeys::All => ReadLimits::with_waiting(OPEN_READ_MAX),
     });
     let mut has_dropped_keys = false;
+    // A proposal is a change that waits for a second operator. Those of stuck and running keys are
+    // read with each page. The others are found through an index of pointers.
     let mut proposed = proposed_keys::read(admin).await?;
 
     while let Some(page) = records.next().await? {

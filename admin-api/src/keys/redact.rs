@@ -97,6 +97,7 @@ fn xml(text: &str, names: &[String]) -> Option<String> {
                 depth = depth.checked_sub(1)?;
                 Event::End(end)
             }
+            // Content outside of the root element has no name that could hide it.
             Event::Text(text) if depth == 0 && !text.trim().is_empty() => return None,
             Event::CData(_) | Event::GeneralRef(_) if depth == 0 => return None,
             // These could hold anything.

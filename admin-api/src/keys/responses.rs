@@ -65,7 +65,8 @@ pub(crate) async fn open_response(
         cipher.open(outcome, key)
     };
 
-    // The right key is rejected too, or an attacker could go on guessing.
+    // Only wrong keys count towards the limit. Once it is reached, the right key is rejected too,
+    // or an attacker could go on guessing.
     if !admin.rates.wrong_keys.allow(&actor.name, opened.is_none()) {
         return Err(ApiError::new(
             Code::TooManyRequests,
@@ -111,7 +112,8 @@ fn shown_outcome(outcome: Outcome, redact: &[String]) -> OpenedResponse {
     }
 }
 
-/// Rules can have cookies stored, and operators can supply anything.
+/// Hides the value of a header that gateways do not store by default. A response can have one all
+/// the same: rules can have cookies stored, and operators can supply anything.
 fn line(name: &str, value: &[u8]) -> HeaderLine {
     let value = if stored(name, false) { String::from_utf8_lossy(value) } else { HIDDEN.into() };
     HeaderLine { name: name.to_owned(), value: value.into_owned() }

@@ -59,7 +59,7 @@ pub(super) fn record_of_try<'r>(record: &'r Record, upstream_key: &str) -> Optio
 }
 
 /// Whether the client has sent `key` for this try, or for this key's record. A completed record no
-/// longer has its key, but a name that is made of the key.
+/// longer has its key. Its identity is a digest of the key, so this compares identities.
 pub(super) fn has_clients_key(identity: Identity, tried: &Record, key: &str) -> bool {
     let name = if tried.is_order() { tried.try_key() } else { Some(identity) };
     let subject = Subject { key: key.to_owned(), ..tried.subject.clone() };

@@ -1,4 +1,9 @@
 //! Converts a stored record into the admin API's view of a key.
+//!
+//! If a key's outcome is unknown, the server can *ask* the service about it, at an *address* that
+//! is set for the key's rule. A gateway *listens* while it waits for the response to a request that
+//! has timed out. A session has an *unseen end* if it stays taken because nobody saw its request
+//! end.
 
 use latchkey_api::keys::{
     Cause, Happening, KeyDetail, KeyState, KeySummary, SentKey, StoredResponse,
@@ -192,6 +197,7 @@ impl<'a> View<'a> {
             observed: record.is_observed(),
             ask_address_missing: self.is_address_missing(record),
             has_ask_address: self.has_address(record) == Some(true),
+            // Proposals are not in the record. Callers that have read them fill this in.
             proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,
@@ -255,6 +261,7 @@ impl<'a> View<'a> {
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
             mismatches: blocked.mismatches,
             response: response(record),
+            // The caller fills in the doubts and the proposal, which need further reads.
             doubts: latchkey_api::keys::doubts::KeyDoubts::default(),
             proposal: None,
             now_us: self.moment.now.0,

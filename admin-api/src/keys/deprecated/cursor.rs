@@ -36,7 +36,9 @@ fn has_default_order(query: &KeyQuery) -> bool {
     query.sort.is_none() && query.reverse != Some(true)
 }
 
-/// These texts sort like `open::urgency`.
+/// These texts sort in the list's default order: stuck keys first, then by age, then by identity.
+/// Of the 64 digits, 8 are zeros, one says "not stuck", 16 are the time, and 39 are the start of
+/// the identity.
 fn cursor_of(key: &KeySummary) -> String {
     format!("{START}{}{:016x}{:.39}", u8::from(!key.stuck), key.created_at_us, key.identity)
 }

@@ -75,9 +75,9 @@ pub(crate) async fn identities(
     Ok(identities)
 }
 
-/// The orders that `text` can name, each with its label. A server does not know the rules'
-/// `orders`. So it tries none, the name before a colon as in `payments:1001`, and the names of
-/// these `rules`.
+/// The orders that `text` can name, each with its label. An order's digest includes the name in its
+/// rule's setting `orders`, which a server does not know. So it tries no name, the name before a
+/// colon as in `payments:1001`, and the names of these `rules`.
 fn orders_named(text: &str, rules: BTreeSet<&str>) -> Vec<(String, OrderDigest)> {
     let named = text.split_once(':').into_iter().chain(rules.into_iter().map(|rule| (rule, text)));
     let mut orders = Vec::new();

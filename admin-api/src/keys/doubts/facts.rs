@@ -165,6 +165,7 @@ const fn whose(other: &OtherKey) -> &'static str {
     }
 }
 
+/// How `other` stands, as the end of a sentence such as "another key, which ...".
 fn standing(other: &OtherKey) -> String {
     let at = time(other.at);
     match other.standing {

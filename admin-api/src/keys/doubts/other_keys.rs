@@ -59,14 +59,15 @@ struct OtherRecord {
     try_keys: Vec<Identity>,
 }
 
-/// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is a
-/// gap.
+/// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is no
+/// error, but a [`Gap`] in that key's result, which says why other keys may be missing.
 pub(crate) async fn other_keys(
     admin: &Admin,
     scope: &Scope,
     keys: &[(Identity, &Record)],
     search: Search,
 ) -> Vec<OtherKeys> {
+    // A key that may have stored a success needs no search, unless it is to run again.
     let needs_search = |record: &Record| {
         let has_name = !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key);
         (!record.may_have_stored_receipt() || search == Search::BeforeRerun) && has_name
@@ -75,6 +76,7 @@ pub(crate) async fn other_keys(
 
     let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);
     let found = timeout(limit, find(admin, scope, &wanted, search, limit / 2)).await;
+    // After a timeout there are no results, so each key that needed a search is unreadable.
     let mut found = found.unwrap_or_default().into_iter();
 
     let unreadable = OtherKeys { keys: Vec::new(), gap: Some(Gap::Unreadable) };
@@ -241,13 +243,17 @@ impl Gatherer<'_> {
                 Some(Some(other)) if self.has_same_label(other) => {
                     self.add_record(NamedBy::Label, identity, other);
                 }
+                // The record is gone, or has another label now.
                 Some(_) => self.add_expired(key),
+                // The store did not answer.
                 None => self.others.gap = Some(Gap::Unreadable),
             }
         }
         is_in_history
     }
 
+    /// `found` is `None` if the index could not be read. A gap in the index counts only if the
+    /// index `is_needed`, and replaces only the mildest gap, `OtherClients`.
     fn add_index(&mut self, found: Option<&FromIndex>, is_needed: bool) {
         let mut gap = None;
         match found {
@@ -274,7 +280,8 @@ impl Gatherer<'_> {
         }
     }
 
-    /// The index has all kinds of names, so `other` may have this text as another kind.
+    /// The index does not tell labels from keys or request ids. So check that `other` has the text
+    /// as the kind of name in `shares`.
     fn add_indexed(&mut self, shares: NamedBy, identity: Identity, other: &OtherRecord) {
         let has_the_name = if shares == NamedBy::Label {
             self.has_same_label(other)

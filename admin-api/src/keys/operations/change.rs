@@ -22,17 +22,19 @@ pub(crate) struct Change {
     pub(super) step: Step,
     pub(super) action: Action,
     pub(super) force: bool,
-    /// The doubts that the operator has overridden.
+    /// The doubts (facts that speak against the change) that the operator has overridden.
     pub(super) despite: Vec<Doubt>,
     pub(super) status: Option<u16>,
     pub(super) response: Option<RecordedResponse>,
     pub(super) keep_days: Option<u32>,
-    /// Unless the operator cannot see the key.
+    /// `None` if the key was not found, or the operator cannot see it.
     pub(super) namespace: Option<String>,
+    /// Who has proposed the change, if this operator approves it.
     pub(super) proposed_by: Option<String>,
     /// How the operator signed in. A proposal ends with that.
     pub(super) proof: Option<Proof>,
-    /// Whether lists find a proposal for this key only through a pointer.
+    /// Whether a proposal for this key needs an entry in the index of proposals, because lists may
+    /// not read the key itself.
     pub(super) needs_pointer: bool,
     pub(super) label: Option<String>,
     pub(super) key: Option<AuditedKey>,
@@ -45,6 +47,7 @@ pub(crate) struct Change {
 /// What the store gets.
 pub(super) enum Step {
     Apply(Box<Event>),
+    /// A proposal: the change waits for a second operator's approval.
     Propose(Box<Draft>),
     /// Nothing, because these doubts speak against the change, or because of what `detail` says.
     Doubted {

@@ -55,6 +55,7 @@ pub(crate) async fn decline(
     end(&admin, &actor, &key, Action::DeclineProposal, &request).await.map(Json)
 }
 
+/// `action` is to withdraw, which only the author may do, or to decline, which only others may.
 async fn end(
     admin: &Admin,
     actor: &Actor,

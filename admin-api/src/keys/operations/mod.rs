@@ -154,7 +154,8 @@ pub(crate) async fn bulk_resolve(
     several(admin, &actor, keys, Command { reason, what }).await
 }
 
-/// Older command lines send a single key as a selection, and their `--force` still counts.
+/// `force` overrides a doubt only for a single key, and never in a selection. Older command lines
+/// send a single key as a selection, and their `--force` must still count.
 const fn grounds_of(keys: &[Selected]) -> Grounds {
     if keys.len() == 1 { Grounds::OneKey { despite: Vec::new() } } else { Grounds::Selection }
 }

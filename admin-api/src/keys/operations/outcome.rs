@@ -16,6 +16,7 @@ pub(super) const REPEATED: &str =
 pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal waited for this \
     key, and yours has replaced it. Another operator must approve yours.";
 
+/// For a release while a gateway still waits for the response to a request that has timed out.
 pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the service, which \
     may still be working on the earlier request. If its late answer comes before that retry, the \
     answer is kept. Otherwise the operation may run twice.";
@@ -33,7 +34,8 @@ pub(super) enum ChangeError {
     OtherProposal,
 }
 
-/// The outcome of a key with this result of the store, in a word and in a sentence.
+/// The outcome of a key with this result of the store, in a word and in a sentence. `result` is
+/// `None` if the store returned nothing for the key, so that it may or may not have changed.
 pub(super) fn of(
     result: Option<&Result<Reply, ChangeError>>,
     force: bool,

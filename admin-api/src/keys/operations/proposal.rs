@@ -80,7 +80,8 @@ struct EncryptedJson(Cipher);
 impl Encoding<StoredProposal> for EncryptedJson {
     fn encode(&self, name: Name, stored: &StoredProposal) -> String {
         let text = Json.encode(name, stored);
-        self.0.for_entry(name).seal(&text, false).unwrap_or(text)
+        let is_signed = false;
+        self.0.for_entry(name).seal(&text, is_signed).unwrap_or(text)
     }
 
     fn decode(&self, name: Name, text: &str) -> Option<StoredProposal> {
@@ -238,7 +239,8 @@ pub(super) async fn write(
         admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unprepared)?;
 
     if needs_pointer {
-        // The pointer is written first, and must not expire first.
+        // Lists may not read this key, so they find its proposal through a pointer. The pointer is
+        // written before the proposal, and must not expire before it.
         let until = admin.driver.moment().now.plus(LIFETIME_US + APPROVAL_US);
         proposal_pointers::add(admin, identity, proposal.seen, until).await?;
     }

@@ -58,8 +58,8 @@ pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
     Ok(ProposedKeys { keys, is_cut })
 }
 
-/// The key, if it is still as it was `seen`. Otherwise its proposal has ended, and the pointer
-/// makes room.
+/// The key, if it is still as it was `seen`. Otherwise its proposal has ended, and the pointer is
+/// deleted.
 async fn follow(
     admin: &Admin,
     name: Name,

@@ -87,7 +87,8 @@ pub(crate) async fn reopen(
 
     let what = What::Reopen { upstream_key, fence: request.fence };
     let change = prepare(&admin, by, order, &what, Instant::now() + STORE_TIMEOUT).await?;
-    let operated = commit(admin, &actor, reason, vec![change], false).await?.pop();
+    let is_bulk = false;
+    let operated = commit(admin, &actor, reason, vec![change], is_bulk).await?.pop();
     // The order may have been deleted since the search.
     let operated = operated.filter(|operated| operated.outcome != OperationOutcome::NotFound);
     Ok(response(operated.unwrap_or_else(not_found_yet)))
@@ -146,6 +147,8 @@ async fn find_among(
         }
         let Some(named) = tries::record_of_try(&record, upstream_key) else { continue };
 
+        // Version 0.5.0 stored only an order's first observed payment, and counted the others
+        // elsewhere. To reopen that one must not free an order that another one has paid.
         if named.is_observed() && named.try_key().is_none() {
             let namespace = &record.subject.namespace;
             let payments =

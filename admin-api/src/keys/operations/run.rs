@@ -102,6 +102,7 @@ pub(crate) async fn commit(
     let mut intents = Vec::with_capacity(changes.len());
     let mut unknown = Vec::with_capacity(changes.len());
     for ((change, number), entry) in changes.into_iter().zip(numbers).zip(entries) {
+        // The result to return if the task below panics.
         unknown.push(operated(&change, outcome::of(None, false)));
         intents.push(Intent { change, number, entry });
     }
@@ -267,6 +268,7 @@ async fn with_current_key(
         Ok(Err(_)) | Err(_) => None,
     };
 
+    // A gateway listens if it still waits for the response to a request that has timed out.
     let is_listening = operated.key.as_ref().is_some_and(|key| key.listening_until_us.is_some());
     if is_listening && operated.outcome == OperationOutcome::Released {
         outcome::RELEASED_WHILE_LISTENING.clone_into(&mut operated.detail);

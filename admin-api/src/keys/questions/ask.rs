@@ -1,5 +1,7 @@
 //! Asks the upstream service whether one key's request took effect: reserves the question for this
 //! server, calls the service, and records the answer.
+//!
+//! In trial mode, answers are only shown, and change no key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,7 +73,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
         }
     }
 
-    // The reason comes first, so that no key is left to a person without one.
+    // Store the reason before asking stops, so that no key is left to a person without one.
     begun.end(admin, &entry, stopped_because.as_deref()).await?;
     if stopped_because.is_some() && !is_trial {
         decide::stop_asking(admin, &key).await?;

@@ -1,6 +1,9 @@
 //! Applies the upstream service's answer to "did this request take effect?": records the result, or
 //! lets a retry run. It acts as an operator would, with the same checks, warnings ("doubts"),
 //! approvals and audit log.
+//!
+//! In trial mode, answers are only shown, and change no key. A *receipt* is a response that may
+//! mean a successful payment.
 
 use std::sync::Arc;
 
@@ -58,6 +61,8 @@ pub(super) async fn done(
         return resolve(admin, key, question_id, result).await;
     }
 
+    // Store the success before the key is resolved, because that can fail or wait for a second
+    // person. A "done" with an invalid result counts as 200.
     let status = result.as_ref().map_or(200, |result| result.status);
     match success::note(admin, &key.attempt, status, kind).await {
         Ok(None) => resolve(admin, key, question_id, result).await,
@@ -117,8 +122,8 @@ pub(super) async fn not_done(
     follow(admin, key, question_id, &what).await
 }
 
-/// Leaves the key to a person. If the key changes at this moment, the next question comes here
-/// again.
+/// Leaves the key to a person. If the key changes at this moment, the event does nothing, and the
+/// next answer calls this again.
 pub(super) async fn stop_asking(admin: &Admin, key: &AskedKey<'_>) -> Result<(), StoreError> {
     let Some(record) = current_record(admin, key).await? else { return Ok(()) };
     let seen = Seen { fence: record.fence, revision: record.revision };
@@ -172,11 +177,14 @@ async fn change_key(
         Target { identity, seen: SeenKey { fence: record.fence.0, revision: record.revision } };
     let requester = Requester { actor: &actor, reason: &reason };
     let change = prepare(admin, requester, target, what, Instant::now() + STORE_TIMEOUT).await?;
-    let mut results = commit(Arc::clone(admin), &actor, &reason, vec![change], false).await?;
+    let is_bulk = false;
+    let mut results = commit(Arc::clone(admin), &actor, &reason, vec![change], is_bulk).await?;
     Ok(results.pop().map_or(Next::AskAgain(String::new()), |operated| next_after(&operated)))
 }
 
-/// What the history says about an answer that came after somebody else's decision.
+/// What the history says about an answer that came after somebody else's decision. If the key is
+/// recorded as paid and the service says otherwise, this also adds an entry to the list of
+/// duplicates.
 async fn too_late(
     admin: &Admin,
     key: &AskedKey<'_>,
@@ -267,6 +275,7 @@ fn outcome(
 
     let checked = supplied::outcome(status, Some(content.as_supplied()));
     let mut outcome = checked.map_err(|error| error.detail)?;
+    // The checks have seen a text in place of a binary body. Put the real bytes back.
     if let Outcome::Response(response) = &mut outcome {
         response.body = content.body;
     }

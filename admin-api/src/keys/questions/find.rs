@@ -19,7 +19,8 @@ pub(super) struct AskedKey<'a> {
 }
 
 impl<'a> AskedKey<'a> {
-    /// `None` if the key's rule has no address, its outcome is known, or a gateway still listens.
+    /// `None` if the key's rule has no address, its outcome is known, or a gateway still waits for
+    /// a late response. Nobody asks about a key that was only observed either.
     pub(super) fn of(admin: &'a Admin, identity: Identity, record: &'a Record) -> Option<Self> {
         let subject = &record.subject;
         let rule = admin.settings.webhooks.asked.find(&subject.namespace, &subject.rule)?;

@@ -34,6 +34,7 @@ type Asked = Result<Option<Answer>, StoreError>;
 /// Sends the questions of one server. To drop it ends the questions that are under way.
 pub struct Asker {
     admin: Arc<Admin>,
+    /// A random id, under which this server reserves its questions in the store.
     server: String,
     /// By address.
     queues: BTreeMap<String, Queue>,

@@ -25,7 +25,7 @@ const PROBES_MAX: usize = 2;
 pub(super) struct WaitingKey {
     pub(super) identity: Identity,
     pub(super) due: Due,
-    /// When its questions began, if it is overdue.
+    /// When its questions began, if it is overdue: no answer has decided it for 30 minutes.
     pub(super) overdue_since: Option<StoreTime>,
 }
 
@@ -41,6 +41,8 @@ enum Rank {
 impl WaitingKey {
     fn rank(&self) -> Rank {
         match self.overdue_since {
+            // A key is due since 0 if an operator has asked again. It then comes first, even if it
+            // is overdue.
             Some(since) if self.due.since.0 > 0 => Rank::Overdue(Reverse(since)),
             Some(_) | None => Rank::Awaited(self.due.since),
         }

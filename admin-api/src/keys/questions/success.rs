@@ -62,6 +62,8 @@ async fn apply(
 
     for result in applied.results {
         let reply = result?;
+        // The key may have been deleted while the service was asked. Then no record can store the
+        // success, and the key's next retry runs, or has run.
         if let Some(finding) =
             Finding::of_unnoted_done(&reply, record.fence, is_order_paid_twice, applied.now)
         {

@@ -1,5 +1,9 @@
 //! Under `second_person`, turns a decision into a proposal, or into the approval of the proposal
 //! that waits for the key.
+//!
+//! A rule with `second_person` needs two operators for a change: the first one's is only stored as
+//! a proposal, and the second one approves it by making the same change. A *rerun* deletes a key
+//! that replays a stored error, so that its retry runs.
 
 use latchkey_api::audit::Action;
 use latchkey_api::keys::doubts;
@@ -57,6 +61,7 @@ impl PendingDecision<'_> {
                 self.change.proposed_by = Some(first.actor);
                 return Ok(Step::Apply(self.guarded_event()));
             }
+            // No proposal waits, or it has ended since it was read.
             Some(_) | None => (own, outcome::PROPOSED),
         };
         Ok(Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail })))

@@ -1,4 +1,8 @@
 //! Weighs the doubts about a release, a resolution or a delete.
+//!
+//! A doubt is a fact that speaks against the decision, such as another key that has paid the same
+//! order. An *answer* is a decision by the service, which was asked whether the request took
+//! effect.
 
 use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply};
@@ -29,8 +33,9 @@ impl PendingDecision<'_> {
     pub(super) async fn check(&mut self, others: Option<OtherKeys>) -> ApiResult<Step> {
         let unchanged = reply_if_unchanged(self.admin, self.record, &self.guarded_event());
 
-        // These two pass with time alone, so the store could make a change whose doubts nobody has
-        // checked.
+        // Stop here if the request still runs, or the key has only just changed. Both end with time
+        // alone, so by the time that the store gets the event, it could make a change whose doubts
+        // nobody has checked.
         if let Some(reply @ Reply::Operator(OperatorReply::Live | OperatorReply::TooSoon)) =
             unchanged
         {
@@ -123,8 +128,9 @@ fn note_taken_order(event: &mut OperatorEvent) {
     }
 }
 
-/// An answer overrides no doubt, but it ends some. A person still meets those, and can approve only
-/// a proposal that names them.
+/// An answer overrides no doubt, but it ends some. Under `second_person`, the operator who approves
+/// the answer gets all doubts again, and can approve only a proposal that names them. So the
+/// proposal lists them as overridden.
 fn weigh_answer(admin: &Admin, case: &Case<'_>) -> Weighed {
     let overridden =
         if case.record.terms.second_person { of_case(admin, case) } else { Vec::new() };

@@ -57,6 +57,7 @@ pub(crate) async fn prepare_with(
     let read = timeout_at(deadline, admin.driver.get(key.identity)).await;
     let record = match read.unwrap_or_else(|_| Err(late())) {
         Ok(Some(record)) if by.actor.sees().has(&record.subject.namespace) => record,
+        // A new change says "not found", which also holds for a key in a hidden namespace.
         Ok(_) => return Ok(change),
         // One part of a store that is away must not hold up the release of other keys.
         Err(error) if what.outcome().is_none() => {
@@ -72,6 +73,7 @@ pub(crate) async fn prepare_with(
             let fence = fence.map(Fence);
             return prepare_reopening(admin, by, &record, upstream_key, fence, change).await;
         }
+        // The service has answered "not done", which closes the attempt as without effect.
         What::Release { grounds: Grounds::Answer, .. } => OperatorEvent::Close,
         What::Release { force, .. } => {
             OperatorEvent::Release { force: *force, accepts_other_keys: false }
@@ -152,6 +154,7 @@ pub(crate) async fn check_secret(
     let Some(record) = record.filter(|record| actor.sees().has(&record.subject.namespace)) else {
         return Ok(());
     };
+    // Encrypt any outcome as a test, and drop the result.
     let outcome = Outcome::Tombstone { status: 200, location: None };
     response_cipher(admin, actor, identity, &record).await?.seal(outcome).map(drop)
 }

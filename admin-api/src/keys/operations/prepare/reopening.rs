@@ -14,10 +14,12 @@ use crate::keys::operations::proposal::{Draft, Lookup};
 use crate::keys::operations::{outcome, proposal, proposal_pointers};
 use crate::keys::view::View;
 
-/// Prepares that the try with `upstream_key` counts as declined.
+/// Prepares that the try with `upstream_key` counts as declined. A try is one key that was sent for
+/// the order.
 ///
-/// With `second_person`, the call is a proposal, as a service's answer to a question is. A service
-/// repeats its calls, so this one never replaces a different proposal.
+/// With `second_person`, the call is a proposal that waits for another operator, as a service's
+/// answer to a question is. A service repeats its calls, so this one never replaces a different
+/// proposal.
 pub(super) async fn prepare_reopening(
     admin: &Admin,
     Requester { actor, reason }: Requester<'_>,
@@ -27,6 +29,7 @@ pub(super) async fn prepare_reopening(
     mut change: Change,
 ) -> ApiResult<Change> {
     change.key = Some(AuditedKey { upstream_key: upstream_key.to_owned(), ..audited_key(record) });
+    // The caller names a try, and has seen no version of the order. So use the current one.
     change.seen = SeenKey { fence: record.fence.0, revision: record.revision };
     let event =
         change.if_as_seen(OperatorEvent::Reopen { derived_key: upstream_key.to_owned(), fence });
@@ -68,6 +71,7 @@ pub(super) async fn prepare_reopening(
             change.proposed_by = Some(first.actor);
             return Ok(Change { step: Step::Apply(event), ..change });
         }
+        // No proposal waits, or it has ended since it was read.
         Some(_) | None => (own, outcome::PROPOSED),
     };
     let draft = Draft { proposal, replaces: stored_id, detail };

@@ -38,7 +38,8 @@ pub(super) async fn all(
         match delete_chunk(&admin, by, &criteria, chunk, &mut result).await {
             Ok(()) => keys_left -= chunk.len(),
             Err(error) if keys_left == targets.len() => return Err(error),
-            // An error would say that nothing was changed.
+            // Earlier chunks are done, and an error would say that nothing was changed. So the keys
+            // that are left count as unknown.
             Err(_) => break,
         }
     }
@@ -103,8 +104,8 @@ async fn delete_chunk(
     Ok(())
 }
 
-/// How long it takes until the youngest of these keys can be deleted. `None` if all can be deleted
-/// now.
+/// How long it takes until the youngest of these keys can be deleted, which is [`REST_US`] after
+/// its last change. `None` if all can be deleted now.
 fn rest_left(admin: &Admin, verdicts: &[RerunVerdict]) -> Option<Duration> {
     let now = admin.driver.moment().now;
     let mut left_us = 0;
@@ -132,7 +133,8 @@ async fn delete_keys(
     }
     let preparing = futures_util::stream::iter(preparing).buffered(READ_AT_ONCE);
     let changes: Vec<Change> = preparing.try_collect().await?;
-    commit(Arc::clone(admin), by.actor, by.reason, changes, true).await
+    let is_bulk = true;
+    commit(Arc::clone(admin), by.actor, by.reason, changes, is_bulk).await
 }
 
 async fn prepare_key(

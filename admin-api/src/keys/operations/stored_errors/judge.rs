@@ -92,6 +92,8 @@ impl Criteria {
             verdicts.push(verdict);
         }
 
+        // A key that qualifies alone must still not run if another key with its label may pay the
+        // same order.
         let others = other_keys(admin, &actor.sees(), &qualified, Search::BeforeRerun).await;
         for ((index, (_, record)), others) in indexes.into_iter().zip(qualified).zip(others) {
             verdicts[index] = match doubt::against_rerun(record, &others) {
@@ -122,6 +124,8 @@ impl Criteria {
             return Ok(RerunVerdict::Skipped(SkipReason::Forbidden));
         }
 
+        // The store has only a keyed digest of a redirect's `Location`. So compute the same digest
+        // of the one that the operator has named.
         let mut location = None;
         if let (Some(named), State::Completed { outcome, .. }) = (&self.location, &record.state)
             && outcome.location.is_some()

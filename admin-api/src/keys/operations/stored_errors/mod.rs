@@ -80,6 +80,8 @@ async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> 
             continue;
         }
 
+        // `count` is the replays of this error, and `run` the requests in its latest burst. A burst
+        // is open if it is recent, and no operator has let its keys run again since.
         let last_at_us = group.last_at_us.max(group.run_at_us);
         let is_run_open = group.run_at_us > group.rerun_at_us.max(since_us);
         errors.push(ReplayedError {

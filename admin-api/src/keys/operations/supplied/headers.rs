@@ -76,8 +76,8 @@ const FORBIDDEN: [(&str, &[&str]); 6] = [
     ),
 ];
 
-/// Gateways do not store these only because they describe one moment or one trace. All else that
-/// gateways do not store has credentials.
+/// Gateways leave some headers out of a stored response. These are left out only because they
+/// describe one moment or one trace, so an operator may supply them. The others have credentials.
 const MOMENTARY: [&str; 16] = [
     "age",
     "b3",

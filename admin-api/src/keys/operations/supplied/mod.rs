@@ -23,7 +23,8 @@ const RESPONSE_HEADERS_MAX: usize = 64;
 /// The header that the server adds to markup, with the value `sandbox`.
 const POLICY: &str = "content-security-policy";
 
-/// The outcome that an operator supplies.
+/// The outcome that an operator supplies. Without a response it is a tombstone, which has only the
+/// status.
 pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
     let invalid = |why: String| Err(ApiError::unprocessable(why));
     if !(200..=599).contains(&status) {
