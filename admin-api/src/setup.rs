@@ -23,10 +23,12 @@ use crate::notifications::was_notified;
 use crate::secrets::random::random;
 use crate::{Signer, parse_token, token_texts};
 
-/// An older `latchkey store backup` fails on a collection that it does not know. Every release knows this one, and
-/// reads only the names of its own entries there.
+/// These entries are no accounts. But an older `latchkey store backup` fails on a collection that
+/// it does not know. Every release knows this one, and reads only the names of its own entries
+/// there.
 const COLLECTION: Collection = Collection::Accounts;
 
+// The fixed names of two entries: the list of servers, and the time of the last backup.
 const SERVERS: Name = Name([1; 32]);
 const BACKUP: Name = Name([2; 32]);
 
@@ -68,6 +70,7 @@ pub async fn note_server(
 }
 
 fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
+    // For each configuration: when its newest worker started, and when any of them last called.
     let mut times = BTreeMap::<_, [u64; 2]>::new();
     for worker in gateways.list() {
         let [started_us, seen_us] = [worker.first_seen, worker.last_seen]

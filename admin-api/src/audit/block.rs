@@ -2,6 +2,9 @@
 //! entries' digests, with the digest of the block before.
 //!
 //! The manual, the command line and the server's log call a block a link.
+//!
+//! Entries and blocks have numbers, which are times in µs since the Unix epoch. To *trim* the log
+//! is to delete its expired entries.
 
 use latchkey_core::hex;
 use latchkey_core::time::SECOND_US;
@@ -11,7 +14,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::Signer;
 
-/// Servers that begin a chain within this time compete for the same number, in µs.
+/// The number of a chain's first block is the time, rounded down to this many µs. So servers that
+/// begin a chain at once compete for the same number.
 const FIRST_STEP_US: u64 = 10 * SECOND_US;
 
 /// What a block says. Version 0.3.0 writes and reads only `previous` and `entries`.

@@ -11,7 +11,7 @@ use latchkey_state::{Driver, StoreError};
 use super::block::{ChainBlock, Digest, Reference, StoredBlock, first_block_number};
 use crate::{GatewaySecrets, Signer};
 
-/// How often other servers may be faster.
+/// How often a server tries to add a block. A try fails if another server has added one first.
 const ROUNDS_MAX: usize = 32;
 
 /// How many blocks are read at once. One can have 200 entries.
@@ -25,7 +25,7 @@ const RECENT_BLOCKS: usize = 10;
 pub struct AuditLog {
     pub(super) driver: Arc<Driver>,
     pub(super) secrets: GatewaySecrets,
-    /// A server does not compete with itself.
+    /// Lets one task at a time add a block, so that this server's tasks do not race for one number.
     turn: tokio::sync::Mutex<()>,
 }
 

@@ -93,6 +93,8 @@ impl Parts for Decisions {
         let mut lines = String::new();
         for (number, text) in rows {
             self.before = Some(number);
+            // The log is read backwards, so an outcome comes before its intent. An intent gets a
+            // line only if it has no outcome.
             let has_outcome = self.ended_intents.remove(&number);
             let is_due = !has_outcome && self.times.contains(&number);
             let Ok(entry) = serde_json::from_str::<AuditEntry>(&text) else {

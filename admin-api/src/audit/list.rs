@@ -111,8 +111,10 @@ pub(crate) async fn list(
         let ended = part.len() < CHUNK;
 
         for entry in part {
-            // If a page ended between a bulk's outcomes and its intents, these would seem to have
-            // none.
+            // A bulk change writes all its intents, and then all its outcomes. If a page ended
+            // between them, the intents on the next page would seem to have no outcomes. So the
+            // scan may go on within a bulk change. As it reads backwards, an outcome after an
+            // intent begins another change.
             let is_inside = is_grouped
                 && entry.bulk
                 && (entry.phase, last_phase) != (Phase::Outcome, Phase::Intent);
@@ -176,7 +178,9 @@ struct Export {
     proof: Option<Proof>,
     /// The lowest number that is exported.
     oldest: u64,
+    /// How many more entries may be exported.
     left: usize,
+    /// The first chunk, which was read before the response began, until it is sent.
     next: Option<Vec<AuditEntry>>,
     _slot: Slot,
 }

@@ -16,9 +16,10 @@ pub(super) struct Page {
 }
 
 struct Group {
-    /// The index of its latest entry, which stands for it.
+    /// The index in `entries` of the bulk change's latest entry, which stands for the whole change.
     index: usize,
     oldest_us: u64,
+    /// The subjects of its entries, so that each key counts once.
     keys: HashSet<Option<String>>,
 }
 

@@ -1,4 +1,7 @@
 //! The result of a verification of the audit log.
+//!
+//! The log has a hash chain of signed *blocks*, each of which names some entries by their digests.
+//! An entry is *covered* if a signed block names it.
 
 use serde::Serialize;
 

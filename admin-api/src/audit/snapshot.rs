@@ -3,6 +3,9 @@
 //! Servers write an entry before its block, and record a trimming before they delete. So the order
 //! here is: blocks, entries, and then the blocks that were added meanwhile. It reads only lists, as
 //! the API does. A row that can be read by its name but is not listed counts as absent.
+//!
+//! The chain consists of *blocks*, each of which names some entries by their digests. A *trimming*
+//! deletes expired entries.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -93,6 +96,7 @@ impl Snapshot {
                     return Ok(());
                 }
                 let stored = StoredBlock::read(row, signer);
+                // The first row of a read is the latest block.
                 if after.replace(row.name).is_none() {
                     self.last_block = Some(stored.digest);
                 }

@@ -34,8 +34,9 @@ impl AuditLog {
             return Ok(());
         };
 
-        // Not the time itself. After a wrong clock, that time could excuse entries that are yet to
-        // be written.
+        // Record the number of the latest expired entry, and not `before`. A number is a time, and
+        // after a wrong clock, `before` could lie in the future. It would then excuse the absence
+        // of entries that are yet to be written.
         let trimmed_before = latest_expired.saturating_add(1);
         self.record_trimming(trimmed_before, &signer).await?;
 
@@ -48,6 +49,8 @@ impl AuditLog {
         self.drop_blocks(trimmed_before, &signer).await
     }
 
+    /// Adds a block to the chain that says that entries below `trimmed_before` may be absent,
+    /// unless the latest block says so already.
     async fn record_trimming(
         &self,
         trimmed_before: u64,

@@ -2,6 +2,11 @@
 //!
 //! The number of an entry or of a block is a time, in µs since the Unix epoch. So this file
 //! compares numbers with the retention and with the times of tokens.
+//!
+//! The chain consists of signed *blocks*, each with the digests of some entries and of the block
+//! before. To *trim* is to delete expired entries, which a block records. A *join* names the last
+//! block of another branch. `acceptable` collects what a new block must say if a person accepts the
+//! result.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -147,8 +152,9 @@ impl<'a> Verification<'a> {
         this
     }
 
-    /// The block that you know makes no difference here. It may come from a server's log, so nobody
-    /// may have looked at the unsigned blocks before it.
+    /// Whether `stored` is signed, or signatures cannot be checked. [`VerifyOptions::known`] makes
+    /// no block trusted: that digest may come from a server's log, and perhaps nobody has looked at
+    /// the unsigned blocks before it.
     const fn is_trusted(&self, stored: &StoredBlock) -> bool {
         stored.is_signed || !self.verified.checked_signatures
     }
@@ -263,6 +269,8 @@ impl<'a> Verification<'a> {
         }
     }
 
+    /// An absence is no flaw if a trusted trimming or the retention explains it. It is only
+    /// `Trimmed` if an unsigned trimming may explain it. Otherwise it is a flaw of its own `kind`.
     fn check_absence(&mut self, absence: Absence) {
         if absence.proven_at_us < self.trimmed_before_us {
             return;
@@ -330,7 +338,8 @@ impl<'a> Verification<'a> {
         }
     }
 
-    /// An emptied log contradicts no chain. But each token has had an entry.
+    /// If the log and its chain are both emptied, nothing contradicts anything. But the creation of
+    /// each token was logged, so a token from before the first entry shows the loss.
     fn check_tokens(&mut self) {
         let snapshot = self.snapshot;
         for &created_at_us in &snapshot.unlogged_tokens_us {

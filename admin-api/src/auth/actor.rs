@@ -52,8 +52,10 @@ impl Actor {
     /// An operator who needs no token.
     #[must_use]
     pub fn without_token(name: &str, address: &str) -> Self {
-        let rights = vec![Rights::everywhere(Role::Operator, true)];
-        Self { address: address.to_owned(), ..Self::new(name.to_owned(), rights, true) }
+        let may_see_bodies = true;
+        let is_signed = true;
+        let rights = vec![Rights::everywhere(Role::Operator, may_see_bodies)];
+        Self { address: address.to_owned(), ..Self::new(name.to_owned(), rights, is_signed) }
     }
 
     /// The same, for a request of `visitor`.
@@ -72,14 +74,17 @@ impl Actor {
         self.rights.iter().any(|rights| rights.may_see_bodies)
     }
 
+    /// The namespaces whose keys they may read.
     pub(crate) fn sees(&self) -> Scope {
         self.scope(|_| true)
     }
 
+    /// The namespaces whose keys they may change.
     pub(crate) fn changes(&self) -> Scope {
         self.scope(|rights| rights.role == Role::Operator)
     }
 
+    /// The namespaces whose stored responses they may open.
     pub(crate) fn opens(&self) -> Scope {
         self.scope(|rights| rights.may_see_bodies)
     }

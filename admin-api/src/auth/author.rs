@@ -74,6 +74,7 @@ impl Access {
         }
     }
 
+    /// For work without a proof: the rights of the tokens that have the author's name.
     async fn author_by_name(
         &self,
         driver: &Driver,
@@ -94,9 +95,12 @@ impl Access {
             return Ok(Some(Actor::new(name.to_owned(), rights, is_signed)));
         }
         if names::sso_id(name).is_some() && !self.groups.is_empty() {
-            // Their groups are unknown. Their work has only keys that they could change.
-            let rights = vec![Rights::everywhere(Role::Operator, false)];
-            return Ok(Some(Actor::new(name.to_owned(), rights, true)));
+            // A user of single sign-on. Their groups are unknown, so they get all namespaces. Their
+            // work has only keys that they could change.
+            let may_see_bodies = false;
+            let rights = vec![Rights::everywhere(Role::Operator, may_see_bodies)];
+            let is_signed = true;
+            return Ok(Some(Actor::new(name.to_owned(), rights, is_signed)));
         }
         if name == LOCAL_USER {
             return self.by_proof(driver, self.sign_in_link_proof()).await;

@@ -73,9 +73,11 @@ struct SignInCode {
 
 /// Tokens, sessions, and the sign-in link.
 pub(super) struct Access {
+    /// The cached tokens, and when their read began.
     tokens: Mutex<Option<(Instant, Vec<Token>)>>,
-    /// How many unknown tokens were presented, and how many of them before the last read began.
+    /// How often a refresh was asked for, as after an unknown token.
     misses: AtomicU64,
+    /// How many of those came before the last refresh began, and so need none of their own.
     misses_covered: tokio::sync::Mutex<u64>,
     pub(super) sessions: Sessions,
     sign_in_code: Mutex<Option<SignInCode>>,
@@ -179,7 +181,8 @@ impl Access {
             }
             Proof::Sso { name, groups, .. } => {
                 let rights = self.rights(groups);
-                (!rights.is_empty()).then(|| Actor::new(name.clone(), rights, true))
+                let is_signed = true;
+                (!rights.is_empty()).then(|| Actor::new(name.clone(), rights, is_signed))
             }
             Proof::Token(id) => {
                 let mut tokens = self.tokens(driver).await?.into_iter();
@@ -279,6 +282,8 @@ fn find_by_digest(tokens: Vec<Token>, digest: &str) -> Option<Token> {
         .reduce(|_, last| last)
 }
 
+/// Whether the store has lost data since the token was created, so that its revocation may be lost
+/// too. `latchkey token confirm` ends that.
 fn is_in_doubt(driver: &Driver, token: &Token) -> bool {
     token.info.created_at_us < driver.doubts_tokens_before_us()
 }

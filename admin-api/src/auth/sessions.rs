@@ -100,7 +100,8 @@ impl Sessions {
         self.0.lock().contains_key(&name(id))
     }
 
-    /// How the session of this id began, if it is not over.
+    /// How the session of this id began, and whether it is signed with the gateways' secret. `None`
+    /// if it is over. A request also notes in the store that the session is in use.
     pub(super) async fn proof(
         &self,
         driver: &Driver,

@@ -222,7 +222,8 @@ pub async fn remove(driver: &Driver, id: &str) -> Result<bool, StoreError> {
     if !texts(driver).await?.iter().any(|(known, _)| known == id) {
         return Ok(false);
     }
-    // A full store still deletes.
+    // Note the revocation, so that a backup cannot bring the token back. A full store rejects that
+    // note but still deletes, so go on after a failure.
     let noted = RevokedTokens::new(driver.side_data()).add(&[id.to_owned()]).await;
     table(driver).delete(name_of(id)).await?;
     if let Err(error) = noted {
@@ -231,7 +232,8 @@ pub async fn remove(driver: &Driver, id: &str) -> Result<bool, StoreError> {
     Ok(true)
 }
 
-/// The id's bytes, and zeros. No token has a name that is all zeros, which other texts get.
+/// A token's name in the store: the id's bytes, filled up with zeros. An id that is not hexadecimal
+/// gets only zeros, and no token has that name.
 pub(super) fn name_of(id: &str) -> Name {
     let mut name = [0; 32];
     for (to, from) in name.iter_mut().zip(hex::decode(id).unwrap_or_default()) {

@@ -94,6 +94,7 @@ struct SharedLookups(Mutex<HashMap<String, WeakShared<Lookup>>>);
 impl Resolve for SharedLookups {
     fn resolve(&self, name: Name) -> Resolving {
         let mut running = self.0.lock();
+        // Drop the lookups that have ended, or that nobody waits for.
         running.retain(|_, lookup| lookup.upgrade().is_some_and(|lookup| lookup.peek().is_none()));
 
         let host = name.as_str();

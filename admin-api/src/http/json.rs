@@ -52,6 +52,7 @@ where
             return Err(ApiError::new(Code::TooLarge, why));
         }
 
+        // Let axum check the content type and parse the bytes. Our limit has replaced its own.
         let mut again = Request::from_parts(parts, bytes.into());
         DefaultBodyLimit::disable().apply(&mut again);
         let body = Json::from_request(again, state).await;

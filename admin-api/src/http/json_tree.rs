@@ -8,8 +8,8 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-/// At least as many as `json` has values. It needs no memory, and does not check that `json` is
-/// valid.
+/// An upper bound for the number of values in `json`: each but the first follows a comma or an
+/// opening bracket. It needs no memory, and does not check that `json` is valid.
 pub(crate) fn count_values(json: &[u8]) -> usize {
     let mut values = 1;
     let mut is_in_text = false;

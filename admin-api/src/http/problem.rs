@@ -117,7 +117,8 @@ impl From<StoreError> for ApiError {
     }
 }
 
-/// The guard makes it a [`problem`](ApiError::problem).
+/// The response only carries the error. The guard, a middleware that knows the request's id, makes
+/// it a [`problem`](ApiError::problem).
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         Extension(self).into_response()

@@ -35,7 +35,8 @@ pub(crate) struct Limit {
 #[derive(Default)]
 pub(crate) struct Limited(Mutex<Busy>);
 
-/// When all that was counted is over.
+/// The time until which a limit is in use. Each event moves it on by `every`, and is rejected if
+/// that would put it more than `at_once` steps ahead of now. `None` if nothing was counted.
 type Busy = Option<Instant>;
 
 /// What one server has counted.
@@ -93,7 +94,7 @@ impl ByUser {
 }
 
 impl Failures {
-    /// Whether `address` may try again.
+    /// Whether `address` may try again. This counts on a copy, and so changes nothing.
     pub(crate) fn allow(&self, address: Option<IpAddr>) -> bool {
         let mut busy = self.by_address.lock().get(&network(address)).copied().flatten();
         self.limit.count(&mut busy, Instant::now())

@@ -111,7 +111,8 @@ async fn handle(admin: &Admin, mut request: Request, next: Next, id: &str) -> Re
         response = error.problem(id);
     }
 
-    // It holds for all ports, and other programs on loopback need plain HTTP (RFC 6797, 8.3).
+    // No HSTS for loopback: it holds for all ports of a host, and other programs on loopback need
+    // plain HTTP (RFC 6797, 8.3).
     if visitor.is_secure && !LOOPBACK.contains(&without_port(&visitor.host)) {
         let year = HeaderValue::from_static("max-age=31536000");
         response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, year);
@@ -128,8 +129,11 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
     }
 
     let path = request.uri().path().strip_prefix(&admin.settings.base_path).unwrap_or_default();
+    // Only the API needs credentials here. The dashboard's files and the manual are public, and the
+    // pages for signing in and for reports check their own secrets.
     let Some(path) = path.strip_prefix(PREFIX).map(str::to_owned) else { return Ok(()) };
-    // Browsers open event streams again on their own.
+    // A request that the user has not caused must not keep the session open. Browsers open event
+    // streams again on their own.
     let is_idle = headers.contains_key(IDLE_HEADER) || path == "/events";
     let is_public = PUBLIC.contains(&path.as_str());
     let session_use = if is_idle { Use::Check } else { Use::Request };
@@ -141,6 +145,7 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
 
     if let Some(actor) = actor {
         if let Some(caller) = request.extensions().get::<Arc<Caller>>() {
+            // Mark the connection as authenticated.
             caller.accept();
         }
         request.extensions_mut().insert(actor);

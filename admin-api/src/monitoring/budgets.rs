@@ -67,6 +67,7 @@ pub(super) async fn read(
 
     let mut known: Vec<_> = known.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
     known.sort_by_cached_key(|(id, _)| {
+        // Only with a `limit` do the budgets that reject the most come first.
         let urgency = query.limit.map(|_| Reverse(rejected_by(id)));
         (urgency, id.client.is_some(), id.rule.clone(), id.client.clone())
     });
@@ -82,7 +83,7 @@ pub(super) async fn read(
     let view = |((id, limits), account): ((AccountId, Limits), Account)| {
         let (first_executions, spent) = account.sums(&limits, now);
         // A retry stays in the window for longer than the first attempts, or the raise, that
-        // allowed it.
+        // allowed it. So `spent` can exceed the quota, which is then shown as `spent`.
         let quota = raises.applied(&id, limits, now).quota(first_executions).max(spent);
         BudgetView {
             shed_in_a_minute: rejected_by(&id),

@@ -64,6 +64,7 @@ pub async fn acknowledge(
     driver.change_stamps(|stamp, _| stamp.acknowledge(until_us)).await?;
     let status = status(driver).await?;
 
+    // If a loss is left, the store has lost more than the operator saw.
     let outcome = status.loss.is_some().then(|| OperationOutcome::Changed.into());
     log.append(&[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry() }]).await?;
     Ok(status)

@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use crate::Admin;
 use crate::auth::scope::Scope;
 
-/// Next to the entries of [`crate::setup`], which says why they are among the accounts.
+/// The entry's fixed name. Like those of [`crate::setup`], it is in the collection of accounts,
+/// because an older `latchkey store backup` fails on a collection that it does not know.
 const FLEET: Name = Name([3; 32]);
 
 /// Gateways do not sign off. After this time, a silent one counts as removed.
@@ -98,7 +99,8 @@ pub(super) async fn read(
     Ok(Some(seen))
 }
 
-/// Keeps the workers and groups that have called last.
+/// The stored `groups` with this server's `own` workers. Within the limits, it keeps the workers
+/// and groups that have called last.
 fn merged(mut groups: Vec<Group>, own: &[GatewaySeen], now_s: u64) -> Vec<Group> {
     // A call lies in the future if the store's clock has gone back.
     for group in &mut groups {

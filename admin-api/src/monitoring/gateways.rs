@@ -95,6 +95,7 @@ pub(super) fn without_successor<'a, 'b>(
     fleet: impl Iterator<Item = &'b GatewaySeen>,
     now_s: u64,
 ) -> Vec<(&'a str, WorkerActivity)> {
+    // By a gateway's name: when its oldest worker started, and when its newest live one did.
     let mut first_starts = BTreeMap::<&str, u64>::new();
     let mut live_starts = BTreeMap::<&str, u64>::new();
     let mut fleet: Vec<_> = fleet.collect();
@@ -115,6 +116,7 @@ pub(super) fn without_successor<'a, 'b>(
         }
     }
 
+    // Whether a worker that started then can have taken over from the one with these `calls`.
     let follows = |start_s: u64, calls: &WorkerActivity| {
         start_s >= calls.first_s && start_s + HANDOVER_S >= calls.last_request_s
     };
@@ -131,6 +133,7 @@ pub(super) fn without_successor<'a, 'b>(
     gateways.sort_by_key(|(_, calls)| Reverse(calls.last_request_s));
 
     gateways.retain(|(node, calls)| {
+        // Gateways whose rules are unknown count as related.
         let is_related = |name: &str| match (rules.get(name), rules.get(node)) {
             (Some(new), Some(old)) => !new.is_disjoint(old),
             _ => true,

@@ -87,7 +87,8 @@ pub(crate) async fn listen(
     let last_sent_id =
         headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse::<u64>().ok());
     let receiver = events.last.subscribe();
-    publish_changes(&admin, true).await;
+    let has_new_listener = true;
+    publish_changes(&admin, has_new_listener).await;
     events.poller.get_or_init(|| {
         tokio::spawn(poll_for_changes(Arc::clone(&admin)));
     });
@@ -148,7 +149,8 @@ async fn poll_for_changes(admin: Arc<Admin>) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         if admin.live_updates.last.receiver_count() > 0 {
-            publish_changes(&admin, false).await;
+            let has_new_listener = false;
+            publish_changes(&admin, has_new_listener).await;
         }
     }
 }
@@ -157,6 +159,7 @@ async fn poll_for_changes(admin: Arc<Admin>) {
 async fn publish_changes(admin: &Arc<Admin>, has_new_listener: bool) {
     let last = admin.live_updates.last.borrow().clone().map(|(_, event)| event);
     let event = current_state(admin, last.as_ref()).await;
+    // Whether only the numbers of keys that need nobody have changed. Such events are rate-limited.
     let is_only_busy = last.is_some_and(|last| {
         let open = last.open.clone();
         let now_us = last.now_us;

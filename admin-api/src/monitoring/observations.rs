@@ -54,6 +54,7 @@ pub(crate) async fn list(
         ..ObservationList::default()
     };
 
+    // Read the details only if observing has found anything.
     if severity(&day) != (0, 0) {
         let (mut clients, hours) = try_join!(
             admin.statistics.wholes(&scope, By::Client, MINUTES_MAX),

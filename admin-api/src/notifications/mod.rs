@@ -94,7 +94,8 @@ impl Notifier {
         result.and(read.map(drop).map_err(NotifyError::from))
     }
 
-    /// Whether `situation` is about gateways, and has only just begun.
+    /// Whether `situation` is about gateways, and has only just begun. This also notes when it
+    /// began, or that it has ended.
     fn may_settle(&self, situation: &Situation) -> bool {
         if situation.kind != Kind::Finding(FindingKind::Gateways) {
             return false;

@@ -3,6 +3,9 @@
 //! A server takes the minute's turn by compare and swap, posts, and only then notes what the
 //! message covered. So a message is repeated if its call fails or its server dies, and is never
 //! lost.
+//!
+//! Each key or finding is known by a digest. A digest is *covered* once a message has told people
+//! of it. *Unnamed* items are beyond the limit for digests, and are only counted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,7 +131,8 @@ fn decide_turn(
         );
     }
 
-    // A number that has fallen would hide the next rise. And a declined proposal can be made again.
+    // Nothing is new, but forget what has ended in two cases. If `unnamed` fell from 9 to 5, a rise
+    // to 7 would otherwise be no news. And a declined proposal can be made again.
     if situation.unnamed < sent.covered.unnamed || situation.kind == Kind::Proposals {
         sent.covered = Covered::of(situation);
     }
@@ -136,6 +140,8 @@ fn decide_turn(
     (if sent == stored { None } else { put(sent) }, TurnResult::NothingToSend)
 }
 
+/// Uncovers the findings that no server has had for [`FINDING_KEPT_US`]. The time of one that is
+/// still `open` is renewed at most once a minute, to save writes.
 fn forget_ended_findings(sent: &mut Sent, open: &BTreeSet<String>, now: StoreTime) {
     let mut kept = BTreeMap::new();
     for digest in &sent.covered.digests {

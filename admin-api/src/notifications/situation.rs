@@ -168,8 +168,8 @@ pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, Sto
     Ok(situation)
 }
 
-/// One situation for each kind of finding that has none of its own above or below, also if `status`
-/// lacks it. A finding is new for each rule, and again if it becomes urgent.
+/// One situation for each kind of finding that no other function of this file reads. It is empty if
+/// `status` has no such finding. A finding is new for each rule, and again if it becomes urgent.
 pub(super) fn of_findings(status: &Status, read_at: StoreTime) -> Vec<Situation> {
     use FindingKind::{DataLoss, Other, Proposals, StuckKeys, SuspectedDuplicates};
     let has_own = |kind: &FindingKind| {
@@ -193,6 +193,7 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
     let mut proposed = Situation::empty(Kind::Proposals, read_at);
     let mut expiring = Situation::empty(Kind::ExpiringKeys, read_at);
 
+    // The scan below reads only stuck and running keys. An index has the proposals for the others.
     let by_pointer = proposed_keys::read(admin).await?.keys;
     for (identity, key) in &by_pointer {
         let version = format!("{} {}", key.record.revision, key.author);

@@ -50,6 +50,8 @@ impl Calls {
             self.last_failure_us = other.last_failure_us;
             self.failure.clone_from(&other.failure);
         }
+        // An answer ends all failures before it. So the first failure is the earliest known one
+        // after the last answer.
         let failures = [self.first_failure_us, other.first_failure_us, self.last_failure_us];
         let after_answer = failures.into_iter().filter(|at| *at > self.last_answer_us);
         self.first_failure_us = after_answer.min().unwrap_or(0);

@@ -3,6 +3,9 @@
 //!
 //! Only an explicit answer about this very key and fence counts. A 404 can come from a proxy, or
 //! from a service that has not committed the payment yet, so it never means "not done".
+//!
+//! A [`Word`] is a value of the header `Idempotency-Outcome`, such as `declined`. It says what a
+//! response means if its status does not. A rule's `outcomes` can give a response a word too.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -75,7 +78,7 @@ pub fn kind_of(result: &Result<DoneResult, InvalidResult>) -> FinalKind {
     if result.as_ref().is_err_and(|invalid| invalid.is_unclear) {
         return FinalKind::Unclear;
     }
-    // Without a final result, only the word "done" counts.
+    // Without a final status, only the answer "done" itself counts, which means a success.
     let status = status_of(result).filter(|status| is_final(*status, word));
     status.map_or(FinalKind::Succeeded, |status| FinalKind::of(status, word))
 }
@@ -109,8 +112,8 @@ pub struct Content {
 }
 
 impl Content {
-    /// For the checks of an operator's response, which take a text. A body that is none becomes a
-    /// text with the same length, and the same markup at its start.
+    /// For the checks of an operator's response, which take a text. A body that is not UTF-8
+    /// becomes a text with the same length, and the same markup at its start.
     pub(crate) fn as_supplied(&self) -> SuppliedResponse {
         let as_text = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { ' ' };
         let body = String::from_utf8(self.body.clone());
@@ -336,9 +339,12 @@ fn read_done(
     let inside = response
         .as_ref()
         .and_then(|response| u16::try_from(response.get("status")?.as_u64()?).ok());
+    // The status can be in `response`, or by mistake next to it. If both places have one and they
+    // differ, neither counts.
     let status = if inside == others.status { inside } else { inside.xor(others.status) };
 
     let word = response.as_ref().and_then(word_in);
+    // Without a `response`, any other member may be its misspelt name.
     let misplaced = if response.is_none() { others.first_name } else { others.misplaced_name };
     let result = if let Some(name) = misplaced {
         let name = printable(&name);

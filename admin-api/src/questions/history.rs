@@ -3,6 +3,9 @@
 //!
 //! A server [begins](begin) a question by compare and swap before it calls the service, so several
 //! servers ask once. If that server dies, the key is due again after [`QUESTION_US`].
+//!
+//! A *fence* names an attempt of a key, and rises with each one. In a *trial*, a server asks, but
+//! answers change no key. A *wish* is an operator's request to ask again.
 
 use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
 use latchkey_core::key::identity::{Identity, framed_digest};
@@ -85,6 +88,7 @@ pub(crate) struct BegunQuestion<'a> {
 impl StoredQuestions {
     /// Whether `attempt` is due for a question at `now`. The default row stands for a missing one.
     pub(crate) fn due(&self, attempt: &AskedAttempt<'_>, now: StoreTime) -> Option<Due> {
+        // If the row is about a later attempt, the caller's record is outdated.
         if self.fence > attempt.record.fence.0 {
             return None;
         }
@@ -220,6 +224,7 @@ pub(crate) async fn ask_again(
             return (None, AskedAgain::Due);
         }
 
+        // The default `next_at_us` is 0, so the question is due at once.
         let wished = StoredQuestions {
             fence: attempt.record.fence.0,
             is_trial: attempt.is_trial,

@@ -40,7 +40,9 @@ impl Cipher {
         !self.secrets.is_empty()
     }
 
-    /// Only a text of a token with the gateways' secret may record responses.
+    /// `is_signed` says whether the text's author had a token that is signed with the gateways'
+    /// secret. Only such a text may record responses. The purpose is part of the encryption, so
+    /// nobody can change that mark without the secret.
     const fn lock<'a>(&'a self, secret: &'a Secret, is_signed: bool) -> BytesLock<'a> {
         let purpose = if is_signed { "signed settlement" } else { "settlement" };
         BytesLock { identity: &self.identity, purpose, secret }

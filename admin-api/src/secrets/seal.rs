@@ -34,7 +34,9 @@ impl<'a> ResponseCipher<'a> {
         let id = &record.candidate.fingerprint.secret;
         let mut secrets =
             text.split_whitespace().map(|secret| Secret::new(id.clone(), secret.as_bytes()));
-        // The derived key of an observed try may be only a name, which shows no secret.
+        // The record's derived key (the key that the service gets) shows which secret made it. But
+        // that of an order's try in observe mode may be only a name, which shows no secret. So such
+        // a try falls back to the first secret.
         let is_observed_try = record.is_order() && record.is_observed();
         let fallback = if is_observed_try { secrets.clone().next() } else { None };
         let matching = secrets.find(|secret| has_derived_key(secret, identity, record));

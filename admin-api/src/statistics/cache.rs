@@ -2,6 +2,9 @@
 //! changes.
 //!
 //! What is missing is read as one range, so a longer window costs no more round trips to the store.
+//!
+//! A *question* says what is added up, such as one rule's requests by client. Its *items* are the
+//! resulting sums of one period.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -142,6 +145,8 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
 
         let mut periods = periods(range.clone(), question.period_s()).peekable();
         let mut sums = Q::Sums::default();
+        // The visitor cannot fail, so it keeps the first error here, and skips the remaining
+        // entries.
         let mut taken = Ok(());
         let visit = |entry: Entry<'_>| {
             let (Entry::Counted(Counted { at_s, .. })
@@ -183,6 +188,7 @@ fn periods(range: Range<u64>, period_s: u64) -> impl Iterator<Item = Range<u64>>
         .take_while(|piece| !piece.is_empty())
 }
 
+/// Whether `period` is whole, and so long ago that all its reports should have arrived.
 fn is_final(question: &impl Summary, period: &Range<u64>, now_s: u64) -> bool {
     period.end - period.start == question.period_s() && period.end + FINAL_AFTER_S <= now_s
 }

@@ -1,6 +1,9 @@
 //! Adds up the stored statistics while they are read, by time, rule and client.
 //!
 //! It has no handlers, and knows neither keys nor the pages that show the sums.
+//!
+//! A [`Span`] has the sums of a short time, such as a minute, and a [`Whole`] those of a whole
+//! window.
 
 pub(crate) mod cache;
 
@@ -24,7 +27,8 @@ pub(crate) const MINUTES_MAX: u64 = 1440;
 /// Windows up to this length have spans of ten seconds.
 const FINE_MINUTES: u64 = 60;
 
-/// Each period that is remembered has a copy of the names in its question.
+/// Questions with a longer name of a rule or a client bypass the cache, because each cached period
+/// has a copy of these names.
 const REMEMBERED_BYTES_MAX: usize = 128;
 
 /// What is added up.

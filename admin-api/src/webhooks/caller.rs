@@ -19,8 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// As large as an operator's request to resolve a key: 1 MiB of body in base64, and its headers.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
-/// Each address can have many calls at once. So all of them share a few permits for longer
-/// responses.
+/// Each address can have many calls at once. So all of them share a few permits for responses that
+/// are longer than this.
 const SHORT_BYTES_MAX: usize = 64 << 10;
 const LONG_RESPONSES_MAX: usize = 4;
 

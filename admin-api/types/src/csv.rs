@@ -25,13 +25,15 @@ pub fn csv_line(cells: &[&str], separator: char) -> String {
     line
 }
 
+/// A number with a sign, such as `-12.50`, is no formula.
 fn is_formula(text: &str) -> bool {
     let is_number = text.bytes().skip(1).all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
     text.starts_with(['=', '@']) || (text.starts_with(FORMULA_STARTS) && !is_number)
 }
 
-/// A spreadsheet that splits at another separator than ours does not see our quotes. `x;=1+1` would
-/// then have a formula, and so would a line of a cell.
+/// A spreadsheet that splits at another separator than ours does not see our quotes. It would read
+/// `x;=1+1` as two cells, the second with a formula, and the same goes for a line break. So such a
+/// separator becomes an escape: `x\u{3b}=1+1`.
 fn without_inner_formulas(text: &str, separator: char) -> String {
     let mut safe = String::with_capacity(text.len());
     let mut rest = text;

@@ -97,6 +97,7 @@ impl DuplicateEntry {
     /// Whether this is a session's request with an unknown outcome, and no success has followed.
     #[must_use]
     pub fn is_single_request(&self) -> bool {
+        // Such an entry has no second attempt, so both of its times are equal.
         self.cause == DuplicateCause::UnknownOutcome
             && !self.observed
             && self.at_us == self.created_at_us

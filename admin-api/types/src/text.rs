@@ -34,7 +34,7 @@ pub fn count(number: u64) -> String {
     text
 }
 
-/// How much `bytes` are.
+/// A size such as `512 B`, `1.5 KiB` or `2.0 MiB`, rounded down.
 #[must_use]
 pub fn size(bytes: u64) -> String {
     match bytes {
@@ -57,7 +57,8 @@ pub fn shown(text: &str) -> String {
     escaped(text, is_unseen)
 }
 
-/// `text` without characters that make the rest of a line read backwards. Line breaks stay.
+/// `text` without characters that make the rest of a line read backwards: Unicode's bidirectional
+/// embeddings, overrides and isolates. Line breaks stay.
 #[must_use]
 pub fn in_reading_order(text: &str) -> String {
     escaped(
@@ -78,7 +79,8 @@ fn escaped(text: &str, needs_escape: impl Fn(char) -> bool) -> String {
     escaped
 }
 
-/// Control characters, and invisible ones that affect others.
+/// Control characters, and invisible ones that affect others: marks of direction, zero-width spaces
+/// and joiners, separators of lines, and the byte order mark.
 #[must_use]
 pub fn is_unseen(character: char) -> bool {
     character.is_control()

@@ -21,6 +21,7 @@ impl Document {
     /// A paragraph that no client wrote, with code between backticks.
     pub(super) fn paragraph(&mut self, text: &str) {
         self.markdown += &format!("{text}\n\n");
+        // After a split at the backticks, every second part is code.
         let part = |(index, part): (usize, &str)| match index % 2 {
             0 => escape(part).into_owned(),
             _ => format!("<code>{}</code>", escape(part)),

@@ -53,7 +53,7 @@ pub(crate) async fn page(
     Extension(visitor): Extension<Visitor>,
     address: Uri,
 ) -> ApiResult<(StatusCode, Html<String>)> {
-    // Anyone can ask, and each request reads the store.
+    // Anyone can ask, and each request reads the store. So it counts like an unknown session.
     if !admin.rates.sessions.allow(visitor.address) {
         return Err(ApiError::new(
             Code::TooManyRequests,

@@ -40,6 +40,8 @@ pub(super) fn report(
         }
     }
     let rejected: u64 = causes.iter().map(|(_, requests)| requests).sum();
+    // `sums.rejected()` has only the rejections that the server counts. `rejected` also has those
+    // that gateways report.
     let requests = sums.requests() - sums.rejected() + rejected;
     causes.sort_by_key(|(_, n)| Reverse(*n));
 

@@ -18,7 +18,9 @@ const CHUNK: usize = 500;
 pub(super) const MAY_HAVE_RUN_TWICE: &[List] = &[List::Suspected, List::Sessions];
 pub(super) const AFTER_RELEASE: &[List] = &[List::AfterRelease];
 
-/// Reads stored lists as one, within a range of times, the latest entry first.
+/// Reads stored lists as one, within a range of times, the latest entry first. An entry's name
+/// begins with its list and its time. `place_of` gives a name another list's first byte, so that
+/// entries of several lists sort by time.
 pub(super) struct Reader {
     lists: &'static [List],
     start_us: u64,
@@ -51,6 +53,7 @@ impl Reader {
         chunk.sort_by_key(|listed| self.lists[0].place_of(listed.name));
         chunk.truncate(CHUNK);
         chunk.retain(|listed| listed.at_us >= self.start_us);
+        // Only a full chunk can have more entries after it.
         self.after = chunk.get(CHUNK - 1).map(|last| last.name);
         Ok(if chunk.is_empty() { None } else { Some(chunk) })
     }

@@ -50,7 +50,8 @@ pub(super) enum Setback {
 }
 
 impl Client {
-    /// The part of its `failures` that counts for the rule.
+    /// The part of its `failures` that counts for the rule. A stranger counts only once, and a
+    /// shared name only with failures that no bot can have caused.
     pub(crate) fn counted(&self, failures: Series) -> Series {
         match self.successes.total() {
             0 => failures.latest(1),
@@ -61,12 +62,16 @@ impl Client {
 
     /// Keys whose last attempt has failed.
     pub(super) fn failed_at_service(&self) -> Series {
+        // `Failures` are attempts without a final outcome. One that ran again is not its key's
+        // last. An `Unknown` response adds a key only if it is not among these attempts already.
         let attempts = self.of(&[Statistic::Failures]);
         let open = attempts.without(&self.of(&[Statistic::ReExecutions]), 1);
         let stored = self.of(&[Statistic::Unknown]).without(&attempts, 1);
         Series::sum_of(&[open, stored, self.of(&[Statistic::RefusedByService])])
     }
 
+    /// Its failed payments, without declines. A hang-up does not count if a replay has followed it,
+    /// and neither does a missing key under a shared name, which is a scanner's.
     pub(crate) fn failed(&self) -> Series {
         use RequestResult::{Abandoned, KeyMissing, OrderCompleted};
         let is_scanner = |what| self.is_shared && what == Statistic::Result(KeyMissing);
@@ -90,7 +95,8 @@ impl Client {
         ])
     }
 
-    /// The failed payments that no caller can have caused.
+    /// The failed payments that no caller can have caused. Each retry takes one back, so that a
+    /// payment counts once.
     fn faults(&self) -> Series {
         let faults = self.of(&[
             Statistic::Unknown,

@@ -1,4 +1,7 @@
 //! The rules that say whether payments fail. `docs/status.md` has one sentence for each.
+//!
+//! A *shared* client is one name for many callers, and a *known* one has its own name and has had a
+//! success. Each check returns `None` if it finds nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,9 +38,12 @@ impl RuleTraffic {
         found.into_iter().flatten().min_by_key(|failing| failing.level)
     }
 
+    /// Whether at least a tenth of the rule's payments fail.
     fn a_tenth_fails(&self, now_s: u64) -> Option<Failing<'_>> {
         let (all, by_client) = self.count(|client| client.counted(client.failed()));
-        // The text has all failures of known clients, but one customer's must not decide.
+        // The finding's text counts all failures of known clients. But one customer must not decide
+        // that there is a finding, so a client first counts with at most one failure more than it
+        // has successes.
         let capped = by_client.iter().map(|(client, own)| own.latest(client.successes.total() + 1));
         high_share(&Series::sum_of(&Vec::from_iter(capped)), &self.successes, now_s)?;
 
@@ -45,10 +51,13 @@ impl RuleTraffic {
         Some(describe(Level::Urgent, since_s, &by_client))
     }
 
+    /// Whether only failures and declines have come since the last success.
     fn nobody_succeeds(&self, now_s: u64) -> Option<Failing<'_>> {
         let (all, by_client) = self.count(|client| {
             let own = client.failed_or_declined();
             let is_flood = own.since(now_s.saturating_sub(MINUTE_S)) >= NAMELESS_IN_A_MINUTE;
+            // A client without successes usually counts once. But if the rule has never had a
+            // success, all failures count, except for a few without a client's name (`OTHERS`).
             let is_first_user = self.successes.total() == 0 && (client.name != OTHERS || is_flood);
             if is_first_user { own } else { client.counted(own) }
         });
@@ -56,6 +65,7 @@ impl RuleTraffic {
         self.successes.has_stopped(now_s).then(|| describe(Level::Urgent, since_s, &by_client))
     }
 
+    /// Whether the payments of one client that has succeeded before now fail.
     fn client_fails<'a>(&self, client: &'a Client, now_s: u64) -> Option<Failing<'a>> {
         if client.counts.is_empty() {
             return None;
@@ -73,8 +83,8 @@ impl RuleTraffic {
         let is_urgent = !client.is_shared && (are_different || self.successes.has_stopped(now_s));
         let level = if is_urgent { Level::Urgent } else { Level::Act };
 
-        // A customer's second tabs end within a minute. If they go on, the orders' numbers are
-        // wrong.
+        // A customer's second tab gets `OrderCompleted` within a minute of the success. If such
+        // errors go on after that, different orders have one number.
         let repeats = client.of(&[Statistic::Result(OrderCompleted)]);
         let late = repeats.since(last_success_s + STEP_S + MINUTE_S);
         let level_of_declines = if client.is_shared { Level::Act } else { Level::Note };
@@ -85,8 +95,8 @@ impl RuleTraffic {
             .or_else(|| judge(level_of_declines, client.failed_or_declined(), in_a_row))
     }
 
-    /// Judges what the other rules leave out: errors of the setup, and what may be a bot's or
-    /// harmless.
+    /// Judges one kind of setback for what the other checks leave out: errors of the setup, and
+    /// what may be a bot's or harmless.
     fn one_kind_grows(&self, what: Statistic, now_s: u64) -> Option<Failing<'_>> {
         let setback = Setback::of(what)?;
         let (all, by_client) = self.count(|client| {
@@ -98,6 +108,7 @@ impl RuleTraffic {
         let has_lost_name = what == Statistic::Result(ClientUnknown);
         let may_be_anyone = self.has_fixed_client && what != Statistic::Result(KeyMissing);
         let is_idle = self.successes.has_stopped(now_s);
+        // Whether these requests may be those of real customers, and not of a bot.
         let look_honest =
             has_lost_name || (may_be_anyone && is_idle && setback != Setback::Harmless);
         let is_redirect = what == Statistic::Redirected;
@@ -138,7 +149,7 @@ fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) 
     }
 
     // Everyday declines and double clicks can be more frequent than the errors that a rule has
-    // counted.
+    // counted. So an error leads whenever errors are at least half of `failed`.
     let errors: u64 =
         by_kind.iter().filter(|(what, _)| is_failure(**what)).map(|(_, count)| count).sum();
     by_kind.retain(|what, count| *count > 0 && Setback::of(*what).is_some());

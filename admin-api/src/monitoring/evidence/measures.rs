@@ -1,4 +1,8 @@
 //! The ways to compare `bad` requests with `good` ones. They keep no state, so all servers agree.
+//!
+//! Bad requests are, for example, failures or unguarded ones, and good ones are successes. A
+//! [`Series`] counts them in buckets of ten seconds. The *onset* is when the bad ones began to
+//! rise.
 
 use std::ops::Range;
 
@@ -38,7 +42,8 @@ pub(super) fn in_a_row(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
     (streak.total() >= ENOUGH && streak.still_comes(now_s)).then_some(since_s)
 }
 
-/// The share of bad requests has been high, and has not been calm since.
+/// If the share of bad requests has been high since it was last calm: when that calm ended. Calm
+/// means below [`CALM_SHARE`], or that no bad requests come any more.
 pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
     let is_calm = |at_s: u64| {
         let latest = good.stretch(at_s + 1, CALM_SUCCESSES, MINUTE_S);
@@ -58,8 +63,8 @@ pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64>
 ///
 /// That is urgent if any of the `goods` fell at that time: a bot takes no good requests away, and
 /// the end of the day adds no bad ones. The first of the `goods` are the rule's, and the others its
-/// clients'. Bad requests that `look_honest` can also replace a handful of good ones, or those of
-/// the evening before.
+/// clients'. Bad requests that `look_honest`, as real customers' do, can also replace a handful of
+/// good ones, or those of the evening before.
 pub(super) fn rise(bad: &Series, goods: &[&Series], look_honest: bool, now_s: u64) -> Option<Rise> {
     let good = *goods.first()?;
     let share_now = share(bad, good, &bad.stretch(now_s + 1, ENOUGH, MINUTE_S));
@@ -73,7 +78,8 @@ pub(super) fn rise(bad: &Series, goods: &[&Series], look_honest: bool, now_s: u6
     let has_baseline = change.before.start <= since_s;
     let is_rise = change.has_doubled() && !is_over && bad.since(since_s) >= ENOUGH && has_baseline;
     if !is_rise {
-        // A slow drift has no rise, and ends like a night with a scanner.
+        // Bad requests can also replace good ones so slowly that there is no rise. In the end only
+        // bad ones come, as in a night with a scanner. So that gets at most a note.
         let since_s = in_a_row(bad, good, now_s)?;
         let is_worth_a_note = look_honest && good.has_stopped(now_s);
         return is_worth_a_note.then_some(Rise { level: Level::Note, since_s });

@@ -57,6 +57,8 @@ impl Evidence {
     pub(super) async fn read(admin: &Admin, scope: &Scope) -> ApiResult<Self> {
         let (_, day) = admin.statistics.window(MINUTES_MAX);
         let (_, recent) = admin.statistics.window(RECENT_MINUTES);
+        // Whole periods before the recent minutes come from a cache. The rest is read from the
+        // store.
         let past = day.start.next_multiple_of(PERIOD_S)..recent.start - recent.start % PERIOD_S;
 
         let mut evidence = Self { now_s: admin.statistics.now_s(), ..Self::default() };
@@ -98,7 +100,7 @@ impl Evidence {
     }
 
     /// Whether a working `rule` has had too few `errors` within `time` for an incident, if each
-    /// stranger counts once.
+    /// stranger (a client without successes) counts once.
     pub(super) fn are_few(&self, rule: &str, errors: &[Statistic], time: &Range<u64>) -> bool {
         let mut counted = 0;
         for client in self.rules_named(rule).flat_map(|rule| rule.clients.values()) {

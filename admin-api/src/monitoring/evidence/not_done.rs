@@ -20,8 +20,8 @@ pub(crate) struct DeniedSuccesses {
 }
 
 impl RuleTraffic {
-    /// The result explains the rule's `failing` requests, and takes their place. So there is none
-    /// if most of them have another cause.
+    /// The rule's denied successes, if they are worth a finding. That finding replaces the one for
+    /// the rule's `failing` requests, so there is none if most of these have another cause.
     pub(crate) fn denied_successes(
         &self,
         failing: Option<&Failing<'_>>,

@@ -66,6 +66,8 @@ impl Evidence {
             rule: rule.to_owned(),
             from_s,
             to_s,
+            // An empty rule means that gateways could not reach Latchkey. They report that only
+            // when it is back, so such an outage is over.
             ongoing: !rule.is_empty() && !has_ended && self.now_s <= to_s + SILENT_S,
             upstream_errors: attempts.upstream_errors.sum(&time),
             not_sent,

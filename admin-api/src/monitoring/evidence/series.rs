@@ -23,8 +23,8 @@ const PAUSE_S: Range<u64> = 2 * STEP_S..30 * MINUTE_S;
 /// Chance exceeds this many standard deviations once in 700 times.
 const SURE_DEVIATIONS: f64 = 3.0;
 
-/// The buckets that have requests, in their order: each bucket's start in s, and the requests up to
-/// its end.
+/// The buckets that have requests, in their order: each bucket's start in s, and the running total
+/// up to its end. 2 requests at 10 s and 3 at 30 s are `[(10, 2), (30, 5)]`.
 #[derive(Default)]
 pub(crate) struct Series(Vec<(u64, u64)>);
 
@@ -55,7 +55,7 @@ impl Series {
     }
 
     /// What is left if each of the `retries` takes back up to `each` of the latest requests before
-    /// it.
+    /// it. With `each` 1, three failures and then two retries leave the first failure.
     pub(super) fn without(&self, retries: &Self, each: u64) -> Self {
         let mut left = Vec::new();
         let mut taken = 0;
@@ -150,11 +150,13 @@ impl Series {
         at_s > usual.end + (patience_s as u64).clamp(PAUSE_S.start, patience_max_s)
     }
 
+    /// Whether the last request before `at_s` is longer ago than the usual rate can explain.
     pub(super) fn has_stopped(&self, at_s: u64) -> bool {
         self.is_overdue(at_s, PAUSE_S.end)
     }
 
-    /// Failures get more patience than successes, so that neither bursts nor a slow client end a
+    /// Whether such requests still come at `at_s`. This is for failures, which get more patience
+    /// than successes get in [`Self::has_stopped`], so that neither bursts nor a slow client end a
     /// finding.
     pub(super) fn still_comes(&self, at_s: u64) -> bool {
         self.end_before(at_s + 1) + MINUTE_S >= at_s + STEP_S || !self.is_overdue(at_s, USUAL_S.end)
@@ -162,6 +164,8 @@ impl Series {
 
     /// Whether requests came more often in `busy` than in `quiet`, by more than chance.
     pub(super) fn is_surely_higher(&self, busy: &Range<u64>, quiet: &Range<u64>) -> bool {
+        // At one rate, each request falls into `busy` with this probability, so their number there
+        // is binomial.
         let share = seconds(busy) / (seconds(busy) + seconds(quiet));
         let expected = share * (self.sum(busy) + self.sum(quiet)) as f64;
         self.sum(busy) as f64 > expected + SURE_DEVIATIONS * (expected * (1.0 - share)).sqrt()

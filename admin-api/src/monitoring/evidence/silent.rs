@@ -28,6 +28,8 @@ pub(crate) struct Silent<'a> {
 
 impl Evidence {
     pub(crate) fn silent_gateways(&self, fleet: &[GatewaySeen]) -> Vec<Silent<'_>> {
+        // A worker sends signs of life only for a while after its last request. So silence counts
+        // only if it began within that time. After an hour, nobody is told any more.
         let has_ended = |calls: &WorkerActivity| {
             calls.last_s + SILENT_AFTER_S
                 < self.now_s.min(calls.last_request_s + SIGNS_OF_LIFE_FOR_S)
@@ -58,6 +60,7 @@ fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
     }
     let mut clients = clients.into_values().map(Series::sum_of);
 
+    // The whole buckets after the gateway's last call.
     let since =
         Width::TenSeconds.start(calls.last_s) + STEP_S..Width::TenSeconds.start(now_s - STEP_S / 2);
     let all = Series::sum_of(traffic.rules.values().map(|rule| &rule.successes));

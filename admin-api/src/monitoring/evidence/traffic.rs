@@ -15,6 +15,7 @@ use super::outages::TOTALS;
 use super::series::{STEP_S, Series};
 use crate::statistics::cache::Summary;
 
+/// The length of the periods in which past traffic is cached.
 pub(super) const PERIOD_S: u64 = 10 * 60;
 
 /// Of a past period, this many clients of a rule and this many paths keep all their buckets. Then
@@ -30,7 +31,7 @@ pub(crate) type Namespaces = BTreeMap<String, Traffic>;
 #[derive(Default)]
 pub(crate) struct Traffic {
     pub(crate) rules: BTreeMap<String, RuleTraffic>,
-    /// By their kind, and by their method and path.
+    /// Requests that passed unguarded, by their kind, and by their method and path.
     pub(crate) misses: BTreeMap<(MissKind, String), Series>,
     /// The times from which requests passed without a server.
     pub(crate) passed_since_s: Vec<u64>,
@@ -40,15 +41,18 @@ pub(crate) struct Traffic {
 
 #[derive(Default)]
 pub(crate) struct RuleTraffic {
+    /// Requests that have succeeded, or may have, such as redirects.
     pub(crate) successes: Series,
     /// The part of `successes` that is known to have succeeded.
     pub(crate) sure_successes: Series,
     pub(crate) clients: BTreeMap<String, Client>,
     /// The [`TOTALS`], and [`Statistic::NotDoneWithoutError`].
     pub(super) totals: BTreeMap<Statistic, Series>,
+    /// Whether the rule gives one name to all of its callers.
     pub(super) has_fixed_client: bool,
 }
 
+/// The query for the cache of periods: all traffic, without filters.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct AllTraffic;
 
@@ -84,6 +88,8 @@ impl Summary for AllTraffic {
         let replayed = if awaits_replays { sums.replayed_successes } else { 0 };
         let sure = sums.succeeded + sums.pending + replayed;
 
+        // Redirects, and requests behind a filter that reports no results, may be successes.
+        // Hang-ups and failed attempts are not.
         let unclear = sums
             .outcomes()
             .unclear
@@ -133,8 +139,8 @@ impl Summary for AllTraffic {
 }
 
 impl RuleTraffic {
-    /// The rule's successes, and `with_clients` those of its largest clients. One burst says
-    /// nothing when it ends.
+    /// The rule's successes, and `with_clients` those of its largest clients. A client that has
+    /// sent only one burst is left out, because the end of a burst is no sign of trouble.
     pub(super) fn successes(&self, with_clients: bool) -> Vec<&Series> {
         let mut all = Vec::new();
         if with_clients {
@@ -180,6 +186,7 @@ fn join_all<K: Ord + Clone>(all: &mut BTreeMap<K, Series>, later: &BTreeMap<K, S
     later.iter().for_each(|(key, more)| all.entry(key.clone()).or_default().join(more));
 }
 
+/// Keeps the [`NAMES_MAX`] heaviest values, and collapses all but the first [`DETAILED_MAX`].
 fn keep_heaviest<K: Ord, V, W: Ord>(
     all: &mut BTreeMap<K, V>,
     weight: fn(&V) -> W,

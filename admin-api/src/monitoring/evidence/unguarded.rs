@@ -1,5 +1,8 @@
 //! Detects traffic that has slipped out of a rule, as after a change of path: misses have replaced
 //! the successes of the rule, or of one of its clients.
+//!
+//! A *miss* is a request that passed unguarded. Its kind names the rule that came closest, and says
+//! with `may_pay` whether it could be a payment.
 
 use std::collections::BTreeMap;
 
@@ -43,6 +46,7 @@ impl Traffic {
             let bad = Series::sum_of(paths);
             let is_near = |name: &str| kind.rule == name || kind.rule == NO_RULE;
             for (rule, traffic) in self.rules.iter().filter(|(name, _)| is_near(name)) {
+                // Whether the misses may be real customers' payments, and not a scanner's requests.
                 let look_honest = kind.may_pay && (kind.rule == *rule || is_all_idle);
                 let goods = traffic.successes(kind.may_pay && bad.still_comes(now_s));
                 if let Some(Rise { level, since_s }) = rise(&bad, &goods, look_honest, now_s) {

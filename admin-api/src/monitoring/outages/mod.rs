@@ -103,8 +103,9 @@ pub(super) async fn describe(
     Ok(OutageList { outages, total })
 }
 
-/// A key has the time from before its write, and the statistics have the time of the store's answer. So the
-/// first keys of an outage can be older than it.
+/// Whether `key` was open during `outage`. A key has the time from before its write, and the
+/// statistics have the time of the store's answer. So the first keys of an outage can be older than
+/// it.
 fn has_met(key: &KeySummary, outage: &Outage) -> bool {
     let counted_by_s = key.changed_at_us / 1_000_000 + STORE_TIMEOUT.as_secs();
     key.rule == outage.rule

@@ -5,6 +5,7 @@ use latchkey_api::text::{count, many, span};
 
 /// `pace` is how many retries of the rule ran in the last minute.
 pub(super) fn sentences(outage: &Outage, pace: u64) -> Vec<String> {
+    // Without a rule, it is an outage of Latchkey itself.
     if outage.rule.is_empty() {
         let requests = many(outage.not_sent, "request");
         return vec![format!(

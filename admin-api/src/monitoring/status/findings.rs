@@ -1,7 +1,8 @@
 //! The texts of the status that operators see. A finding is a problem that needs a person, and says
 //! what to do. A note has the same type, `Finding`, but only informs.
 //!
-//! A finding is its kind and its rule, however many keys or clients it has.
+//! There is one finding for each kind and rule, however many keys or clients it has. An empty
+//! remedy makes a line a note.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -112,6 +113,7 @@ impl Facts {
             notes.extend(self.observed_duplicates());
         }
 
+        // These keys have timed out, but their response may still come and decide them.
         let listening = self.open.stuck.saturating_sub(self.open.needs_person);
         if listening > 0 {
             let text =
@@ -214,6 +216,7 @@ impl Facts {
         Some(line(FindingKind::StoreAtRisk, text, "/", remedy))
     }
 
+    /// Whether such `failures` were reported in enough of the last minute's spans of ten seconds.
     fn goes_on(&self, failures: fn(&Sums) -> u64) -> bool {
         let spans = self.evidence.by_time.range(self.evidence.now_s.saturating_sub(MINUTE_S)..);
         spans.filter(|(_, sums)| failures(sums) > 0).count() >= FAILING_SPANS_MIN
@@ -405,6 +408,8 @@ impl Facts {
                 if clients.len() > 1 {
                     text += &format!(" and {}", many(clients.len() as u64 - 1, "other"));
                 } else if client.successes.total() == 0 && self.evidence.has_worked(rule) {
+                    // The only client has never succeeded under a rule that works, so it may be a
+                    // bot.
                     level = Level::Note;
                 }
             }
@@ -423,6 +428,7 @@ impl Facts {
         let sum =
             |number: fn(&Sums) -> u64| self.evidence.by_time.values().map(number).sum::<u64>();
         let requests = sum(|sums| sums.outcomes().total());
+        // In per cent, rounded.
         let share = (100 * sum(Sums::all_conflicts) + requests / 2).checked_div(requests)?;
         let text = format!("{share} % of requests found their key running");
         let is_high = requests >= REQUESTS_MIN && share >= CONFLICTS_HIGH;
@@ -443,7 +449,7 @@ impl Facts {
     }
 }
 
-/// One line for each kind and rule. Those over [`LINES_MAX`] share a line without a rule.
+/// The worst line for each kind and rule. Rules over [`LINES_MAX`] share a line without a rule.
 fn worst_of_each_rule(mut all: Vec<Finding>) -> Vec<Finding> {
     all.sort_by_key(|line| (!line.is_urgent, line.remedy.is_empty()));
     let mut rules_by_kind = BTreeMap::<&str, BTreeSet<String>>::new();

@@ -131,6 +131,7 @@ impl Facts {
             let outages = outages::describe(admin, &scope, &evidence, OUTAGE_MINUTES).await?;
             Ok((evidence, outages))
         };
+        // The overview shows only the budget that rejects the most.
         let first = BudgetQuery { limit: Some(1), page: None };
 
         // All at once, because the store may be far away.

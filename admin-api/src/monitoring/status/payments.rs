@@ -106,8 +106,9 @@ impl Facts {
         lines
     }
 
-    /// A failed batch ends its own finding, and replays may only seem to answer hang-ups. So the
-    /// figures get a note.
+    /// A note for many failures in the recent minutes, which the findings can miss: a finding ends
+    /// when a batch of failed requests is over, and hang-ups do not count for it once replays
+    /// follow, although those may be for other requests.
     fn recent_failures(&self, rule: &str, sums: &Sums) -> Option<Finding> {
         let from_s = self.evidence.recent.start;
         let clients = self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values());

@@ -67,6 +67,7 @@ impl Facts {
     }
 
     fn misses(&self) -> Vec<MissRow> {
+        // By rule, and then by reason and request: an array with one number, the count of misses.
         let mut by_rule = BTreeMap::<&str, MissCounts<&str, 1>>::new();
         let namespaces = self.evidence.namespaces.values();
         for ((kind, request), series) in namespaces.flat_map(|traffic| &traffic.misses) {
@@ -100,8 +101,8 @@ impl Facts {
         rows
     }
 
-    /// A rule that has never had a success says why. Other paths count only while no rule has had
-    /// one.
+    /// A note that explains why a rule has never had a success: its requests miss it. Misses that
+    /// come close to no rule count only while no rule has had a success.
     pub(super) fn rules_with_only_misses(
         &self,
         rules: &[RuleRow],

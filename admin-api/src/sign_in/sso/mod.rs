@@ -120,7 +120,8 @@ pub(crate) async fn finish(
             Ok(redirect(&format!("{}{page}", admin.settings.base_path), [used, session_cookie]))
         }
         Err(error) => {
-            // Another page can send a browser here, too.
+            // Another site can send a browser here, too. So a failure counts only if this browser
+            // has begun a sign-in.
             if SSO.read(&visitor, &headers).is_some() {
                 admin.rates.sign_ins.count(visitor.address);
             }
@@ -167,9 +168,12 @@ async fn sign_in(
     }
 
     let name = crate::auth::names::of_sso_user(&name, &id);
-    let actor = Actor::new(name.clone(), rights.clone(), true).at(visitor);
-    // A user can be in hundreds of other groups.
+    let is_signed = true;
+    let actor = Actor::new(name.clone(), rights.clone(), is_signed).at(visitor);
+    // Store only the groups that give rights. A user can be in hundreds of others.
     groups.retain(|group| !admin.access.rights(std::slice::from_ref(group)).is_empty());
+    // Only older servers read the proof's `rights`, and they know no namespaces. So a user who is
+    // limited to some gets none there.
     let is_everywhere = rights.iter().all(|rights| rights.namespaces.is_empty());
     let rights = is_everywhere.then(|| Rights::everywhere(actor.role(), actor.may_see_bodies()));
     let proof = Proof::Sso { name, rights, groups };

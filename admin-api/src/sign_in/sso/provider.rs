@@ -254,8 +254,8 @@ async fn send(http: reqwest::Client, request: HttpRequest) -> io::Result<HttpRes
     Ok(axum::http::Response::from(response).map(|_| body))
 }
 
-/// The library builds trees of a response, and of the parts of its ID token, which are JSON in
-/// Base64.
+/// How many JSON values the OIDC library would keep in memory: those of the response, and those of
+/// the parts of its ID token, which are JSON in Base64.
 fn values_with_tokens(body: &[u8]) -> usize {
     #[derive(Deserialize)]
     struct Tokens {

@@ -310,7 +310,7 @@ impl Open<OperationOutcome> {
 // === impl Proposal ===
 
 impl Proposal {
-    /// What it does to the key, unless it reopens an order.
+    /// What it does to the key. Reopening an order is no [`KeyAction`], and gives `Release`.
     #[must_use]
     pub fn key_action(&self) -> KeyAction {
         let name = <&str>::from(self.action);
