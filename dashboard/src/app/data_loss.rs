@@ -5,57 +5,74 @@ use leptos::prelude::*;
 
 use super::App;
 use super::browser::{fetch, poll};
-use super::widgets::fields;
-use super::widgets::parts::{date_and_time, failed, live, notice};
-use crate::logic::actions::barred;
+use super::widgets::fields::ReasonField;
+use super::widgets::live::live;
+use super::widgets::notices::{FailureAlert, Notice};
+use super::widgets::times::date_and_time;
 use crate::logic::words::Tone;
 
 const EVERY_MS: u64 = 15_000;
 
-pub(crate) fn banner(app: App) -> AnyView {
-    let take = move |status: StoreStatus| {
+/// Polls the store's status, and shows a loss if there is one.
+#[component]
+pub(crate) fn DataLossBanner(app: App) -> impl IntoView {
+    let on_response = move |status: StoreStatus| {
         // Drawing it again would take the focus from the form.
         if app.loss.with_untracked(|known| *known != status.loss) {
             app.loss.set(status.loss);
         }
     };
-    poll::poll(app, EVERY_MS, || fetch::get("/store"), take);
-    live(move || app.loss.get().map(|loss| draw(app, &loss)))
+    poll::poll(app, EVERY_MS, || fetch::get("/store"), on_response);
+
+    live(move || app.loss.get().map(|loss| view! { <LossNotice app loss /> }))
 }
 
-fn draw(app: App, loss: &StoreLoss) -> AnyView {
-    let (from, until) =
-        (date_and_time(loss.from_us), date_and_time(loss.until_us.saturating_add(999_999)));
+#[component]
+fn LossNotice(app: App, loss: StoreLoss) -> impl IntoView {
+    let from = date_and_time(loss.from_us);
+    let until = date_and_time(loss.until_us.saturating_add(999_999));
     let title = format!("The store has lost keys from {from} to {until}");
-    app.say(title.clone());
+    app.announce(title.clone());
+
     let detail = format!(
         "{}. Retries of these requests can run again. Restore your latest backup, and tell the \
          owners of your services. Rules that reject requests after a loss run them again when you \
          acknowledge it.",
         loss.cause
     );
-    let form = app.me().filter(|me| barred(me).is_none()).map(|_| form(app, loss.until_us));
-    notice(Tone::Bad, title, detail, form)
+    let form = app.may_change().then(|| view! { <AcknowledgeForm app until_us=loss.until_us /> });
+
+    view! { <Notice tone=Tone::Bad title detail>{form}</Notice> }
 }
 
-fn form(app: App, until_us: u64) -> AnyView {
-    let (reason, wrong) = (RwSignal::new(String::new()), RwSignal::new(None));
-    let submit = move |event: web_sys::SubmitEvent| {
+#[component]
+fn AcknowledgeForm(
+    app: App,
+    /// The end of the loss that you acknowledge.
+    until_us: u64,
+) -> impl IntoView {
+    let reason = RwSignal::new(String::new());
+    let last_failure = RwSignal::new(None);
+    let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         let body = Acknowledge { until_us, reason: reason.get_untracked() };
         leptos::task::spawn_local(async move {
             match fetch::post("/store/acknowledge", &body).await {
                 Ok(StoreStatus { loss }) => app.loss.set(loss),
-                Err(failure) => drop(wrong.try_set(Some(failure))),
+                Err(failure) => drop(last_failure.try_set(Some(failure))),
             }
         });
     };
+
     view! {
-        <form class="acknowledge" on:submit=submit>
-            {fields::reason(reason, "loss-reasons", &["The latest backup is restored", "The owners of the services know"])}
+        <form class="acknowledge" on:submit=on_submit>
+            <ReasonField
+                reason
+                list_id="loss-reasons"
+                suggestions=&["The latest backup is restored", "The owners of the services know"]
+            />
             <button type="submit">"Acknowledge loss"</button>
         </form>
-        {live(move || wrong.get().map(|failure| failed(&failure)))}
+        {live(move || last_failure.get().map(|failure| view! { <FailureAlert failure /> }))}
     }
-    .into_any()
 }

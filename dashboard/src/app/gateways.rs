@@ -5,35 +5,41 @@ use leptos::prelude::*;
 
 use super::App;
 use super::browser::fetch;
-use super::widgets::page::part;
-use super::widgets::parts::live;
-use super::widgets::{icons, page, parts, status};
+use super::widgets::badges::Badge;
+use super::widgets::live::live;
+use super::widgets::notices::{Empty, Notice};
+use super::widgets::page::{PageContent, part};
+use super::widgets::status::PageHeader;
+use super::widgets::table::{NumberCell, Table, TextCell};
+use super::widgets::{icons, page};
 use crate::logic::gateways::{Fleet, fleet};
 use crate::logic::time;
 use crate::logic::words::Tone;
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
+#[component]
+pub(crate) fn GatewaysPage(app: App) -> impl IntoView {
     let (poll, list) = page::load(app, || (), |()| fetch::get::<GatewayList>("/gateways"));
     view! {
-        {status::top(app, poll, "Gateways")}
-        <p class="lead">"Only the gateways that have called this server. The overview covers all servers."</p>
-        {page::content(poll, parts::failed, move || known(list))}
+        <PageHeader app poll title="Gateways" />
+        <p class="lead">
+            "Only the gateways that have called this server. The overview covers all servers."
+        </p>
+        <PageContent poll><Content list /></PageContent>
     }
-    .into_any()
 }
 
-fn known(list: page::Data<GatewayList>) -> AnyView {
-    let is_empty =
-        Memo::new(move |_| list.with(|it| it.as_ref().is_none_or(|it| it.workers.is_empty())));
-    live(move || if is_empty.get() { no_gateways() } else { table(list) })
+#[component]
+fn Content(list: page::Data<GatewayList>) -> impl IntoView {
+    let has_workers = page::select(list, |list| !list.workers.is_empty());
+    live(move || if has_workers.get() { table(list) } else { no_gateways() })
 }
 
 fn no_gateways() -> AnyView {
     let detail = "A gateway connects when its Envoy starts. If one is missing, make sure that its \
                   filter has this server's address and token. `latchkey check` finds mistakes in a \
                   configuration.";
-    parts::empty(icons::GATEWAY, "No gateways yet", detail, None)
+    view! { <Empty icon=icons::GATEWAY title="No gateways yet" detail /> }.into_any()
 }
 
 fn table(list: page::Data<GatewayList>) -> AnyView {
@@ -44,7 +50,7 @@ fn table(list: page::Data<GatewayList>) -> AnyView {
     view! {
         {part(list, |list| differences(&fleet(list)))}
         {part(list, |list| modes(&list.rules))}
-        {parts::table("gateways", "Gateways", &heads, 2..3, rows)}
+        <Table id="gateways" label="Gateways" heads numbers=2..3>{rows}</Table>
     }
     .into_any()
 }
@@ -58,38 +64,40 @@ fn modes(rules: &[GatewayRule]) -> Option<AnyView> {
             .map(|rule| rule.rule.as_str())
             .collect();
         (!names.is_empty()).then(|| {
-            view! { <li data-mode=mode>{parts::badge(mode, tone, icons::of_tone(tone))}" "{names.join(", ")}</li> }
+            view! { <li data-mode=mode><Badge text=mode tone />" "{names.join(", ")}</li> }
         })
     };
+
     (!rules.is_empty()).then(|| {
         view! {
             <ul class="modes" aria-label="Modes of rules">
-                {line(false, "Enforcing", Tone::Calm)}{line(true, "Only observing", Tone::Busy)}
+                {line(false, "Enforcing", Tone::Calm)}
+                {line(true, "Only observing", Tone::Busy)}
             </ul>
         }
         .into_any()
     })
 }
 
-fn differences(sums: &Fleet) -> Option<AnyView> {
-    // Workers that treat the same key differently are a problem.
-    let different = match (sums.configurations > 1, sums.versions > 1) {
-        (false, false) => None,
-        (true, false) => Some("configurations"),
-        (false, true) => Some("filter versions"),
-        (true, true) => Some("configurations and filter versions"),
+/// Workers that treat the same key differently are a problem.
+fn differences(fleet: &Fleet) -> Option<AnyView> {
+    let what = match (fleet.configurations > 1, fleet.versions > 1) {
+        (false, false) => return None,
+        (true, false) => "configurations",
+        (false, true) => "filter versions",
+        (true, true) => "configurations and filter versions",
     };
-    different.map(|what| {
-        let detail = "This is normal during a rollout. Otherwise, different rules may apply to a \
-                      retry than to its first request.";
-        let title = format!("Live gateways have different {what}");
-        parts::notice(Tone::Warn, title, detail.to_owned(), None)
-    })
+
+    let title = format!("Live gateways have different {what}");
+    let detail = "This is normal during a rollout. Otherwise, different rules may apply to a \
+                  retry than to its first request.";
+    Some(view! { <Notice tone=Tone::Warn title detail /> }.into_any())
 }
 
 /// One gateway's `workers`. Those that a restart has left behind count only if no worker is live.
 fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
     let latest = workers.iter().min_by_key(|worker| worker.silent_s)?;
+
     let mut running = 0;
     let mut versions = Vec::new();
     let mut hashes = Vec::new();
@@ -101,15 +109,19 @@ fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
             worker.configuration_hash.get(..12).unwrap_or(&worker.configuration_hash),
         );
     }
+
     let (tone, text) = if latest.live { (Tone::Good, "Live") } else { (Tone::Warn, "Silent") };
     let ago = format!(" {} ago", time::span(latest.silent_s.saturating_mul(1_000_000)));
-    let cells = vec![
-        view! { <td>{parts::badge(text, tone, icons::of_tone(tone))}{ago}</td> }.into_any(),
-        parts::cell("Running", time::count(running)),
-        parts::text_cell("Filter version", versions.join(", ").into_any()),
-        parts::text_cell("Configuration", hashes.join(", ").into_any()),
-    ];
-    Some(parts::row(latest.node.clone().into_any(), cells))
+    let row = view! {
+        <tr>
+            <th scope="row">{latest.node.clone()}</th>
+            <td><Badge text tone />{ago}</td>
+            <NumberCell label="Running" text=time::count(running) />
+            <TextCell label="Filter version" text=versions.join(", ") />
+            <TextCell label="Configuration" text=hashes.join(", ") />
+        </tr>
+    };
+    Some(row.into_any())
 }
 
 /// A set would be a lot of code for a page to load.

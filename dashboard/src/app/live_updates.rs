@@ -17,6 +17,7 @@ use web_sys::{BroadcastChannel, EventSource, MessageEvent};
 
 use super::App;
 use super::browser::dom;
+use crate::app::StuckKeys;
 
 /// Browsers connect again on their own, unless the server, or a proxy, answered with an error. Then
 /// we try again this often.
@@ -37,84 +38,135 @@ pub(crate) struct Stream {
     pub(crate) news: RwSignal<u64>,
 }
 
+/// This tab's connection to the server's events, direct or through another tab.
+#[derive(Clone, Copy)]
+struct Tab {
+    app: App,
+    /// Reaches the other tabs.
+    channel: StoredValue<Option<BroadcastChannel>, LocalStorage>,
+    /// The stream, while this tab has it.
+    source: StoredValue<Option<EventSource>, LocalStorage>,
+    /// Whether another tab has given the stream up, and no tab has taken it since.
+    is_free: StoredValue<bool>,
+}
+
+/// Calls [`Tab::on_event`].
+type Listener = StoredValue<Closure<dyn FnMut(web_sys::Event)>, LocalStorage>;
+
 /// Listens until its owner is gone.
 pub(crate) fn listen(app: App) {
-    let tabs = BroadcastChannel::new(&format!("latchkey{}", dom::base())).ok();
-    let (tabs, source) =
-        (StoredValue::new_local(tabs), StoredValue::new_local(None::<EventSource>));
-    let tell = move |text: &str| {
-        tabs.with_value(|tabs| tabs.as_ref().map(|it| it.post_message(&text.into())));
+    let channel = BroadcastChannel::new(&format!("latchkey{}", dom::base())).ok();
+    let tab = Tab {
+        app,
+        channel: StoredValue::new_local(channel),
+        source: StoredValue::new_local(None),
+        is_free: StoredValue::new(false),
     };
-    let is_free = StoredValue::new(false);
-    let close = move || {
-        is_free.set_value(false);
-        source.update_value(|source| source.take().iter().for_each(EventSource::close));
-        app.stream.connected.set(false);
-    };
-    // Both the stream and other tabs call it.
-    let heard = Closure::<dyn FnMut(_)>::new(move |event: web_sys::Event| {
-        let text = event.dyn_ref::<MessageEvent>().and_then(|it| it.data().as_string());
-        match (event.type_().as_str(), text) {
-            ("message", Some(text)) if text == TAKEN => close(),
-            ("message", Some(text)) if text == FREE => is_free.set_value(true),
-            (kind, Some(text)) => {
-                if kind == "state" {
-                    tell(&text);
-                }
-                take(app, &text);
-            }
-            (kind, None) => app.stream.connected.set(kind == "open"),
+
+    let listener = Closure::<dyn FnMut(_)>::new(move |event: web_sys::Event| tab.on_event(&event));
+    tab.channel.with_value(|channel| {
+        if let Some(channel) = channel {
+            channel.set_onmessage(Some(listener.as_ref().unchecked_ref()));
         }
     });
-    tabs.with_value(|tabs| {
-        tabs.iter().for_each(|it| it.set_onmessage(Some(heard.as_ref().unchecked_ref())))
-    });
-    let heard = StoredValue::new_local(heard);
-    let leave = move || {
-        if source.with_value(Option::is_some) {
-            tell(FREE);
-        }
-        close();
-    };
-    let connect = move || {
-        leave();
-        if dom::is_hidden() {
-            return;
-        }
-        tell(TAKEN);
-        let Ok(new) = EventSource::new(&format!("{}{PREFIX}/events", dom::base())) else { return };
-        for kind in ["open", "error", "state"] {
-            // It fails only for a listener that is no function.
-            let _ = heard.with_value(|it| {
-                new.add_event_listener_with_callback(kind, it.as_ref().unchecked_ref())
-            });
-        }
-        source.set_value(Some(new));
-    };
-    connect();
-    let shown = window_event_listener_untyped("visibilitychange", move |_| connect());
-    let closed = window_event_listener_untyped("pagehide", move |_| leave());
-    let retry = move || {
-        let has_failed = |source: &EventSource| source.ready_state() == EventSource::CLOSED;
-        if is_free.get_value() || source.with_value(|it| it.as_ref().is_some_and(has_failed)) {
-            connect();
-        }
-    };
-    let retries = set_interval_with_handle(retry, RETRY_EVERY);
+    let listener = StoredValue::new_local(listener);
+
+    tab.connect(listener);
+    let on_shown =
+        window_event_listener_untyped("visibilitychange", move |_| tab.connect(listener));
+    let on_closed = window_event_listener_untyped("pagehide", move |_| tab.leave());
+    let retries = set_interval_with_handle(move || tab.retry(listener), RETRY_EVERY);
+
     on_cleanup(move || {
-        let _ = retries.map(|it| it.clear());
-        shown.remove();
-        closed.remove();
-        leave();
-        tabs.with_value(|tabs| tabs.iter().for_each(BroadcastChannel::close));
+        if let Ok(retries) = retries {
+            retries.clear();
+        }
+        on_shown.remove();
+        on_closed.remove();
+        tab.leave();
+        tab.channel.with_value(|channel| channel.iter().for_each(BroadcastChannel::close));
     });
 }
 
-fn take(app: App, text: &str) {
+// === impl Tab ===
+
+impl Tab {
+    /// Takes the stream over, unless this tab is hidden.
+    fn connect(self, listener: Listener) {
+        self.leave();
+        if dom::is_hidden() {
+            return;
+        }
+
+        self.broadcast(TAKEN);
+        let Ok(source) = EventSource::new(&format!("{}{PREFIX}/events", dom::base())) else {
+            return;
+        };
+        for kind in ["open", "error", "state"] {
+            // It fails only for a listener that is no function.
+            let _ = listener.with_value(|listener| {
+                source.add_event_listener_with_callback(kind, listener.as_ref().unchecked_ref())
+            });
+        }
+        self.source.set_value(Some(source));
+    }
+
+    fn retry(self, listener: Listener) {
+        if self.is_free.get_value() || self.has_failed() {
+            self.connect(listener);
+        }
+    }
+
+    fn has_failed(self) -> bool {
+        self.source.with_value(|source| {
+            source.as_ref().is_some_and(|source| source.ready_state() == EventSource::CLOSED)
+        })
+    }
+
+    /// Handles the events of the stream, and the messages of other tabs.
+    fn on_event(self, event: &web_sys::Event) {
+        let text = event.dyn_ref::<MessageEvent>().and_then(|message| message.data().as_string());
+        match (event.type_().as_str(), text) {
+            ("message", Some(text)) if text == TAKEN => self.close(),
+            ("message", Some(text)) if text == FREE => self.is_free.set_value(true),
+            (kind, Some(text)) => {
+                if kind == "state" {
+                    self.broadcast(&text);
+                }
+                apply_event(self.app, &text);
+            }
+            (kind, None) => self.app.stream.connected.set(kind == "open"),
+        }
+    }
+
+    /// Closes the stream, and offers it to the other tabs.
+    fn leave(self) {
+        if self.source.with_value(Option::is_some) {
+            self.broadcast(FREE);
+        }
+        self.close();
+    }
+
+    fn close(self) {
+        self.is_free.set_value(false);
+        self.source.update_value(|source| source.take().iter().for_each(EventSource::close));
+        self.app.stream.connected.set(false);
+    }
+
+    fn broadcast(self, text: &str) {
+        self.channel.with_value(|channel| {
+            if let Some(channel) = channel {
+                let _ = channel.post_message(&text.into());
+            }
+        });
+    }
+}
+
+fn apply_event(app: App, text: &str) {
     let Ok(event) = serde_json::from_str::<Event>(text) else { return };
     if event.store {
-        app.heard(event.now_us);
-        app.stuck.set(Some((event.open.stuck, event.open.more)));
+        app.sync_clock(event.now_us);
+        app.stuck.set(Some(StuckKeys { count: event.open.stuck, more: event.open.more }));
     }
     app.stream.news.update(|news| *news += 1);
 }

@@ -3,8 +3,14 @@
 //! [`App`] is what all pages share: the URL, the user, the time, and announcements for screen
 //! readers. Each page polls for its own data while it is open (`browser::poll`).
 //!
+//! Pages and widgets are components. Helpers that draw borrowed data, such as a table's row, are
+//! plain functions: unlike a component, they subscribe their caller to the signals that they read.
+//!
 //! `browser` wraps the browser, and `widgets` has what several pages show. Pages use both, and have the
 //! names of the admin API. `shell` chooses the page, and no page knows it.
+
+#![expect(unreachable_pub, reason = "`#[component]` generates a `pub` function")]
+#![expect(clippy::needless_pass_by_value, reason = "components own their properties")]
 
 mod access;
 mod audit;
@@ -32,6 +38,7 @@ use latchkey_api::access::Me;
 use latchkey_api::data_loss::StoreLoss;
 use leptos::prelude::*;
 
+use crate::logic::actions::barred;
 use crate::logic::failure::Failure;
 use crate::logic::route::Location;
 
@@ -39,13 +46,29 @@ use crate::logic::route::Location;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Who {
     /// Still loading.
-    Asking,
+    Loading,
     /// Has to sign in first.
     SignedOut,
     /// Is signed in, with this role.
     SignedIn(Me),
     /// Could not be loaded.
     Failed(Failure),
+}
+
+/// How many keys are stuck.
+#[derive(Clone, Copy)]
+pub(crate) struct StuckKeys {
+    pub(crate) count: u64,
+    /// Whether there are more keys than the server has counted.
+    pub(crate) more: bool,
+}
+
+/// A search that has opened a key's page.
+#[derive(Clone, Default)]
+pub(crate) struct SearchHit {
+    pub(crate) identity: String,
+    /// The text that found the key.
+    pub(crate) text: String,
 }
 
 /// What all pages share.
@@ -56,27 +79,27 @@ pub(crate) struct App {
     /// The user.
     pub(crate) who: RwSignal<Who>,
     /// The announcement for screen readers.
-    pub(crate) said: RwSignal<String>,
+    pub(crate) announcement: RwSignal<String>,
     /// The browser's time, in ms, of the last full second.
     pub(crate) second: RwSignal<u64>,
     /// How far the store's clock is ahead of the browser's, in µs.
     pub(crate) ahead_us: RwSignal<i64>,
-    /// How many keys are stuck, if known, and whether there are more.
-    pub(crate) stuck: RwSignal<Option<(u64, bool)>>,
+    /// How many keys are stuck, if known.
+    pub(crate) stuck: RwSignal<Option<StuckKeys>>,
     /// What the store has lost, until an operator acknowledges it.
     pub(crate) loss: RwSignal<Option<StoreLoss>>,
     /// The label of the key whose page is open, for the tab.
     pub(crate) label: RwSignal<String>,
-    /// The identity of the key that a search has opened, and the name that found it.
-    pub(crate) found_by: RwSignal<(String, String)>,
+    /// The last search that has opened a key.
+    pub(crate) found_by: RwSignal<SearchHit>,
     /// What the server's events say.
     pub(crate) stream: live_updates::Stream,
     /// What is about to be done to keys.
     pub(crate) acting: keys::actions::Acting,
-    /// Whether the dialog is open that finds a key.
-    pub(crate) finding: RwSignal<bool>,
+    /// Whether the search dialog is open.
+    pub(crate) search_open: RwSignal<bool>,
     /// Whether the help dialog is open.
-    pub(crate) helping: RwSignal<bool>,
+    pub(crate) help_open: RwSignal<bool>,
 }
 
 /// Draws the dashboard into the page.
@@ -87,10 +110,11 @@ pub fn start() {
         let app = App::new();
         browser::location::follow(app);
         browser::activity::follow();
-        app.ask_who();
+        app.load_user();
         set_interval(move || app.second.set(browser::dom::now_ms()), Duration::from_secs(1));
-        browser::dom::take_away_skeleton();
-        shell::shell(app)
+        browser::dom::remove_skeleton();
+
+        view! { <shell::Shell app /> }
     });
 }
 
@@ -100,8 +124,8 @@ impl App {
     fn new() -> Self {
         Self {
             location: RwSignal::new(browser::dom::location()),
-            who: RwSignal::new(Who::Asking),
-            said: RwSignal::new(String::new()),
+            who: RwSignal::new(Who::Loading),
+            announcement: RwSignal::new(String::new()),
             second: RwSignal::new(browser::dom::now_ms()),
             ahead_us: RwSignal::new(0),
             stuck: RwSignal::new(None),
@@ -113,13 +137,13 @@ impl App {
                 news: RwSignal::new(0),
             },
             acting: keys::actions::Acting::new(),
-            finding: RwSignal::new(false),
-            helping: RwSignal::new(false),
+            search_open: RwSignal::new(false),
+            help_open: RwSignal::new(false),
         }
     }
 
     /// Loads the user.
-    pub(crate) fn ask_who(self) {
+    pub(crate) fn load_user(self) {
         leptos::task::spawn_local(async move {
             let me = browser::fetch::get("/me").await;
             self.who.set(match me {
@@ -134,8 +158,13 @@ impl App {
     pub(crate) fn me(self) -> Option<Me> {
         self.who.with(|who| match who {
             Who::SignedIn(me) => Some(me.clone()),
-            Who::Asking | Who::SignedOut | Who::Failed(_) => None,
+            Who::Loading | Who::SignedOut | Who::Failed(_) => None,
         })
+    }
+
+    /// Whether the user is signed in, and may make changes.
+    pub(crate) fn may_change(self) -> bool {
+        self.me().is_some_and(|me| barred(&me).is_none())
     }
 
     /// The store's time now, in µs. It follows the clock.
@@ -143,8 +172,8 @@ impl App {
         (self.second.get() * 1_000).saturating_add_signed(self.ahead_us.get())
     }
 
-    /// The store has said what time it is.
-    pub(crate) fn heard(self, now_us: u64) {
+    /// Sets the offset of the store's clock from `now_us`, the store's time in a response.
+    pub(crate) fn sync_clock(self, now_us: u64) {
         let ours = browser::dom::now_ms() * 1_000;
         let ahead = now_us.cast_signed().saturating_sub(ours.cast_signed());
         // Ignore a few ms of network delay, so that ages do not flicker.
@@ -154,7 +183,7 @@ impl App {
     }
 
     /// Shows the sign-in form if a request failed because the session ended.
-    pub(crate) fn note(self, failure: &Failure) {
+    pub(crate) fn check_session(self, failure: &Failure) {
         if failure.is_signed_out() {
             self.who.set(Who::SignedOut);
         }
@@ -162,21 +191,21 @@ impl App {
 
     /// Closes the dialogs, which belong to the page that is being left.
     pub(crate) fn close_dialogs(self) {
-        for open in [self.finding, self.helping, self.acting.open] {
+        for open in [self.search_open, self.help_open, self.acting.open] {
             open.set(false);
         }
     }
 
     /// Whether a dialog is open.
     pub(crate) fn is_dialog_open(self) -> bool {
-        self.finding.get() || self.helping.get() || self.acting.open.get()
+        self.search_open.get() || self.help_open.get() || self.acting.open.get()
     }
 
     /// Tells screen readers.
-    pub(crate) fn say(self, text: impl Into<String>) {
+    pub(crate) fn announce(self, text: impl Into<String>) {
         let text = text.into();
-        if self.said.with_untracked(|said| *said != text) {
-            self.said.set(text);
+        if self.announcement.with_untracked(|current| *current != text) {
+            self.announcement.set(text);
         }
     }
 }

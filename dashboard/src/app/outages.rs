@@ -5,110 +5,150 @@ use latchkey_api::outages::{Outage, OutageList, WaitingClient};
 use leptos::prelude::*;
 
 use super::App;
-use super::budgets::Raising;
+use super::budgets::{RaiseButton, RaiseDialog, Raising};
+use super::widgets::live::live;
+use super::widgets::notices::{Empty, Notice};
+use super::widgets::page::PageContent;
+use super::widgets::status::PageHeader;
+use super::widgets::table::{NumberCell, ShownOf, Table};
+use super::widgets::times::{Age, clock};
 use crate::app::browser::fetch;
 use crate::app::browser::location::href;
-use crate::app::widgets::parts::live;
-use crate::app::widgets::{icons, page, parts, status};
+use crate::app::widgets::{icons, page};
 use crate::logic::chart::ChartQuery;
 use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::time::count;
-use crate::logic::words::{self, Tone};
+use crate::logic::words;
+use crate::logic::words::Tone;
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
+#[component]
+pub(crate) fn OutagesPage(app: App) -> impl IntoView {
     let raising = Raising::new(app);
     let (poll, data) = page::load(app, || (), |()| fetch::get::<OutageList>("/outages"));
+
     view! {
-        {status::top(app, poll, "Outages")}
-        {page::content(poll, parts::failed, move || cards(app, data, raising))}
-        {raising.dialog(poll)}
+        <PageHeader app poll title="Outages" />
+        <PageContent poll><OutageCards app data raising /></PageContent>
+        <RaiseDialog raising poll />
     }
-    .into_any()
 }
 
-fn cards(app: App, data: page::Data<OutageList>, raising: Raising) -> AnyView {
-    let list = Memo::new(move |_| data.get().unwrap_or_default());
-    let numbers = Memo::new(move |_| list.with(|it| (it.outages.len(), it.total)));
+#[component]
+fn OutageCards(app: App, data: page::Data<OutageList>, raising: Raising) -> impl IntoView {
+    let list = page::select(data, OutageList::clone);
+    let counts = Memo::new(move |_| list.with(|list| (list.outages.len(), list.total)));
+    let card = move |index: usize| {
+        let outage = Memo::new(move |_| {
+            list.with(|list| list.outages.get(index).cloned()).unwrap_or_default()
+        });
+        view! { <OutageCard app outage raising /> }
+    };
+
     live(move || {
-        let (listed, total) = numbers.get();
-        if listed == 0 {
+        let (shown, total) = counts.get();
+        if shown == 0 {
             let detail = "An outage appears here after ten failures.";
-            return parts::empty(icons::CHECK, "No outages", detail, None);
+            return view! { <Empty icon=icons::CHECK title="No outages" detail /> }.into_any();
         }
-        let card = |at: usize| {
-            let outage = move || list.with(|it| it.outages.get(at).cloned()).unwrap_or_default();
-            card(app, Memo::new(move |_| outage()), raising)
-        };
-        view! { {(0..listed).map(card).collect_view()}{parts::shown_of(listed, total)} }.into_any()
+
+        view! { {(0..shown).map(card).collect_view()}<ShownOf shown total /> }.into_any()
     })
 }
 
 /// Numbers change every few seconds, and must not redraw the links and the button, which may have the focus.
-fn card(app: App, outage: Memo<Outage>, raising: Raising) -> AnyView {
-    let text = move || {
-        let it = outage.get();
-        let is_open = it.waiting + it.stuck > 0;
-        let tone = if it.ongoing {
-            Tone::Bad
-        } else if is_open {
-            Tone::Warn
-        } else {
-            Tone::Calm
-        };
-        let title = it.title(parts::clock);
-        let mut lines = it.summary.into_iter();
-        let first = lines.next().unwrap_or_default();
-        parts::notice(
-            tone,
-            title,
-            first,
-            Some(lines.map(|line| view! { <p>{line}</p> }).collect_view().into_any()),
-        )
-    };
-    let clients = move || {
-        let Outage { rule, clients, from_s, .. } = outage.get();
-        // Screen readers list the tables of all cards by name.
-        let name = format!("Clients that wait for {rule} since {}", parts::clock(from_s));
-        let rows = clients.iter().map(|client| row(app, &rule, client)).collect_view().into_any();
-        let heads = ["Client", "Open keys", "Has waited for", "Still retries"];
-        (!clients.is_empty()).then(|| parts::table("", &name, &heads, 1..3, rows))
-    };
-    let steady = Memo::new(move |_| {
-        outage.with(|it| (it.rule.clone(), it.from_s, it.over_budget > 0 || it.is_limited))
-    });
-    let actions = move || {
-        let (rule, from_s, has_budget) = steady.get();
-        let button = has_budget.then(|| raising.button(rule.clone()));
-        let rule = Some(rule).filter(|it| !it.is_empty());
-        let keys = write(&KeyQuery { rule: rule.clone(), ..KeyQuery::default() });
-        let chart = write(&ChartQuery {
-            rule,
-            from: Some(from_s.saturating_sub(120)),
-            ..ChartQuery::default()
-        });
-        view! {
-            <a class="button small" href=href(&Route::InFlight, &keys)>"Open keys"</a>
-            <a class="button small" href=href(&Route::Conflicts, &chart)>"Rejected requests"</a>{button}
-        }
-    };
-    view! { <div class="card outage">{live(text)}{live(clients)}<div class="buttons start">{live(actions)}</div></div> }
-        .into_any()
+#[component]
+fn OutageCard(app: App, outage: Memo<Outage>, raising: Raising) -> impl IntoView {
+    let actions = Memo::new(move |_| outage.with(Actions::of));
+    view! {
+        <div class="card outage">
+            {live(move || summary(outage.get()))}
+            {live(move || waiting_clients(app, outage.get()))}
+            <div class="buttons start">{live(move || actions.get().view(raising))}</div>
+        </div>
+    }
 }
 
-fn row(app: App, rule: &str, it: &WaitingClient) -> AnyView {
+fn summary(outage: Outage) -> AnyView {
+    let has_open_keys = outage.waiting + outage.stuck > 0;
+    let tone = if outage.ongoing {
+        Tone::Bad
+    } else if has_open_keys {
+        Tone::Warn
+    } else {
+        Tone::Calm
+    };
+
+    let title = outage.title(clock);
+    let mut lines = outage.summary.into_iter();
+    let detail = lines.next().unwrap_or_default();
+    let more = lines.map(|line| view! { <p>{line}</p> }).collect_view();
+
+    view! { <Notice tone title detail>{more}</Notice> }.into_any()
+}
+
+fn waiting_clients(app: App, Outage { rule, clients, from_s, .. }: Outage) -> Option<AnyView> {
+    if clients.is_empty() {
+        return None;
+    }
+
+    // Screen readers list the tables of all cards by name.
+    let label = format!("Clients that wait for {rule} since {}", clock(from_s));
+    let heads = ["Client", "Open keys", "Has waited for", "Still retries"];
+    let rows = clients.iter().map(|client| row(app, &rule, client)).collect_view();
+    Some(view! { <Table label heads numbers=1..3>{rows}</Table> }.into_any())
+}
+
+/// What the links and the button of a card depend on.
+#[derive(Clone, PartialEq)]
+struct Actions {
+    rule: String,
+    from_s: u64,
+    has_budget: bool,
+}
+
+impl Actions {
+    fn of(outage: &Outage) -> Self {
+        let has_budget = outage.over_budget > 0 || outage.is_limited;
+        Self { rule: outage.rule.clone(), from_s: outage.from_s, has_budget }
+    }
+
+    fn view(self, raising: Raising) -> AnyView {
+        let button = self.has_budget.then(|| {
+            view! { <RaiseButton raising rule=self.rule.clone() /> }
+        });
+
+        let rule = Some(self.rule).filter(|rule| !rule.is_empty());
+        let from = Some(self.from_s.saturating_sub(120));
+        let keys = write(&KeyQuery { rule: rule.clone(), ..KeyQuery::default() });
+        let chart = write(&ChartQuery { rule, from, ..ChartQuery::default() });
+
+        view! {
+            <a class="button small" href=href(&Route::InFlight, &keys)>"Open keys"</a>
+            <a class="button small" href=href(&Route::Conflicts, &chart)>"Rejected requests"</a>
+            {button}
+        }
+        .into_any()
+    }
+}
+
+fn row(app: App, rule: &str, waiting: &WaitingClient) -> AnyView {
     let keys = KeyQuery {
         rule: Some(rule.to_owned()),
-        client: Some(it.client.clone()),
+        client: Some(waiting.client.clone()),
         ..KeyQuery::default()
     };
     view! {
         <tr>
-            <th scope="row"><a href=href(&Route::InFlight, &write(&keys))>{words::client(&it.client).to_owned()}</a></th>
-            {parts::cell("Open keys", count(it.keys))}
-            <td class="number" data-label="Has waited for">{parts::age(app, it.since_us)}</td>
-            <td data-label="Still retries">{if it.is_retrying { "Yes" } else { "No" }}</td>
+            <th scope="row">
+                <a href=href(&Route::InFlight, &write(&keys))>
+                    {words::client(&waiting.client).to_owned()}
+                </a>
+            </th>
+            <NumberCell label="Open keys" text=count(waiting.keys) />
+            <td class="number" data-label="Has waited for"><Age app at_us=waiting.since_us /></td>
+            <td data-label="Still retries">{if waiting.is_retrying { "Yes" } else { "No" }}</td>
         </tr>
     }
     .into_any()

@@ -6,10 +6,15 @@ use leptos::prelude::*;
 
 use super::browser::dom;
 use super::browser::poll::Poll;
-use super::widgets::figures::figures;
-use super::widgets::icons::icon;
-use super::widgets::parts::live;
-use super::widgets::{chart, icons, page, parts, status};
+use super::traffic::{ObservationsCard, ObservedChart, OutcomesChart, RulesCard};
+use super::widgets::chart::WindowChoices;
+use super::widgets::figures::Figures;
+use super::widgets::icons::Icon;
+use super::widgets::live::live;
+use super::widgets::page::PageContent;
+use super::widgets::status::PageHeader;
+use super::widgets::times::clock;
+use super::widgets::{icons, page};
 use super::{App, traffic};
 use crate::logic::figures::watched;
 use crate::logic::overview::{any_rule_observes, listed_findings, notes, only_observes};
@@ -17,89 +22,97 @@ use crate::logic::route::Route;
 use crate::logic::words::Tone;
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
+#[component]
+pub(crate) fn OverviewPage(app: App) -> impl IntoView {
     let (poll, data) = traffic::load(app);
     view! {
-        {status::top(app, poll, "Overview")}
-        {page::content(poll, parts::failed, move || known(app, poll, data))}
+        <PageHeader app poll title="Overview" />
+        <PageContent poll><Content app poll data /></PageContent>
     }
-    .into_any()
 }
 
-fn known(app: App, poll: Poll, data: page::Data<Overview>) -> AnyView {
-    let lines_of = |find: fn(&Overview) -> Vec<Finding>| {
-        Memo::new(move |_| data.with(|data| data.as_ref().map(find)).unwrap_or_default())
-    };
-    let found = lines_of(listed_findings);
-    let (idle, past) =
-        (lines_of(|overview| notes(overview).0), lines_of(|overview| notes(overview).1));
-    let has_card =
-        Memo::new(move |_| data.with(|data| data.as_ref().is_some_and(any_rule_observes)));
-    let numbers = Memo::new(move |_| {
-        data.with(|data| data.as_ref().map(|it| watched(&it.statistics, &it.budgets)))
-            .unwrap_or_default()
-    });
-    let is_observing = Memo::new(move |_| data.with(|it| it.as_ref().is_some_and(only_observes)));
-    let must_act =
-        Memo::new(move |_| data.with(|it| it.as_ref().is_some_and(|it| it.status.must_act)));
+#[component]
+fn Content(app: App, poll: Poll, data: page::Data<Overview>) -> impl IntoView {
+    let findings_of = |find: fn(&Overview) -> Vec<Finding>| page::select(data, find);
+    let findings = findings_of(listed_findings);
+    let idle_notes = findings_of(|overview| notes(overview).0);
+    let past_outages = findings_of(|overview| notes(overview).1);
+
+    let figures = page::select(data, |data| watched(&data.statistics, &data.budgets));
+    let some_observe = page::select(data, any_rule_observes);
+    let all_observe = page::select(data, only_observes);
+    let must_act = page::select(data, |data| data.status.must_act);
+
     let verdict = move || {
         if must_act.get() {
-            lines("verdict", "Needs attention", &found.get(), Tone::Warn)
+            finding_list("verdict", "Needs attention", &findings.get(), Tone::Warn)
         } else if poll.failure().is_some() {
             // An old "No problem seen" is no evidence.
             ().into_any()
         } else {
-            calm(data, &idle.get())
+            calm(data, &idle_notes.get())
         }
     };
-    let one_chart = move || {
-        if is_observing.get() {
-            traffic::observed_chart(app, data)
+    let main_chart = move || {
+        if all_observe.get() {
+            view! { <ObservedChart app data /> }.into_any()
         } else {
-            traffic::outcomes_chart(app, data)
+            view! { <OutcomesChart app data /> }.into_any()
         }
     };
+
     view! {
         <div class="stack">
             {live(verdict)}
-            {live(move || (!is_observing.get()).then(|| figures(app, numbers)))}
-            {traffic::rules_card(app, data)}
-            {live(move || has_card.get().then(|| traffic::observations_card(app, data)))}
-            {live(move || lines("past-outages", "Notes", &past.get(), Tone::Calm))}
-            <div class="choices">{chart::choices(app, &Route::Overview)}</div>
-            {live(one_chart)}
+            {live(move || (!all_observe.get()).then(|| view! { <Figures app figures /> }))}
+            <RulesCard app data />
+            {live(move || some_observe.get().then(|| view! { <ObservationsCard app data /> }))}
+            {live(move || finding_list("past-outages", "Notes", &past_outages.get(), Tone::Calm))}
+            <div class="choices"><WindowChoices app route=Route::Overview /></div>
+            {live(main_chart)}
         </div>
     }
-    .into_any()
 }
 
 /// Without traffic, "No problem seen" proves little. So the `idle` note stands next to it.
 fn calm(data: page::Data<Overview>, idle: &[Finding]) -> AnyView {
-    let notes = idle.iter().map(|note| view! { <p id="idle">{note.text_with(parts::clock)}</p> });
+    let notes = idle.iter().map(|note| view! { <p id="idle">{note.text_with(clock)}</p> });
     view! {
         <div class="verdict notice good">
-            {icon(icons::CHECK)}
-            <div><p class="notice-title">{page::part(data, |data| data.status.calm_headline())}</p>{notes.collect_view()}</div>
+            <Icon paths=icons::CHECK />
+            <div>
+                <p class="notice-title">{page::part(data, |data| data.status.calm_headline())}</p>
+                {notes.collect_view()}
+            </div>
         </div>
     }
     .into_any()
 }
 
-fn lines(class: &'static str, label: &'static str, found: &[Finding], usual: Tone) -> AnyView {
+fn finding_list(
+    class: &'static str,
+    label: &'static str,
+    found: &[Finding],
+    usual: Tone,
+) -> AnyView {
     if found.is_empty() {
         return ().into_any();
     }
+
     let rows = found.iter().map(|finding| {
         let tone = if finding.is_urgent { Tone::Bad } else { usual };
         view! {
             <li class=format!("notice {}", tone.class())>
-                {icon(icons::of_tone(tone))}
+                <Icon paths=icons::of_tone(tone) />
                 <div>
-                    <a href=format!("{}{}", dom::base(), finding.page)>{finding.text_with(parts::clock)}</a>
+                    <a href=format!("{}{}", dom::base(), finding.page)>
+                        {finding.text_with(clock)}
+                    </a>
                     <p class="remedy">{finding.remedy.clone()}</p>
                 </div>
             </li>
         }
     });
+
     view! { <ul class=class aria-label=label>{rows.collect_view()}</ul> }.into_any()
 }

@@ -4,33 +4,44 @@ use latchkey_api::refused_events::RefusedEvent;
 use leptos::prelude::*;
 
 use super::App;
-use crate::app::widgets::parts;
+use super::widgets::live::live;
+use super::widgets::notices::Notice;
+use super::widgets::table::Table;
+use super::widgets::times::Ago;
 use crate::logic::refused_events::{reason, summary};
 use crate::logic::time::count;
-use crate::logic::words::{self, Tone};
+use crate::logic::words;
+use crate::logic::words::Tone;
 
 /// A line for each rule and reason, and the events. Nothing if no event was refused.
-pub(crate) fn card(app: App, events: Memo<Vec<RefusedEvent>>) -> AnyView {
-    let has_events = Memo::new(move |_| events.with(|it| !it.is_empty()));
+#[component]
+pub(crate) fn RefusedEventsCard(app: App, events: Memo<Vec<RefusedEvent>>) -> impl IntoView {
+    let has_events = Memo::new(move |_| !events.with(Vec::is_empty));
     let lines = move || {
-        let notice = |(what, advice): (String, &str)| {
-            parts::notice(Tone::Warn, what, advice.to_owned(), None)
+        let notice = |(title, detail): (String, &str)| {
+            view! { <Notice tone=Tone::Warn title detail /> }.into_any()
         };
-        events.with(|it| summary(it)).into_iter().map(notice).collect_view()
+        events.with(|events| summary(events)).into_iter().map(notice).collect_view()
     };
     let table = move || {
         let heads = ["Event ID", "Last", "Reason", "Rule", "Sender", "Deliveries", "Request"];
-        let rows = events.with(|it| it.iter().map(|event| row(app, event)).collect_view());
-        parts::table("refused-events", "Refused events", &heads, 5..6, rows.into_any())
+        let rows = events.with(|events| events.iter().map(|event| row(app, event)).collect_view());
+        view! {
+            <Table id="refused-events" label="Refused events" heads numbers=5..6>{rows}</Table>
+        }
     };
-    parts::live(move || {
+
+    live(move || {
         has_events.get().then(|| {
             view! {
                 <section class="card" id="refusals">
                     <h2>"Refused events"</h2>
-                    <div class="stack">{parts::live(lines)}</div>
-                    <p>"Your service did not get these deliveries. Fix the cause, then have the sender deliver them again."</p>
-                    <details><summary>"Events of the last 7 days"</summary>{parts::live(table)}</details>
+                    <div class="stack">{live(lines)}</div>
+                    <p>
+                        "Your service did not get these deliveries. Fix the cause, then have the \
+                         sender deliver them again."
+                    </p>
+                    <details><summary>"Events of the last 7 days"</summary>{live(table)}</details>
                 </section>
             }
         })
@@ -42,7 +53,7 @@ fn row(app: App, event: &RefusedEvent) -> AnyView {
     view! {
         <tr>
             <th scope="row"><code>{id.to_owned()}</code></th>
-            <td>{parts::ago(app, event.last_at_us)}</td>
+            <td><Ago app at_us=event.last_at_us /></td>
             <td>{reason(event)}</td>
             <td>{event.rule.clone()}</td>
             <td>{words::client(&event.client).to_owned()}</td>

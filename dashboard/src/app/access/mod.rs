@@ -3,18 +3,25 @@
 
 pub(crate) mod sign_in;
 
-use latchkey_api::access::{SessionInfo, SessionList, TokenInfo, TokenList, TokenWarning};
+use latchkey_api::access::{Me, SessionInfo, SessionList, TokenInfo, TokenList, TokenWarning};
 use latchkey_api::client_reports::ReportLinkInfo;
 use leptos::prelude::*;
 
 use super::App;
 use super::browser::fetch;
 use super::client_reports::report_links;
-use super::widgets::confirm::{Confirming, Question, RequestBody};
-use super::widgets::page::part;
-use super::widgets::parts::live;
-use super::widgets::{icons, page, parts, status};
-use crate::logic::words::{self, Tone};
+use super::widgets::badges::Badge;
+use super::widgets::confirm::{ConfirmButton, ConfirmDialog, Confirming, Question, RequestBody};
+use super::widgets::copy::ShellLine;
+use super::widgets::live::live;
+use super::widgets::notices::Empty;
+use super::widgets::page::{PageContent, part};
+use super::widgets::status::PageHeader;
+use super::widgets::table::{Table, TextCell};
+use super::widgets::times::{Ago, Expiry};
+use super::widgets::{icons, page};
+use crate::logic::words;
+use crate::logic::words::Tone;
 
 /// What the page shows.
 #[derive(PartialEq)]
@@ -25,15 +32,11 @@ struct Lists {
 }
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
-    let ask = move |()| async move {
-        Ok(Lists {
-            tokens: fetch::get("/tokens").await?,
-            sessions: fetch::get("/sessions").await?,
-            links: report_links::load(app).await?,
-        })
-    };
-    let ((poll, lists), confirming) = (page::load(app, || (), ask), Confirming::new(app));
+#[component]
+pub(crate) fn AccessPage(app: App) -> impl IntoView {
+    let (poll, lists) = page::load(app, || (), move |()| load_lists(app));
+    let confirming = Confirming::new(app);
+
     let tables = move |lists: &Lists| {
         view! {
             {tokens(confirming, &lists.tokens)}
@@ -42,23 +45,43 @@ pub(crate) fn page(app: App) -> AnyView {
             {report_links::table(confirming, &lists.links)}
         }
     };
+
     view! {
-        {status::top(app, poll, "Access")}
-        {live(move || app.me().map(|me| {
-            let (role, may) = words::role(me.role);
-            let bodies = if me.may_see_bodies { "can" } else { "can't" };
-            let text = format!(". {role}: {may}. You {bodies} view stored bodies. Namespaces: {}. Server version {}.", namespaces(&me.namespaces), me.version);
-            view! { <p class="lead">"Signed in as "<strong>{me.actor}</strong>{text}</p> }
-        }))}
-        {page::content(poll, parts::failed, move || part(lists, tables))}
+        <PageHeader app poll title="Access" />
+        {live(move || app.me().map(own_access))}
+        <PageContent poll>{part(lists, tables)}</PageContent>
         <section class="card" aria-labelledby="made-title">
             <h2 id="made-title">"Create a token"</h2>
             <p>"Run this on the server, with the server's own store settings:"</p>
-            {parts::shell_line(app, "create", || "latchkey token create --name anna --role operator".to_owned())}
+            <ShellLine
+                app
+                label="create"
+                text="latchkey token create --name anna --role operator"
+            />
         </section>
-        {confirming.dialog(poll)}
+        <ConfirmDialog confirming poll />
     }
-    .into_any()
+}
+
+async fn load_lists(app: App) -> fetch::ApiResult<Lists> {
+    Ok(Lists {
+        tokens: fetch::get("/tokens").await?,
+        sessions: fetch::get("/sessions").await?,
+        links: report_links::load(app).await?,
+    })
+}
+
+/// Who you are, and what you may do.
+fn own_access(me: Me) -> AnyView {
+    let (role, may) = words::role(me.role);
+    let bodies = if me.may_see_bodies { "can" } else { "can't" };
+    let text = format!(
+        ". {role}: {may}. You {bodies} view stored bodies. Namespaces: {}. Server version {}.",
+        namespaces(&me.namespaces),
+        me.version
+    );
+
+    view! { <p class="lead">"Signed in as "<strong>{me.actor}</strong>{text}</p> }.into_any()
 }
 
 fn namespaces(names: &[String]) -> String {
@@ -69,21 +92,31 @@ fn tokens(confirming: Confirming, TokenList { tokens }: &TokenList) -> AnyView {
     if tokens.is_empty() {
         let detail = "Until you create one, only the one-time link works, and only on the server's \
                       own machine.";
-        return parts::empty(icons::PERSON, "No tokens yet", detail, None);
+        return view! { <Empty icon=icons::PERSON title="No tokens yet" detail /> }.into_any();
     }
+
     let heads =
         ["Name", "Role", "Namespaces", "Stored bodies", "Created", "Expires", "Id", "Action"];
-    let rows = tokens.iter().map(|it| token(confirming, it)).collect_view();
-    parts::table("tokens", "Tokens", &heads, 0..0, rows.into_any())
+    let rows = tokens.iter().map(|token| token_row(confirming, token)).collect_view();
+    view! { <Table id="tokens" label="Tokens" heads>{rows}</Table> }.into_any()
 }
 
-fn token(confirming: Confirming, token: &TokenInfo) -> AnyView {
-    let ((role, may), app) = (words::role(token.role), confirming.app);
+fn token_row(confirming: Confirming, token: &TokenInfo) -> AnyView {
+    let app = confirming.app;
+    let (role, may) = words::role(token.role);
     let bodies = if token.may_see_bodies { "Can view" } else { "No access" };
+
     // The column "Expires" says that a token has expired.
     let warning = token.warning.filter(|warning| *warning != TokenWarning::Expired);
-    let warning = warning
-        .map(|warning| parts::badge(warning.text(TokenWarning::label), Tone::Warn, icons::WARN));
+    let warning = warning.map(|warning| {
+        view! { <Badge text=warning.text(TokenWarning::label) tone=Tone::Warn icon=icons::WARN /> }
+            .into_any()
+    });
+    let expires = match token.expires_at_us {
+        Some(at_us) => view! { <Expiry app at_us /> }.into_any(),
+        None => "Never".into_any(),
+    };
+
     let revoke = Question {
         action: "Revoke token",
         title: format!("Revoke token of {}", token.name),
@@ -91,46 +124,44 @@ fn token(confirming: Confirming, token: &TokenInfo) -> AnyView {
         path: format!("/tokens/{}/revoke", token.id),
         body: RequestBody::Reason,
     };
+
     view! {
         <tr>
             <th scope="row">{token.name.clone()}" "{warning}</th>
             <td class="wraps">{role}", "<span class="faint">{may}</span></td>
             <td data-label="Namespaces">{namespaces(&token.namespaces)}</td>
             <td data-label="Bodies">{bodies}</td>
-            {parts::text_cell("Created", parts::ago(app, token.created_at_us))}
-            <td data-label="Expires">{token.expires_at_us.map_or_else(|| "Never".into_any(), |at_us| parts::expiry(app, at_us))}</td>
+            <td data-label="Created"><Ago app at_us=token.created_at_us /></td>
+            <td data-label="Expires">{expires}</td>
             <td data-label="ID"><code>{token.id.clone()}</code></td>
-            <td>{confirming.button("small", revoke)}</td>
+            <td><ConfirmButton confirming class="small" question=revoke /></td>
         </tr>
     }
     .into_any()
 }
 
 fn sessions(confirming: Confirming, SessionList { sessions }: &SessionList) -> AnyView {
-    let row = |it: &SessionInfo| {
-        let end = Question {
-            action: "End session",
-            title: format!("End session of {}", it.actor),
-            consequence: "You cannot undo this. The session's user can sign in again.",
-            path: format!("/sessions/{}/end", it.id),
-            body: RequestBody::Reason,
-        };
-        view! {
-            <tr>
-                <th scope="row">{it.actor.clone()}</th>
-                {parts::text_cell("From", it.address.clone().into_any())}
-                {parts::text_cell("Last used", parts::ago(confirming.app, it.used_at_us))}
-                <td>{confirming.button("small", end)}</td>
-            </tr>
-        }
-        .into_any()
+    let heads = ["User", "From", "Last used", "Action"];
+    let rows = sessions.iter().map(|session| session_row(confirming, session)).collect_view();
+    view! { <Table id="sessions" label="Sessions" heads>{rows}</Table> }.into_any()
+}
+
+fn session_row(confirming: Confirming, session: &SessionInfo) -> AnyView {
+    let end = Question {
+        action: "End session",
+        title: format!("End session of {}", session.actor),
+        consequence: "You cannot undo this. The session's user can sign in again.",
+        path: format!("/sessions/{}/end", session.id),
+        body: RequestBody::Reason,
     };
-    let rows = sessions.iter().map(row).collect_view();
-    parts::table(
-        "sessions",
-        "Sessions",
-        &["User", "From", "Last used", "Action"],
-        0..0,
-        rows.into_any(),
-    )
+
+    view! {
+        <tr>
+            <th scope="row">{session.actor.clone()}</th>
+            <TextCell label="From" text=session.address.clone() />
+            <td data-label="Last used"><Ago app=confirming.app at_us=session.used_at_us /></td>
+            <td><ConfirmButton confirming class="small" question=end /></td>
+        </tr>
+    }
+    .into_any()
 }

@@ -4,100 +4,111 @@ use latchkey_api::access::{Me, SignIn};
 use leptos::prelude::*;
 
 use crate::app::browser::{dom, fetch};
-use crate::app::widgets::icons::icon;
-use crate::app::widgets::parts::live;
-use crate::app::widgets::{icons, parts};
+use crate::app::widgets::icons;
+use crate::app::widgets::icons::Icon;
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::{FailureAlert, Notice};
 use crate::app::{App, Who};
 use crate::logic::failure::Failure;
 use crate::logic::filters;
 use crate::logic::words::Tone;
 
-/// The page.
-pub(crate) fn page(app: App) -> AnyView {
+/// The sign-in page.
+#[component]
+pub(crate) fn SignInPage(app: App) -> impl IntoView {
     // The sample's Pay page passes the one-time link on, as `#once=CODE#find=KEY`. The server takes that link from no
     // other site, so it needs a click here.
     let form = match location().hash().unwrap_or_default().strip_prefix("#once=") {
         Some(rest) => {
             let address = format!("{}/login?once={rest}", dom::base());
-            view! { <a class="button" target="_self" href=address>"Sign in with the one-time link"</a> }.into_any()
+            view! {
+                <a class="button" target="_self" href=address>"Sign in with the one-time link"</a>
+            }
+            .into_any()
         }
-        None => token_form(app),
+        None => view! { <TokenForm app /> }.into_any(),
     };
+
     view! {
         <main class="sign-in" id="main">
             <div class="card">
-                <p class="brand">{icon(icons::KEY)}"Latchkey"</p>
+                <p class="brand"><Icon paths=icons::KEY />"Latchkey"</p>
                 <h1 id="heading" tabindex="-1">"Sign in"</h1>
                 {form}
             </div>
         </main>
     }
-    .into_any()
 }
 
-fn token_form(app: App) -> AnyView {
+#[component]
+fn TokenForm(app: App) -> impl IntoView {
     let token = RwSignal::new(String::new());
     let busy = RwSignal::new(false);
-    let wrong = RwSignal::new(None::<Failure>);
-    let submit = move |event: web_sys::SubmitEvent| {
+    let last_failure = RwSignal::new(None::<Failure>);
+    let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         if busy.get_untracked() {
             return;
         }
+
         busy.set(true);
         let body = SignIn { token: token.get_untracked() };
         leptos::task::spawn_local(async move {
             match fetch::post::<Me>("/session", &body).await {
                 Ok(me) => app.who.set(Who::SignedIn(me)),
                 Err(failure) => {
-                    wrong.set(Some(failure));
+                    last_failure.set(Some(failure));
                     busy.set(false);
                 }
             }
         });
     };
     Effect::new(|_| dom::focus("token"));
+
     view! {
-        <form class="stack" on:submit=submit>
+        <form class="stack" on:submit=on_submit>
             {used_link(app)}
-            {dom::has_sso().then(|| sso(app))}
+            {dom::has_sso().then(|| view! { <SingleSignOn app /> })}
             <label class="field wide">
                 <span>"Token"</span>
-                <input id="token" type="password" name="token" required autocomplete="current-password"
-                    placeholder="lk_\u{2026}" bind:value=token />
+                <input
+                    id="token"
+                    type="password"
+                    name="token"
+                    required
+                    autocomplete="current-password"
+                    placeholder="lk_\u{2026}"
+                    bind:value=token
+                />
             </label>
-            {live(move || wrong.get().map(|failure| parts::failed(&failure)))}
+            {live(move || last_failure.get().map(|failure| view! { <FailureAlert failure /> }))}
             <button type="submit" class="primary" disabled=move || busy.get()>
                 {live(move || if busy.get() { "Signing in\u{2026}" } else { "Sign in" })}
             </button>
             <p class="faint">
-                "Don't have a token? Run this on the server, with the server's own store \
-                 settings: "
+                "Don't have a token? Run this on the server, with the server's own store settings: "
                 <code>"latchkey token create --name anna --role operator"</code>
             </p>
-            <p class="faint">
-                "First time here? Use the one-time link in the server's output."
-            </p>
+            <p class="faint">"First time here? Use the one-time link in the server's output."</p>
         </form>
     }
-    .into_any()
 }
 
 /// Says why a one-time link led here.
 fn used_link(app: App) -> Option<AnyView> {
-    let detail = "It was used already, is older than 10 minutes, or a token exists. Sign in with a token, or restart \
-                  the server for a new link.";
+    let detail = "It was used already, is older than 10 minutes, or a token exists. Sign in with \
+                  a token, or restart the server for a new link.";
     let led_here = app.location.get_untracked().query == "?link=used";
     led_here.then(|| alert("This link no longer works", detail))
 }
 
-fn alert(title: &str, detail: &str) -> AnyView {
-    let notice = parts::notice(Tone::Bad, title.to_owned(), detail.to_owned(), None);
-    view! { <div role="alert">{notice}</div> }.into_any()
+fn alert(title: &'static str, detail: &'static str) -> AnyView {
+    view! { <div role="alert"><Notice tone=Tone::Bad title detail /></div> }.into_any()
 }
 
 /// Single sign-on. It returns to this page, or with the reason why it failed.
-fn sso(app: App) -> AnyView {
+#[component]
+fn SingleSignOn(app: App) -> impl IntoView {
     let location = app.location.get_untracked();
     let failed = location.query.strip_prefix("?sso=");
     let page = match failed {
@@ -106,7 +117,8 @@ fn sso(app: App) -> AnyView {
     };
     let detail = match failed {
         Some("forbidden") => {
-            "You are in none of the groups that may use Latchkey. Ask its administrators for access."
+            "You are in none of the groups that may use Latchkey. Ask its administrators for \
+             access."
         }
         _ => "Try again, or sign in with a token. The server's log has the reason.",
     };
@@ -115,5 +127,4 @@ fn sso(app: App) -> AnyView {
         {failed.map(|_| alert("SSO failed", detail))}
         <a class="button" target="_self" href=address>"Sign in with SSO"</a>
     }
-    .into_any()
 }

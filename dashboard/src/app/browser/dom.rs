@@ -84,10 +84,12 @@ pub(crate) fn save_file(name: &str, text: &str) {
 fn click_download_link(name: &str, text: &str) -> Result<(), JsValue> {
     let content = Blob::new_with_str_sequence(&js_sys::Array::of1(&text.into()))?;
     let address = Url::create_object_url_with_blob(&content)?;
+
     let link = document().create_element("a")?;
     link.set_attribute("href", &address)?;
     link.set_attribute("download", name)?;
     link.unchecked_into::<HtmlElement>().click();
+
     // The browser has looked the address up during the click.
     Url::revoke_object_url(&address)
 }
@@ -112,7 +114,7 @@ pub(crate) fn is_hidden() -> bool {
 }
 
 /// Takes away what was shown while the dashboard was loading.
-pub(crate) fn take_away_skeleton() {
+pub(crate) fn remove_skeleton() {
     if let Some(skeleton) = document().get_element_by_id("skeleton") {
         skeleton.remove();
     }
@@ -171,11 +173,11 @@ fn storage() -> Option<Storage> {
 
 /// The colour scheme that you chose: `light`, `dark`, or empty for the system's.
 pub(crate) fn scheme() -> String {
-    storage().and_then(|it| it.get_item(SCHEME).ok().flatten()).unwrap_or_default()
+    storage().and_then(|storage| storage.get_item(SCHEME).ok().flatten()).unwrap_or_default()
 }
 
 /// Shows this colour scheme, and remembers it if the browser allows that.
 pub(crate) fn set_scheme(scheme: &str) {
-    let _ = document().document_element().map(|it| it.set_attribute("data-scheme", scheme));
-    let _ = storage().map(|it| it.set_item(SCHEME, scheme));
+    let _ = document().document_element().map(|root| root.set_attribute("data-scheme", scheme));
+    let _ = storage().map(|storage| storage.set_item(SCHEME, scheme));
 }

@@ -12,27 +12,33 @@ use super::dom;
 use crate::logic::failure::Failure;
 
 /// The timeout in ms. A server that hangs must not look healthy.
-const PATIENCE_MS: u32 = 15_000;
+const TIMEOUT_MS: u32 = 15_000;
 
 /// The same for a file, which is uploaded and then matched with all open keys.
-const FILE_PATIENCE_MS: u32 = 120_000;
+const FILE_TIMEOUT_MS: u32 = 120_000;
 
 /// The result of a request.
 pub(crate) type ApiResult<T> = Result<T, Failure>;
 
+/// A response whose body is not parsed yet.
+struct RawResponse {
+    status: u16,
+    text: String,
+}
+
 /// Asks for `path`, which begins below the API's prefix.
 pub(crate) async fn get<T: DeserializeOwned>(path: &str) -> ApiResult<T> {
-    read(raw("GET", path, None, PATIENCE_MS).await?)
+    read(raw("GET", path, None, TIMEOUT_MS).await?)
 }
 
 /// Sends `body` to `path`.
 pub(crate) async fn post<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
-    read(raw("POST", path, Some(&json(body)), PATIENCE_MS).await?)
+    read(raw("POST", path, Some(&json(body)), TIMEOUT_MS).await?)
 }
 
 /// Sends `body`, which holds a file, to `path`.
 pub(crate) async fn upload<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
-    read(raw("POST", path, Some(&json(body)), FILE_PATIENCE_MS).await?)
+    read(raw("POST", path, Some(&json(body)), FILE_TIMEOUT_MS).await?)
 }
 
 /// Texts, numbers and lists always serialise.
@@ -42,31 +48,43 @@ fn json(body: &impl Serialize) -> String {
 
 /// Ends the session.
 pub(crate) async fn sign_out() -> ApiResult<()> {
-    let (status, text) = raw("DELETE", "/session", None, PATIENCE_MS).await?;
+    let RawResponse { status, text } = raw("DELETE", "/session", None, TIMEOUT_MS).await?;
     if status == 204 { Ok(()) } else { Err(Failure::read(status, &text)) }
 }
 
 /// An operation's outcome is a valid response, even with an error status.
-fn read<T: DeserializeOwned>((status, text): (u16, String)) -> ApiResult<T> {
+fn read<T: DeserializeOwned>(RawResponse { status, text }: RawResponse) -> ApiResult<T> {
     serde_json::from_str(&text).map_err(|_| Failure::read(status, &text))
 }
 
-async fn raw(method: &str, path: &str, body: Option<&str>, ms: u32) -> ApiResult<(u16, String)> {
-    let sent = send(method, path, body, ms).await.and_then(|sent| sent.dyn_into::<Response>());
+async fn raw(
+    method: &str,
+    path: &str,
+    body: Option<&str>,
+    timeout_ms: u32,
+) -> ApiResult<RawResponse> {
+    let sent =
+        send(method, path, body, timeout_ms).await.and_then(|sent| sent.dyn_into::<Response>());
     let response = sent.map_err(|_| Failure::Unreachable)?;
-    let text = match response.text() {
-        Ok(text) => JsFuture::from(text).await.map_err(|_| Failure::Unreachable)?,
-        Err(_) => return Err(Failure::Unreachable),
-    };
-    Ok((response.status(), text.as_string().unwrap_or_default()))
+
+    let text = response.text().map_err(|_| Failure::Unreachable)?;
+    let text = JsFuture::from(text).await.map_err(|_| Failure::Unreachable)?;
+
+    Ok(RawResponse { status: response.status(), text: text.as_string().unwrap_or_default() })
 }
 
-async fn send(method: &str, path: &str, body: Option<&str>, ms: u32) -> Result<JsValue, JsValue> {
+async fn send(
+    method: &str,
+    path: &str,
+    body: Option<&str>,
+    timeout_ms: u32,
+) -> Result<JsValue, JsValue> {
     let headers = Headers::new()?;
     headers.set("accept", "application/json")?;
     if super::activity::is_idle() {
         headers.set(IDLE_HEADER, "1")?;
     }
+
     let init = RequestInit::new();
     init.set_method(method);
     if let Some(body) = body {
@@ -74,7 +92,8 @@ async fn send(method: &str, path: &str, body: Option<&str>, ms: u32) -> Result<J
         init.set_body(&JsValue::from_str(body));
     }
     init.set_headers(&headers);
-    init.set_signal(Some(&AbortSignal::timeout_with_u32(ms)));
+    init.set_signal(Some(&AbortSignal::timeout_with_u32(timeout_ms)));
+
     let address = format!("{}{PREFIX}{path}", dom::base());
     let request = Request::new_with_str_and_init(&address, &init)?;
     JsFuture::from(window().fetch_with_request(&request)).await

@@ -15,46 +15,50 @@ pub(crate) fn href(route: &Route, query: &str) -> String {
 
 /// Follows clicks on links, and the browser's buttons. It lasts as long as the page.
 pub(crate) fn follow(app: App) {
-    let _popped = window_event_listener(leptos::ev::popstate, move |_| arrive(app));
+    let _popped = window_event_listener(leptos::ev::popstate, move |_| sync_location(app));
     let _clicked = window_event_listener(leptos::ev::click, move |event| {
-        if let Some(address) = followed(&event) {
+        if let Some(address) = internal_link(&event) {
             event.prevent_default();
             // A result of the search may be on the page that is open.
-            app.finding.set(false);
+            app.search_open.set(false);
             push(app, &address);
         }
     });
 }
 
 /// The address of an internal link that was clicked without modifier keys.
-fn followed(event: &MouseEvent) -> Option<String> {
+fn internal_link(event: &MouseEvent) -> Option<String> {
     let modified = event.ctrl_key() || event.meta_key() || event.shift_key() || event.alt_key();
     if event.button() != 0 || modified || event.default_prevented() {
         return None;
     }
+
     let target = event.target()?.dyn_into::<Element>().ok()?;
     let link = target.closest("a[href]").ok().flatten()?;
     if link.has_attribute("download") || link.has_attribute("target") {
         return None;
     }
+
     let address = link.get_attribute("href")?;
     // The browser handles anchors and external links.
     address.starts_with('/').then_some(address)
 }
 
 fn push(app: App, address: &str) {
-    let history = window().history();
-    if history.is_ok_and(|it| it.push_state_with_url(&JsValue::NULL, "", Some(address)).is_ok()) {
-        arrive(app);
+    if let Ok(history) = window().history()
+        && history.push_state_with_url(&JsValue::NULL, "", Some(address)).is_ok()
+    {
+        sync_location(app);
     }
 }
 
-fn arrive(app: App) {
+fn sync_location(app: App) {
     let location = dom::location();
     let moved = app.location.with_untracked(|before| before.route != location.route);
     if app.location.with_untracked(|before| *before != location) {
         app.location.set(location);
     }
+
     if moved {
         app.close_dialogs();
         window().scroll_to_with_x_and_y(0.0, 0.0);
@@ -72,7 +76,7 @@ impl App {
     }
 
     /// Changes the query of this page. The browser's Back button returns to the one before.
-    pub(crate) fn ask_else(self, query: &str) {
+    pub(crate) fn set_query(self, query: &str) {
         let route = self.location.with_untracked(|location| location.route.clone());
         self.go(&route, query);
     }

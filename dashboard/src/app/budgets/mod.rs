@@ -5,14 +5,19 @@ mod raise;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetView};
 use latchkey_api::statistics::{By, Statistics, StatisticsQuery, Whole};
 use leptos::prelude::*;
-pub(crate) use raise::Raising;
 
 use super::App;
 use super::browser::fetch;
 use super::browser::location::href;
-use super::widgets::chart::{Recent, chart};
-use super::widgets::page::part;
-use super::widgets::{chart, icons, page, parts, status};
+use super::widgets::badges::Badge;
+use super::widgets::chart::{ChartCard, Recent, WindowChoices};
+use super::widgets::live::live;
+use super::widgets::notices::Empty;
+use super::widgets::page::{PageContent, part};
+use super::widgets::status::PageHeader;
+use super::widgets::table::{NumberCell, Table};
+use super::widgets::times::clock;
+use super::widgets::{chart, icons, page};
 use crate::logic::chart::{ChartQuery, retries};
 use crate::logic::filters::write;
 use crate::logic::overview::{is_idle, is_spent};
@@ -20,6 +25,7 @@ use crate::logic::route::Route;
 use crate::logic::series::{percent, points, rate};
 use crate::logic::time::count;
 use crate::logic::words::{Tone, many};
+pub(crate) use raise::{RaiseButton, RaiseDialog, Raising};
 
 /// Budgets on a page.
 const LIMIT: usize = 50;
@@ -34,90 +40,125 @@ struct Data {
 }
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
+#[component]
+pub(crate) fn BudgetsPage(app: App) -> impl IntoView {
     let recent = Recent::new();
-    let (number, raising) = (RwSignal::new(1), Raising::new(app));
-    let question = move || (chart::question(app), number.get());
-    let (poll, data) = page::load(app, question, move |it| ask(recent, it));
+    let page_number = RwSignal::new(1);
+    let raising = Raising::new(app);
+
+    let query = move || (chart::statistics_query(app), page_number.get());
+    let (poll, data) = page::load(app, query, move |(query, page)| load(recent, query, page));
+
     view! {
-        {status::top(app, poll, "Retry budgets")}
-        {page::content(poll, parts::failed, move || known(app, data, number, raising))}
-        {raising.dialog(poll)}
+        <PageHeader app poll title="Retry budgets" />
+        <PageContent poll><Content app data page_number raising /></PageContent>
+        <RaiseDialog raising poll />
     }
-    .into_any()
 }
 
-async fn ask(recent: Recent, (question, page): (StatisticsQuery, usize)) -> fetch::ApiResult<Data> {
-    let budgets =
-        format!("/budgets{}", write(&BudgetQuery { limit: Some(LIMIT), page: Some(page) }));
-    let by_client =
-        StatisticsQuery { by: Some(By::Client), spans: Some(false), ..question.clone() };
-    let mut rejected =
-        fetch::get::<Statistics>(&format!("/statistics{}", write(&by_client))).await?.wholes;
+async fn load(recent: Recent, query: StatisticsQuery, page: usize) -> fetch::ApiResult<Data> {
+    let by_client = StatisticsQuery { by: Some(By::Client), spans: Some(false), ..query.clone() };
+    let totals: Statistics = fetch::get(&format!("/statistics{}", write(&by_client))).await?;
+    let mut rejected = totals.wholes;
     rejected.retain(|whole| whole.sums.over_budget > 0);
-    Ok(Data {
-        rejected,
-        budgets: fetch::get(&budgets).await?,
-        statistics: recent.get(question).await?,
-    })
+
+    let budget_query = BudgetQuery { limit: Some(LIMIT), page: Some(page) };
+    let budgets = fetch::get(&format!("/budgets{}", write(&budget_query))).await?;
+    let statistics = recent.get(query).await?;
+
+    Ok(Data { budgets, statistics, rejected })
 }
 
-fn known(app: App, data: page::Data<Data>, number: RwSignal<usize>, raising: Raising) -> AnyView {
-    let over_time = Memo::new(move |_| {
-        data.with(|data| {
-            data.as_ref()
-                .map(|data| retries(&points(&data.statistics, &chart::query(app).shown(), None)))
-        })
+#[component]
+fn Content(
+    app: App,
+    data: page::Data<Data>,
+    /// The current page of the table, from 1.
+    page_number: RwSignal<usize>,
+    raising: Raising,
+) -> impl IntoView {
+    let over_time = page::select(data, move |data| {
+        Some(retries(&points(&data.statistics, &chart::query(app).shown(), None)))
     });
-    let steady = Memo::new(move |_| {
-        let list = data.with(|it| it.as_ref().map(|it| it.budgets.clone())).unwrap_or_default();
-        let mut rules = Vec::new();
-        for BudgetView { rule, .. } in list.budgets {
-            if let Err(at) = rules.binary_search(&rule) {
-                rules.insert(at, rule);
-            }
-        }
-        (rules, list.total)
-    });
+
+    let rules_and_total =
+        page::select(data, |data| (rule_names(&data.budgets), data.budgets.total));
     let buttons = move || {
-        let (rules, total) = steady.get();
-        let turn = |text: &'static str, to: usize| {
-            view! {
-                <button type="button" class="small" disabled=!(1..=total.div_ceil(LIMIT)).contains(&to) on:click=move |_| number.set(to)>{text}</button>
-            }
-        };
-        let pages = (total > LIMIT).then(|| {
-            let at = number.get();
-            let text = format!(
-                "Page {at} of {}, with {} budgets in all. Those that reject come first.",
-                total.div_ceil(LIMIT),
-                count(total as u64)
-            );
-            view! { <p class="faint">{text}</p>{turn("Previous", at - 1)}{turn("Next", at + 1)} }
-        });
-        view! { {pages}{rules.into_iter().map(|rule| raising.button(rule)).collect_view()} }
+        let (rules, total) = rules_and_total.get();
+        let pages = (total > LIMIT).then(|| pager(page_number, total));
+        let raise = rules.into_iter().map(|rule| view! { <RaiseButton raising rule /> });
+        view! { {pages}{raise.collect_view()} }
     };
+
     view! {
         <div class="stack">
             {part(data, move |data| table(app, &data.budgets.budgets, &data.rejected))}
-            <div class="choices">{parts::live(buttons)}</div>
-            <div class="choices">{chart::choices(app, &Route::Budgets)}</div>
-            {chart(app, "retries", "Retries over time", "Retries that budgets allowed and rejected", over_time)}
+            <div class="choices">{live(buttons)}</div>
+            <div class="choices"><WindowChoices app route=Route::Budgets /></div>
+            <ChartCard
+                app
+                id="retries"
+                title="Retries over time"
+                caption="Retries that budgets allowed and rejected"
+                data=over_time
+            />
         </div>
+    }
+}
+
+/// The rules in `list`, sorted, each once.
+fn rule_names(list: &BudgetList) -> Vec<String> {
+    let mut rules = Vec::new();
+    for BudgetView { rule, .. } in &list.budgets {
+        if let Err(index) = rules.binary_search(rule) {
+            rules.insert(index, rule.clone());
+        }
+    }
+    rules
+}
+
+fn pager(page_number: RwSignal<usize>, total: usize) -> AnyView {
+    let current = page_number.get();
+    let last = total.div_ceil(LIMIT);
+    let text = format!(
+        "Page {current} of {last}, with {} budgets in all. Those that reject come first.",
+        count(total as u64)
+    );
+    let button = |text: &'static str, to: usize| {
+        let exists = (1..=last).contains(&to);
+        view! {
+            <button
+                type="button"
+                class="small"
+                disabled=!exists
+                on:click=move |_| page_number.set(to)
+            >
+                {text}
+            </button>
+        }
+    };
+
+    view! {
+        <p class="faint">{text}</p>
+        {button("Previous", current - 1)}
+        {button("Next", current + 1)}
     }
     .into_any()
 }
 
 fn table(app: App, budgets: &[BudgetView], rejected: &[Whole]) -> AnyView {
     if budgets.is_empty() {
-        return parts::empty(
-            icons::BUDGET,
-            "No retry budgets in use",
-            "No request in the last day matched a rule with a budget. Set retry.budget or \
-             retry.client_budget for a rule in the filter's configuration.",
-            None,
-        );
+        return view! {
+            <Empty
+                icon=icons::BUDGET
+                title="No retry budgets in use"
+                detail="No request in the last day matched a rule with a budget. Set retry.budget \
+                        or retry.client_budget for a rule in the filter's configuration."
+            />
+        }
+        .into_any();
     }
+
     let was_rejected = |budget: &BudgetView| {
         rejected
             .iter()
@@ -125,50 +166,74 @@ fn table(app: App, budgets: &[BudgetView], rejected: &[Whole]) -> AnyView {
     };
     let (idle, used): (Vec<_>, Vec<_>) =
         budgets.iter().partition(|budget| is_idle(budget) && !was_rejected(budget));
+
     let rows = used.into_iter().map(|budget| row(app, budget)).collect_view();
     let hidden = (!idle.is_empty()).then(|| {
-        view! { <p class="faint">"Not shown: "{many(idle.len() as u64, "budget")}" of idle clients."</p> }
+        view! {
+            <p class="faint">"Not shown: "{many(idle.len() as u64, "budget")}" of idle clients."</p>
+        }
     });
     let heads = ["Budget", "Used", "Rejected (1 min)", "Limit"];
-    view! { {parts::table("budgets", "Retry budgets", &heads, 2..4, rows.into_any())}{hidden} }
+    view! { <Table id="budgets" label="Retry budgets" heads numbers=2..4>{rows}</Table>{hidden} }
         .into_any()
 }
 
 fn row(app: App, budget: &BudgetView) -> AnyView {
-    let (rule, client) = (Some(budget.rule.clone()), budget.client.clone());
-    let query = ChartQuery { rule, client, ..chart::query(app) };
+    let rule = Some(budget.rule.clone());
+    let query = ChartQuery { rule, client: budget.client.clone(), ..chart::query(app) };
     let over_time = href(&Route::Budgets, &write(&query));
     let name = match &budget.client {
         Some(client) => format!("{}, {client}", budget.rule),
         None => budget.rule.clone(),
     };
-    let (tone, says) = match (is_spent(budget), rate(budget.spent, budget.quota) > 800) {
-        (true, _) => (Tone::Bad, "Used up"),
-        (false, true) => (Tone::Warn, "Nearly used up"),
-        (false, false) => (Tone::Good, "OK"),
-    };
-    // A ratio is between 0 and a few.
-    let limit = percent((budget.ratio * 1_000.0).round() as u64);
-    let granted = format!("{limit} + {}/s", count(budget.min_per_s.into()));
-    let raise = budget.raise.as_ref().map(|it| {
-        format!(", raised by {}/s until {}", it.per_s, parts::clock(it.until_us / 1_000_000))
-    });
-    let meter = if budget.quota == 0 {
-        "No retries earned yet".into_any()
+
+    let (tone, text) = if is_spent(budget) {
+        (Tone::Bad, "Used up")
+    } else if rate(budget.spent, budget.quota) > 800 {
+        (Tone::Warn, "Nearly used up")
     } else {
-        let spent = format!("{} of {}", count(budget.spent), count(budget.quota));
-        let label = format!("{spent} used");
-        view! {
-            <meter class=tone.class() min="0" max=budget.quota.to_string() value=budget.spent.to_string() aria-label=label></meter>
-            <span>{spent}</span>
-        }
-        .into_any()
+        (Tone::Good, "OK")
     };
-    let badge = parts::badge(says, tone, icons::of_tone(tone));
-    let cells = vec![
-        view! { <td><span class="meter-line">{meter}{badge}</span></td> }.into_any(),
-        parts::cell("Rejected (1 min)", count(budget.shed_in_a_minute)),
-        parts::cell("Limit", granted + &raise.unwrap_or_default()),
-    ];
-    parts::row(parts::link(over_time, &name), cells)
+
+    view! {
+        <tr>
+            <th scope="row"><a href=over_time>{name}</a></th>
+            <td><span class="meter-line">{meter(budget, tone)}<Badge text tone /></span></td>
+            <NumberCell label="Rejected (1 min)" text=count(budget.shed_in_a_minute) />
+            <NumberCell label="Limit" text=limit(budget) />
+        </tr>
+    }
+    .into_any()
+}
+
+fn meter(budget: &BudgetView, tone: Tone) -> AnyView {
+    if budget.quota == 0 {
+        return "No retries earned yet".into_any();
+    }
+
+    let spent = format!("{} of {}", count(budget.spent), count(budget.quota));
+    let label = format!("{spent} used");
+    view! {
+        <meter
+            class=tone.class()
+            min="0"
+            max=budget.quota.to_string()
+            value=budget.spent.to_string()
+            aria-label=label
+        >
+        </meter>
+        <span>{spent}</span>
+    }
+    .into_any()
+}
+
+fn limit(budget: &BudgetView) -> String {
+    // A ratio is between 0 and a few.
+    let share = percent((budget.ratio * 1_000.0).round() as u64);
+    let mut text = format!("{share} + {}/s", count(budget.min_per_s.into()));
+    if let Some(raise) = &budget.raise {
+        text +=
+            &format!(", raised by {}/s until {}", raise.per_s, clock(raise.until_us / 1_000_000));
+    }
+    text
 }

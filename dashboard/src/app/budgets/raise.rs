@@ -6,9 +6,10 @@ use leptos::prelude::*;
 use crate::app::App;
 use crate::app::browser::fetch;
 use crate::app::browser::poll::Poll;
-use crate::app::widgets::parts::live;
-use crate::app::widgets::{dialog, fields, parts};
-use crate::logic::actions::barred;
+use crate::app::widgets::dialog::Dialog;
+use crate::app::widgets::fields::ReasonField;
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::ChangeFailureAlert;
 
 /// The dialog, and the rule that it is about.
 #[derive(Clone, Copy)]
@@ -22,78 +23,114 @@ impl Raising {
     pub(crate) fn new(app: App) -> Self {
         Self { app, open: RwSignal::new(false), rule: RwSignal::new(String::new()) }
     }
+}
 
-    /// A button that opens it, if you may make changes.
-    pub(crate) fn button(self, rule: String) -> AnyView {
-        if self.app.me().is_none_or(|me| barred(&me).is_some()) {
-            return ().into_any();
-        }
-        let text = format!("Raise budget of {rule}\u{2026}");
-        let click = move |_| {
-            self.rule.set(rule.clone());
-            self.open.set(true);
-        };
-        view! { <button type="button" class="small" on:click=click>{text}</button> }.into_any()
+/// A button that opens the page's [`RaiseDialog`]. Nothing if you may not make changes.
+#[component]
+pub(crate) fn RaiseButton(
+    raising: Raising,
+    /// The rule whose budgets to raise.
+    rule: String,
+) -> impl IntoView {
+    if !raising.app.may_change() {
+        return ().into_any();
     }
 
-    /// After a raise, `poll` loads again.
-    pub(crate) fn dialog(self, poll: Poll) -> AnyView {
-        let busy = RwSignal::new(false);
-        let title = move || format!("Raise the budget of {}", self.rule.get_untracked());
-        dialog::dialog(self.open, busy, title, move || self.form(busy, poll))
-    }
+    let text = format!("Raise budget of {rule}\u{2026}");
+    let on_click = move |_| {
+        raising.rule.set(rule.clone());
+        raising.open.set(true);
+    };
 
-    fn form(self, busy: RwSignal<bool>, poll: Poll) -> AnyView {
-        let [per_s, minutes, reason] = ["20", "15", ""].map(|it| RwSignal::new(it.to_owned()));
-        let wrong = RwSignal::new(None);
-        let submit = move |event: web_sys::SubmitEvent| {
-            event.prevent_default();
-            let [per_s, minutes] =
-                [per_s, minutes].map(|it| it.get_untracked().parse().unwrap_or(u32::MAX));
-            let body = RaiseBudget {
-                rule: self.rule.get_untracked(),
-                per_s,
-                minutes,
-                reason: reason.get_untracked(),
-            };
-            busy.set(true);
-            leptos::task::spawn_local(async move {
-                let raised = fetch::post::<BudgetRaise>("/budgets/raise", &body).await;
-                // You may have left the page.
-                if busy.try_set(false).is_some() {
-                    return;
-                }
-                if let Err(failure) = raised {
-                    wrong.try_set(Some(failure));
-                    return;
-                }
-                self.open.set(false);
-                self.app.say(format!("Raised by {per_s} retries a second for {minutes} minutes"));
-                poll.ask_now();
-            });
-        };
-        let number = |label: &'static str,
-                      value: RwSignal<String>,
-                      min: &'static str,
-                      max: &'static str| {
-            view! {
-                <label class="field"><span>{label}</span><input type="number" required min=min max=max bind:value=value /></label>
+    view! { <button type="button" class="small" on:click=on_click>{text}</button> }.into_any()
+}
+
+/// The dialog that all [`RaiseButton`]s of a page share.
+#[component]
+pub(crate) fn RaiseDialog(
+    raising: Raising,
+    /// Refreshed after a raise.
+    poll: Poll,
+) -> impl IntoView {
+    let busy = RwSignal::new(false);
+    let title = move || format!("Raise the budget of {}", raising.rule.get_untracked());
+
+    view! { <Dialog open=raising.open busy title><RaiseForm raising busy poll /></Dialog> }
+}
+
+#[component]
+fn RaiseForm(raising: Raising, busy: RwSignal<bool>, poll: Poll) -> impl IntoView {
+    let per_s = RwSignal::new("20".to_owned());
+    let minutes = RwSignal::new("15".to_owned());
+    let reason = RwSignal::new(String::new());
+    let last_failure = RwSignal::new(None);
+
+    let on_submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        let per_s = per_s.get_untracked().parse().unwrap_or(u32::MAX);
+        let minutes = minutes.get_untracked().parse().unwrap_or(u32::MAX);
+        let rule = raising.rule.get_untracked();
+        let body = RaiseBudget { rule, per_s, minutes, reason: reason.get_untracked() };
+
+        busy.set(true);
+        leptos::task::spawn_local(async move {
+            let raised = fetch::post::<BudgetRaise>("/budgets/raise", &body).await;
+            // You may have left the page.
+            if busy.try_set(false).is_some() {
+                return;
             }
-        };
-        view! {
-            <form on:submit=submit>
-                <p>"More retries reach the service, so check that it has recovered. This raises the rule's budget, and that of each client. 0 ends a raise."</p>
-                <div class="filters">
-                    {number("More retries a second", per_s, "0", "10000")}{number("For minutes", minutes, "1", "1440")}
-                </div>
-                {fields::reason(reason, "raise-reasons", &["The service has recovered"])}
-                {live(move || wrong.get().map(|failure| parts::change_failed(&failure)))}
-                <div class="buttons">
-                    <button type="button" on:click=move |_| self.open.set(false)>"Cancel"</button>
-                    <button type="submit" class="primary" disabled=move || busy.get()>"Raise budget"</button>
-                </div>
-            </form>
-        }
-        .into_any()
+            if let Err(failure) = raised {
+                last_failure.try_set(Some(failure));
+                return;
+            }
+
+            raising.open.set(false);
+            raising
+                .app
+                .announce(format!("Raised by {per_s} retries a second for {minutes} minutes"));
+            poll.refresh();
+        });
+    };
+
+    let alert = move || last_failure.get().map(|failure| view! { <ChangeFailureAlert failure /> });
+
+    view! {
+        <form on:submit=on_submit>
+            <p>
+                "More retries reach the service, so check that it has recovered. This raises the \
+                 rule's budget, and that of each client. 0 ends a raise."
+            </p>
+            <div class="filters">
+                <NumberField label="More retries a second" value=per_s min="0" max="10000" />
+                <NumberField label="For minutes" value=minutes min="1" max="1440" />
+            </div>
+            <ReasonField
+                reason
+                list_id="raise-reasons"
+                suggestions=&["The service has recovered"]
+            />
+            {live(alert)}
+            <div class="buttons">
+                <button type="button" on:click=move |_| raising.open.set(false)>"Cancel"</button>
+                <button type="submit" class="primary" disabled=move || busy.get()>
+                    "Raise budget"
+                </button>
+            </div>
+        </form>
+    }
+}
+
+#[component]
+fn NumberField(
+    label: &'static str,
+    value: RwSignal<String>,
+    min: &'static str,
+    max: &'static str,
+) -> impl IntoView {
+    view! {
+        <label class="field">
+            <span>{label}</span>
+            <input type="number" required min=min max=max bind:value=value />
+        </label>
     }
 }

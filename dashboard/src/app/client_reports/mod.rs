@@ -6,7 +6,6 @@ use latchkey_api::Named as _;
 use latchkey_api::client_reports::{
     ClientReport, Language, ReportLink, ReportLinkInfo, ReportQuery, ShareReport,
 };
-
 use leptos::prelude::*;
 use serde::Deserialize;
 
@@ -14,11 +13,15 @@ use super::App;
 use super::browser::location::href;
 use super::browser::poll::Poll;
 use super::browser::{dom, fetch};
-use super::widgets::confirm::Confirming;
-use super::widgets::page::part;
-use super::widgets::parts::live;
-use super::widgets::{fields, page, parts, status};
-use crate::logic::actions::barred;
+use super::widgets::confirm::{ConfirmDialog, Confirming};
+use super::widgets::copy::{CopyButton, ShellLine};
+use super::widgets::fields::{Choice, ReasonField, SelectField, TextField};
+use super::widgets::live::live;
+use super::widgets::notices::FailureAlert;
+use super::widgets::page;
+use super::widgets::page::{PageContent, part};
+use super::widgets::status::PageHeader;
+use super::widgets::times::date_and_time;
 use crate::logic::filters::{given, read, write};
 use crate::logic::route::Route;
 
@@ -47,142 +50,184 @@ pub(crate) fn address(client: &str) -> String {
 }
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
+#[component]
+pub(crate) fn ClientReportPage(app: App) -> impl IntoView {
     let query = Memo::new(move |_| {
-        let Address { client, namespace, language } = app.location.with(|it| read(&it.query));
+        let Address { client, namespace, language } =
+            app.location.with(|location| read(&location.query));
         client.map(|client| ReportQuery { client, namespace, language })
     });
-    let client = Memo::new(move |_| query.get().map(|it| it.client));
-    live(move || match client.get() {
-        Some(_) => report(app, Memo::new(move |_| query.get().unwrap_or_default())),
-        None => choice(app),
+    let client = Memo::new(move |_| query.get().map(|query| query.client));
+
+    live(move || {
+        if client.get().is_none() {
+            return view! { <ClientSearch app /> }.into_any();
+        }
+
+        let query = Memo::new(move |_| query.get().unwrap_or_default());
+        view! { <Report app query /> }.into_any()
     })
 }
 
 /// Tables link to a report. This finds that of a client without recent requests.
-fn choice(app: App) -> AnyView {
+#[component]
+fn ClientSearch(app: App) -> impl IntoView {
     let open = move |client: String| {
         app.go(&Route::Clients, &write(&ReportQuery { client, ..ReportQuery::default() }))
     };
     view! {
         <div class="page-top"><h1 id="heading" tabindex="-1">"Client report"</h1></div>
-        <div class="filters">{fields::filter("Client's name", String::new, open)}</div>
-        {parts::link(href(&Route::Traffic, "?minutes=1440"), "All clients of the last 24 hours")}
+        <div class="filters">
+            <TextField label="Client's name" value=String::new on_change=open />
+        </div>
+        <a href=href(&Route::Traffic, "?minutes=1440")>"All clients of the last 24 hours"</a>
     }
-    .into_any()
 }
 
-fn report(app: App, query: Memo<ReportQuery>) -> AnyView {
-    let ask = move |query: ReportQuery| async move {
-        let report = fetch::get(&format!("/report{}", write(&query))).await?;
-        let mut links = report_links::load(app).await?;
-        links.retain(|link| link.client == query.client);
-        Ok(ReportWithLinks { report, links })
-    };
-    let (poll, data) = page::load(app, move || query.get(), ask);
+#[component]
+fn Report(app: App, query: Memo<ReportQuery>) -> impl IntoView {
+    let (poll, data) = page::load(app, move || query.get(), move |query| load(app, query));
     let confirming = Confirming::new(app);
-    let links = Memo::new(move |_| data.with(|it| Some(it.as_ref()?.links.clone())));
-    let namespaces = Memo::new(move |_| {
-        data.with(|it| it.as_ref().map(|it| it.report.namespaces.clone()).unwrap_or_default())
-    });
-    let languages =
-        Language::all().map(|it| (it.name().to_owned(), it.name().to_owned())).collect();
-    let choose = move |name: String| {
-        let language = Language::all().find(|it| it.name() == name).unwrap_or_default();
-        app.ask_else(&write(&ReportQuery { language, ..query.get_untracked() }));
+    let links = page::select(data, |data| Some(data.links.clone()));
+    let namespaces = page::select(data, |data| data.report.namespaces.clone());
+
+    let languages = Language::all().map(|language| Choice::plain(language.name())).collect();
+    let set_language = move |name: String| {
+        let language = Language::all().find(|language| language.name() == name).unwrap_or_default();
+        app.set_query(&write(&ReportQuery { language, ..query.get_untracked() }));
     };
     let markdown = move || {
-        data.with_untracked(|it| it.as_ref().map(|it| it.report.markdown.clone()))
-            .unwrap_or_default()
+        data.with_untracked(|data| Some(data.as_ref()?.report.markdown.clone())).unwrap_or_default()
     };
-    // The server has escaped what clients wrote.
-    let text = move |data: &ReportWithLinks| {
-        // New numbers must not fold the code that you are reading.
-        let is_unfolded =
-            document().query_selector(".report details[open]").is_ok_and(|open| open.is_some());
-        let html = data
-            .report
-            .html
-            .replace("<details>", if is_unfolded { "<details open>" } else { "<details>" });
-        view! { <div class="card report" inner_html=html></div> }
-    };
+
     view! {
-        {status::top(app, poll, "Client report")}
-        {live(move || namespace_choice(app, query, namespaces.get()))}
-        {page::content(poll, parts::failed, move || part(data, text))}
+        <PageHeader app poll title="Client report" />
+        {live(move || namespace_choice(app, query, &namespaces.get()))}
+        <PageContent poll>{part(data, |data| report_card(&data.report))}</PageContent>
         <h2>"Send it to the client's developer"</h2>
         <div class="acknowledge">
-            {fields::choice("Language of the code", languages, move || query.get().language.name().to_owned(), choose)}
-            {parts::copy_button(app, "Copy as Markdown", "the report", markdown)}
+            <SelectField
+                label="Language of the code"
+                options=languages
+                value=move || query.get().language.name()
+                on_change=set_language
+            />
+            <CopyButton app label="Copy as Markdown" what="the report" text=markdown />
         </div>
-        {app.me().filter(|me| barred(me).is_none()).map(|_| share(app, poll, query, links))}
+        {app.may_change().then(|| view! { <ShareForm app poll query links /> })}
         {live(move || report_links::table(confirming, &links.get()?))}
-        {confirming.dialog(poll)}
+        <ConfirmDialog confirming poll />
     }
-    .into_any()
+}
+
+async fn load(app: App, query: ReportQuery) -> fetch::ApiResult<ReportWithLinks> {
+    let report = fetch::get(&format!("/report{}", write(&query))).await?;
+    let mut links = report_links::load(app).await?;
+    links.retain(|link| link.client == query.client);
+    Ok(ReportWithLinks { report, links })
+}
+
+fn report_card(report: &ClientReport) -> AnyView {
+    // New numbers must not fold the code that you are reading.
+    let is_unfolded =
+        document().query_selector(".report details[open]").is_ok_and(|open| open.is_some());
+    let details = if is_unfolded { "<details open>" } else { "<details>" };
+
+    // The server has escaped what clients wrote.
+    let html = report.html.replace("<details>", details);
+    view! { <div class="card report" inner_html=html></div> }.into_any()
 }
 
 /// Clients with the same name in two namespaces may be two companies, so a link shows only one.
-fn namespace_choice(app: App, query: Memo<ReportQuery>, names: Vec<String>) -> Option<AnyView> {
+fn namespace_choice(app: App, query: Memo<ReportQuery>, names: &[String]) -> Option<AnyView> {
     if names.len() < 2 {
         return None;
     }
-    let mut options = vec![(String::new(), "All (choose one to create a link)".to_owned())];
-    options.extend(names.into_iter().map(|name| (name.clone(), name)));
+
+    let mut options = vec![Choice::new("", "All (choose one to create a link)")];
+    options.extend(names.iter().map(|name| Choice::plain(name)));
     let choose = move |name| {
-        app.ask_else(&write(&ReportQuery { namespace: given(name), ..query.get_untracked() }));
+        app.set_query(&write(&ReportQuery { namespace: given(name), ..query.get_untracked() }));
     };
     let chosen = move || query.get().namespace.unwrap_or_default();
-    Some(view! { <div class="acknowledge">{fields::choice("Namespace", options, chosen, choose)}</div> }.into_any())
+    Some(
+        view! {
+            <div class="acknowledge">
+                <SelectField label="Namespace" options value=chosen on_change=choose />
+            </div>
+        }
+        .into_any(),
+    )
 }
 
-fn share(
+/// Creates a link to the report, and shows it.
+#[component]
+fn ShareForm(
     app: App,
+    /// Refreshed after a link was created.
     poll: Poll,
     query: Memo<ReportQuery>,
+    /// The active links to this report. `None` until the first response.
     links: Memo<Option<Vec<ReportLinkInfo>>>,
-) -> AnyView {
+) -> impl IntoView {
     let reason = RwSignal::new(String::new());
-    let link = RwSignal::new(None::<fetch::ApiResult<ReportLink>>);
-    // The new link disappears when it is revoked, so that nobody sends it.
-    Effect::new(move |was_listed: Option<Option<String>>| {
-        let id = link.get().and_then(Result::ok).map(|link| link.id);
-        let listed = id.clone().filter(|id| links.get().iter().flatten().any(|it| it.id == *id));
-        if id.is_some() && listed.is_none() && was_listed.flatten() == id {
-            link.set(None);
+    let created = RwSignal::new(None::<fetch::ApiResult<ReportLink>>);
+
+    // The new link disappears when it is revoked, so that nobody sends it. The effect returns the
+    // link's id while the link is listed, because a new link is not listed at first either.
+    Effect::new(move |listed_before: Option<Option<String>>| {
+        let id = created.get()?.ok()?.id;
+        if links.get().iter().flatten().any(|link| link.id == id) {
+            return Some(id);
         }
-        listed
+
+        if listed_before.flatten() == Some(id) {
+            created.set(None);
+        }
+        None
     });
-    let submit = move |event: web_sys::SubmitEvent| {
+
+    let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         let ReportQuery { client, namespace, language } = query.get_untracked();
         let body = ShareReport { client, namespace, language, reason: reason.get_untracked() };
         leptos::task::spawn_local(async move {
-            let created = fetch::post::<ReportLink>("/report/links", &body).await;
+            let response = fetch::post::<ReportLink>("/report/links", &body).await;
             // You may have left the page.
-            if link.try_set(Some(created)).is_none() {
-                poll.ask_now();
+            if created.try_set(Some(response)).is_none() {
+                poll.refresh();
             }
         });
     };
-    let result = move |link: fetch::ApiResult<ReportLink>| {
-        match link {
-        Ok(ReportLink { path, expires_at_us, .. }) => view! {
-            <div role="status" id="link">
-                {parts::shell_line(app, "Link", move || dom::root() + &path)}
-                <p class="faint">"It needs no account, but its reader must be able to reach this server. It ends on "{parts::date_and_time(expires_at_us)}"."</p>
-            </div>
-        }
-        .into_any(),
-        Err(failure) => parts::failed(&failure),
-    }
+    let result = move || {
+        created.get().map(|response| match response {
+            Ok(link) => view! { <NewLink app link /> }.into_any(),
+            Err(failure) => view! { <FailureAlert failure /> }.into_any(),
+        })
     };
+
     view! {
-        <form class="acknowledge" on:submit=submit>
-            {fields::reason(reason, "link-reasons", &["For the client's developer, ticket "])}
+        <form class="acknowledge" on:submit=on_submit>
+            <ReasonField
+                reason
+                list_id="link-reasons"
+                suggestions=&["For the client's developer, ticket "]
+            />
             <button type="submit">"Create link"</button>
         </form>
-        {live(move || link.get().map(result))}
+        {live(result)}
     }
-    .into_any()
+}
+
+#[component]
+fn NewLink(app: App, link: ReportLink) -> impl IntoView {
+    view! {
+        <div role="status" id="link">
+            <ShellLine app label="Link" text=dom::root() + &link.path />
+            <p class="faint">
+                "It needs no account, but its reader must be able to reach this server. It ends on "
+                {date_and_time(link.expires_at_us)}"."
+            </p>
+        </div>
+    }
 }

@@ -5,14 +5,14 @@ use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::fetch;
-use crate::app::widgets::confirm::{Confirming, Question, RequestBody};
-use crate::app::widgets::parts;
-use crate::logic::actions::barred;
+use crate::app::widgets::confirm::{ConfirmButton, Confirming, Question, RequestBody};
+use crate::app::widgets::table::{Table, TextCell};
+use crate::app::widgets::times::Expiry;
 use crate::logic::words;
 
 /// The links that you can revoke.
 pub(crate) async fn load(app: App) -> fetch::ApiResult<Vec<ReportLinkInfo>> {
-    if untrack(|| app.me()).is_none_or(|me| barred(&me).is_some()) {
+    if !untrack(|| app.may_change()) {
         return Ok(Vec::new());
     }
     Ok(fetch::get::<ReportLinkList>("/report/links").await?.links)
@@ -23,10 +23,17 @@ pub(crate) fn table(confirming: Confirming, links: &[ReportLinkInfo]) -> Option<
     if links.is_empty() {
         return None;
     }
+
     let heads = ["Client", "Namespace", "Created by", "Reason", "Expires", "Action"];
     let rows = links.iter().map(|link| row(confirming, link)).collect_view();
-    let table = parts::table("report-links", "Report links", &heads, 0..0, rows.into_any());
-    Some(view! { <h2>"Report links"</h2>{table} }.into_any())
+
+    Some(
+        view! {
+            <h2>"Report links"</h2>
+            <Table id="report-links" label="Report links" heads>{rows}</Table>
+        }
+        .into_any(),
+    )
 }
 
 fn row(confirming: Confirming, link: &ReportLinkInfo) -> AnyView {
@@ -35,18 +42,20 @@ fn row(confirming: Confirming, link: &ReportLinkInfo) -> AnyView {
     let revoke = Question {
         action: "Revoke link",
         title: format!("Revoke link to the report of {client}"),
-        consequence: "The link stops working at once. You cannot undo this, but you can create a new link.",
+        consequence: "The link stops working at once. You cannot undo this, but you can create a \
+                      new link.",
         path: format!("/report/links/{}/revoke", link.id),
         body: RequestBody::Reason,
     };
+
     view! {
         <tr>
             <th scope="row">{client}</th>
             <td data-label="Namespace">{namespace}</td>
-            {parts::text_cell("Created by", link.actor.clone().into_any())}
+            <TextCell label="Created by" text=link.actor.clone() />
             <td class="reason" data-label="Reason">{link.reason.clone()}</td>
-            <td data-label="Expires">{parts::expiry(confirming.app, link.expires_at_us)}</td>
-            <td>{confirming.button("small", revoke)}</td>
+            <td data-label="Expires"><Expiry app=confirming.app at_us=link.expires_at_us /></td>
+            <td><ConfirmButton confirming class="small" question=revoke /></td>
         </tr>
     }
     .into_any()

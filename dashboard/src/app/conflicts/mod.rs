@@ -8,11 +8,14 @@ use latchkey_api::results::error_rows;
 use latchkey_api::statistics::{By, ConflictList, Statistics, StatisticsQuery};
 use leptos::prelude::*;
 
+use super::App;
 use super::browser::fetch;
-use super::widgets::chart::{Recent, chart};
-use super::widgets::page::part;
-use super::widgets::{chart, page, parts, status};
-use super::{App, refused_events};
+use super::refused_events::RefusedEventsCard;
+use super::widgets::chart::{ChartCard, Recent, WindowChoices};
+use super::widgets::live::live;
+use super::widgets::page::{PageContent, part};
+use super::widgets::status::PageHeader;
+use super::widgets::{chart, page};
 use crate::logic::chart::{DAY, conflict_rate, errors};
 use crate::logic::filters::write;
 use crate::logic::route::Route;
@@ -32,75 +35,82 @@ struct Data {
 }
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
-    let question = move || {
-        let whole =
-            StatisticsQuery { by: Some(By::Client), spans: Some(false), ..chart::question(app) };
-        (chart::question(app), whole)
-    };
+#[component]
+pub(crate) fn RejectionsPage(app: App) -> impl IntoView {
     let recent = Recent::new();
-    let (poll, data) = page::load(app, question, move |it| ask(recent, it));
-    let events = Memo::new(move |_| {
-        data.with(|data| data.as_ref().map(|data| data.refused.events.clone())).unwrap_or_default()
-    });
+    let query = move || chart::statistics_query(app);
+    let (poll, data) = page::load(app, query, move |query| load(recent, query));
+    let events = page::select(data, |data| data.refused.events.clone());
+
     view! {
-        {status::top(app, poll, "Rejections")}
-        {refused_events::card(app, events)}
-        {page::content(poll, parts::failed, move || known(app, data))}
+        <PageHeader app poll title="Rejections" />
+        <RefusedEventsCard app events />
+        <PageContent poll><Content app data /></PageContent>
     }
-    .into_any()
 }
 
-async fn ask(
-    recent: Recent,
-    (over_time, whole): (StatisticsQuery, StatisticsQuery),
-) -> fetch::ApiResult<Data> {
+async fn load(recent: Recent, query: StatisticsQuery) -> fetch::ApiResult<Data> {
+    let by_client = StatisticsQuery { by: Some(By::Client), spans: Some(false), ..query.clone() };
+    let key_minutes = query.minutes.unwrap_or(60).min(DAY);
+
     Ok(Data {
-        over_time: recent.get(over_time).await?,
-        whole: fetch::get(&format!("/statistics{}", write(&whole))).await?,
-        keys: fetch::get(&format!("/conflicts?minutes={}", whole.minutes.unwrap_or(60).min(DAY)))
-            .await?,
+        over_time: recent.get(query).await?,
+        whole: fetch::get(&format!("/statistics{}", write(&by_client))).await?,
+        keys: fetch::get(&format!("/conflicts?minutes={key_minutes}")).await?,
         refused: fetch::get("/refused-events").await?,
     })
 }
 
-fn known(app: App, data: page::Data<Data>) -> AnyView {
-    let points = Memo::new(move |_| {
-        data.with(|data| {
-            data.as_ref().map(|it| points(&it.over_time, &chart::query(app).shown(), None))
-        })
+#[component]
+fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
+    let points = page::select(data, move |data| {
+        Some(points(&data.over_time, &chart::query(app).shown(), None))
     });
     let refused = Memo::new(move |_| points.with(|points| points.as_ref().map(errors)));
     let rate = Memo::new(move |_| points.with(|points| points.as_ref().map(conflict_rate)));
-    let rows = Memo::new(move |_| {
-        data.with(|data| data.as_ref().map(|data| error_rows(&data.whole.wholes)))
-            .unwrap_or_default()
-    });
+
+    let rows = page::select(data, |data| error_rows(&data.whole.wholes));
     // New counts must not redraw the remedy that you are reading.
     let codes = Memo::new(move |_| {
         let mut codes = Vec::new();
         for row in rows.get() {
-            if let Err(at) = codes.binary_search(&row.code) {
-                codes.insert(at, row.code);
+            if let Err(index) = codes.binary_search(&row.code) {
+                codes.insert(index, row.code);
             }
         }
         codes
     });
+    let differing_events = part(data, |data| {
+        let text = data.whole.differing_events()?;
+        Some(view! { <p id="differing-events">{text}</p> })
+    });
+
     view! {
         <div class="stack">
-            <div class="choices">{chart::choices(app, &Route::Conflicts)}</div>
+            <div class="choices"><WindowChoices app route=Route::Conflicts /></div>
             <div class="columns">
                 {part(data, |data| tables::conflicts(&data.whole.wholes))}
-                {chart(app, "conflict-rate", "Conflict rate", "Share of requests that found their key running, and waited or got 409", rate)}
+                <ChartCard
+                    app
+                    id="conflict-rate"
+                    title="Conflict rate"
+                    caption="Share of requests that found their key running, and waited or got 409"
+                    data=rate
+                />
             </div>
             <div class="columns">
-                {parts::live(move || rows.with(|rows| tables::errors(rows)))}
-                {chart(app, "refused", "Rejected requests", "By the error that the client got", refused)}
+                {live(move || rows.with(|rows| tables::errors(rows)))}
+                <ChartCard
+                    app
+                    id="refused"
+                    title="Rejected requests"
+                    caption="By the error that the client got"
+                    data=refused
+                />
             </div>
-            {part(data, |data| data.whole.differing_events().map(|it| view! { <p id="differing-events">{it}</p> }))}
-            {parts::live(move || codes.with(|codes| remedies::card(codes)))}
+            {differing_events}
+            {live(move || codes.with(|codes| remedies::card(codes)))}
             {part(data, move |data| tables::keys(app, &data.keys))}
         </div>
     }
-    .into_any()
 }

@@ -28,14 +28,15 @@ const MISMATCH: [(&str, &str); 4] = [
     ),
     (
         "The body changes between retries",
-        "It contains a new timestamp or random value. Make the client resend the same bytes. If only \
-         the order of JSON members differs, set fingerprint.body: json. To ignore query parameters, \
-         use fingerprint.query_exclude. For fields of the body, use fingerprint.body_exclude.",
+        "It contains a new timestamp or random value. Make the client resend the same bytes. If \
+         only the order of JSON members differs, set fingerprint.body: json. To ignore query \
+         parameters, use fingerprint.query_exclude. For fields of the body, use \
+         fingerprint.body_exclude.",
     ),
     (
         "The multipart boundary changes",
-        "Most clients generate a new boundary per attempt, so the body differs. Resend the bytes of \
-         the first attempt, or add multipart to fingerprint.normalize.",
+        "Most clients generate a new boundary per attempt, so the body differs. Resend the bytes \
+         of the first attempt, or add multipart to fingerprint.normalize.",
     ),
     (
         "Two clients share their keys",
@@ -50,13 +51,25 @@ pub(super) fn anchor(code: &str) -> String {
 
 /// The remedies for `codes`. Nothing if there are none.
 pub(super) fn card(codes: &[String]) -> Option<AnyView> {
-    let entry = |code: &String| {
-        view! { <div id=anchor(code)><dt title=code.clone()>{label(code)}</dt><dd>{remedy(code)}{usual_causes(code)}</dd></div> }
+    if codes.is_empty() {
+        return None;
+    }
+
+    let entries = codes.iter().map(|code| {
+        view! {
+            <div id=anchor(code)>
+                <dt title=code.clone()>{label(code)}</dt>
+                <dd>{remedy(code)}{usual_causes(code)}</dd>
+            </div>
+        }
+    });
+    let card = view! {
+        <section class="card">
+            <h2>"What to do"</h2>
+            <dl class="causes">{entries.collect_view()}</dl>
+        </section>
     };
-    (!codes.is_empty()).then(|| {
-        view! { <section class="card"><h2>"What to do"</h2><dl class="causes">{codes.iter().map(entry).collect_view()}</dl></section> }
-            .into_any()
-    })
+    Some(card.into_any())
 }
 
 fn usual_causes(code: &str) -> Option<AnyView> {
@@ -65,6 +78,7 @@ fn usual_causes(code: &str) -> Option<AnyView> {
         (RequestResult::KeyReused, &MISMATCH[..]),
     ];
     let (_, causes) = with_causes.into_iter().find(|(result, _)| result.name() == code)?;
+
     let rows = causes
         .iter()
         .map(|(cause, remedy)| view! { <p><strong>{*cause}". "</strong>{*remedy}</p> });

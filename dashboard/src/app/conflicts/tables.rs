@@ -1,14 +1,16 @@
 //! The tables of the "Rejections" page: conflicts and errors by client, and the keys with the most rejections.
 
 use latchkey_api::results::{ErrorRow, label};
-use latchkey_api::statistics::{ConflictList, KeyConflicts, Whole};
+use latchkey_api::statistics::{ConflictList, KeyConflicts, Whole, conflicting};
 use leptos::prelude::*;
 
-use super::super::App;
 use super::remedies;
 use crate::app::browser::location::href;
-use crate::app::client_reports;
-use crate::app::widgets::{chart, icons, parts};
+use crate::app::widgets::notices::Empty;
+use crate::app::widgets::table::{NumberCell, ShownOf, Table, TableCard, TextCell};
+use crate::app::widgets::times::Ago;
+use crate::app::widgets::{chart, icons};
+use crate::app::{App, client_reports};
 use crate::logic::chart::DAY;
 use crate::logic::route::{Route, start};
 use crate::logic::series::{most_first, share};
@@ -16,42 +18,34 @@ use crate::logic::time::count;
 use crate::logic::words;
 
 /// The most rows of a table. Further ones have very small numbers.
-const LINES_MAX: usize = 20;
+const ROWS_MAX: usize = 20;
 
 /// Which clients' requests found their key running.
 pub(super) fn conflicts(wholes: &[Whole]) -> AnyView {
     let title = "Conflicts by client";
-    let number = |whole: &&Whole| whole.sums.all_conflicts();
-    let clients = most_first(wholes.iter().filter(|whole| number(whole) > 0).collect(), number);
+    let clients = conflicting(wholes);
     if clients.is_empty() {
-        return card(title, 0, parts::empty(icons::CHECK, "No conflicts in this window", "", None));
+        return empty_card(title, "No conflicts in this window");
     }
-    let lines = clients.iter().take(LINES_MAX).map(|Whole { rule, client, sums, .. }| {
-        let number = parts::cell("Conflicts", count(sums.all_conflicts()));
-        let rate = parts::cell("Rate", share(sums.all_conflicts(), sums.outcomes().total()));
-        client_line(rule, client, [number, rate])
-    });
+
+    let rows = clients.iter().take(ROWS_MAX).map(|whole| conflict_row(whole)).collect_view();
     let heads = ["Client", "Rule", "Conflicts", "Rate"];
-    let table = parts::table("conflicts", title, &heads, 2..4, lines.collect_view().into_any());
+    let table =
+        view! { <Table id="conflicts" label=title heads numbers=2..4>{rows}</Table> }.into_any();
     card(title, clients.len(), table)
 }
 
 /// Which client got which error, and how often.
-pub(super) fn errors(rows: &[ErrorRow]) -> AnyView {
+pub(super) fn errors(errors: &[ErrorRow]) -> AnyView {
     let title = "Errors by client";
-    let content = if rows.is_empty() {
-        parts::empty(icons::CHECK, "No rejected requests in this window", "", None)
-    } else {
-        let lines = rows.iter().take(LINES_MAX).map(error_line).collect_view();
-        parts::table(
-            "errors",
-            title,
-            &["Client", "Rule", "Error", "Requests"],
-            3..4,
-            lines.into_any(),
-        )
-    };
-    card(title, rows.len(), content)
+    if errors.is_empty() {
+        return empty_card(title, "No rejected requests in this window");
+    }
+
+    let rows = errors.iter().take(ROWS_MAX).map(error_row).collect_view();
+    let heads = ["Client", "Rule", "Error", "Requests"];
+    let table = view! { <Table id="errors" label=title heads numbers=3..4>{rows}</Table> };
+    card(title, errors.len(), table.into_any())
 }
 
 /// The keys with the most rejections. Nothing if there are none.
@@ -61,46 +55,79 @@ pub(super) fn keys(app: App, list: &ConflictList) -> Option<AnyView> {
     if keys.is_empty() {
         return None;
     }
+
     let title = if chart::minutes(app) > DAY {
         "Keys with the most rejections in the last 24 hours"
     } else {
         "Keys with the most rejections"
     };
-    let lines = keys.iter().take(LINES_MAX).map(|key| key_line(app, key)).collect_view();
+    let rows = keys.iter().take(ROWS_MAX).map(|key| key_row(app, key)).collect_view();
     let heads = ["Key", "Rejected", "Rule", "Client", "Last"];
-    let table = parts::table("conflicts-by-key", title, &heads, 1..2, lines.into_any());
+    let table =
+        view! { <Table id="conflicts-by-key" label=title heads numbers=1..2>{rows}</Table> }
+            .into_any();
+
     let cut = list.is_cut.then(|| {
-        view! { <p class="faint">"The list of keys is cut, because the server keeps only the latest keys."</p> }
+        view! {
+            <p class="faint">
+                "The list of keys is cut, because the server keeps only the latest keys."
+            </p>
+        }
     });
     Some(view! { {card(title, keys.len(), table)}{cut} }.into_any())
 }
 
 fn card(title: &'static str, total: usize, content: AnyView) -> AnyView {
-    parts::card(title, parts::shown_of(LINES_MAX, total), content)
+    view! { <TableCard title><ShownOf shown=ROWS_MAX total />{content}</TableCard> }.into_any()
 }
 
-fn error_line(row: &ErrorRow) -> AnyView {
-    let error = parts::link(format!("#{}", remedies::anchor(&row.code)), label(&row.code));
-    let cells = [parts::text_cell("Error", error), parts::cell("Requests", count(row.count))];
-    client_line(&row.rule, &row.client, cells)
+fn empty_card(title: &'static str, why: &'static str) -> AnyView {
+    card(title, 0, view! { <Empty icon=icons::CHECK title=why /> }.into_any())
 }
 
-fn client_line(rule: &str, client: &str, rest: [AnyView; 2]) -> AnyView {
-    let mut cells = vec![parts::text_cell("Rule", words::rule(rule).to_owned().into_any())];
-    cells.extend(rest);
-    parts::row(parts::link(client_reports::address(client), words::counted_client(client)), cells)
+fn conflict_row(Whole { rule, client, sums, .. }: &Whole) -> AnyView {
+    view! {
+        <tr>
+            {client_and_rule(client, rule)}
+            <NumberCell label="Conflicts" text=count(sums.all_conflicts()) />
+            <NumberCell label="Rate" text=share(sums.all_conflicts(), sums.outcomes().total()) />
+        </tr>
+    }
+    .into_any()
 }
 
-fn key_line(app: App, key: &KeyConflicts) -> AnyView {
+fn error_row(error: &ErrorRow) -> AnyView {
+    let remedy = format!("#{}", remedies::anchor(&error.code));
+    view! {
+        <tr>
+            {client_and_rule(&error.client, &error.rule)}
+            <td data-label="Error"><a href=remedy>{label(&error.code).to_owned()}</a></td>
+            <NumberCell label="Requests" text=count(error.count) />
+        </tr>
+    }
+    .into_any()
+}
+
+/// The first two cells of a row.
+fn client_and_rule(client: &str, rule: &str) -> AnyView {
+    let name = words::counted_client(client).to_owned();
+    view! {
+        <th scope="row"><a href=client_reports::address(client)>{name}</a></th>
+        <TextCell label="Rule" text=words::rule(rule) />
+    }
+    .into_any()
+}
+
+fn key_row(app: App, key: &KeyConflicts) -> AnyView {
     let address = href(&Route::Key(key.identity.clone()), "");
     let name = if key.label.is_empty() { start(&key.identity) } else { &key.label };
     view! {
         <tr data-identity=key.identity.clone()>
             <th scope="row"><a href=address><code>{name.to_owned()}</code></a></th>
-            {parts::cell("Rejected", count(key.conflicts + key.mismatches))}
-            {parts::text_cell("Rule", key.rule.clone().into_any())}
-            {parts::text_cell("Client", words::client(&key.client).to_owned().into_any())}
-            {parts::text_cell("Last", parts::ago(app, key.last_at_us))}
+            <NumberCell label="Rejected" text=count(key.conflicts + key.mismatches) />
+            <TextCell label="Rule" text=key.rule.clone() />
+            <TextCell label="Client" text=words::client(&key.client) />
+            <td data-label="Last"><Ago app at_us=key.last_at_us /></td>
         </tr>
     }
     .into_any()

@@ -5,22 +5,25 @@ use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::fetch;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::live::live;
 use crate::logic::actions::barred;
 
-/// The button, and the line in which it puts its `result`. `identities` names the keys when you click.
-pub(crate) fn button(
+/// The button, and the line that says what it has done.
+#[component]
+pub(crate) fn AskAgainButton(
     app: App,
+    /// Gets the text of that line.
     result: RwSignal<String>,
+    /// Names the keys when you click.
     identities: impl Fn() -> Vec<String> + 'static,
-) -> AnyView {
+) -> impl IntoView {
     let ask = move |_| {
         let identities = identities();
         leptos::task::spawn_local(async move {
             let text = match send(&identities).await {
                 Ok(asked) => asked.sentences().join(" "),
                 Err(failure) => {
-                    app.note(&failure);
+                    app.check_session(&failure);
                     failure.title() + ". The service was not asked about every key."
                 }
             };
@@ -30,11 +33,11 @@ pub(crate) fn button(
         });
     };
     let is_barred = move || app.me().is_some_and(|me| barred(&me).is_some());
+
     view! {
         <button type="button" data-act="ask" disabled=is_barred on:click=ask>"Ask again"</button>
         <p class="faint" role="status" data-asked="">{live(move || result.get())}</p>
     }
-    .into_any()
 }
 
 async fn send(identities: &[String]) -> fetch::ApiResult<AskedKeys> {

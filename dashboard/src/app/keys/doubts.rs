@@ -6,8 +6,8 @@ use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::location::href;
-use crate::app::widgets::parts;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::live::live;
+use crate::app::widgets::times::with_local_times;
 use crate::logic::route::Route;
 use crate::logic::time;
 
@@ -22,7 +22,7 @@ pub(crate) fn other_key_link(doubt: &Doubt) -> Option<AnyView> {
 
 /// The facts, each with its link.
 pub(crate) fn list<'a>(doubts: impl IntoIterator<Item = &'a Doubt>) -> AnyView {
-    list_with(doubts, |doubt| parts::with_local_times(&doubt.fact).into_any())
+    list_with(doubts, |doubt| with_local_times(&doubt.fact).into_any())
 }
 
 /// The same for the doubts that `key` has now.
@@ -36,10 +36,12 @@ pub(crate) fn of_key<'a>(
 
 /// The fact of `doubt`. If it ends by itself at `may_run_until_us`, it says how long to wait.
 pub(crate) fn fact(app: App, doubt: &Doubt, may_run_until_us: Option<u64>) -> AnyView {
-    let fact = parts::with_local_times(&doubt.fact);
-    let Some(until_us) = may_run_until_us.filter(|_| doubt.kind == DoubtKind::StillWorking) else {
-        return fact.into_any();
+    let fact = with_local_times(&doubt.fact);
+    let until_us = match may_run_until_us {
+        Some(until_us) if doubt.kind == DoubtKind::StillWorking => until_us,
+        _ => return fact.into_any(),
     };
+
     let wait = Memo::new(move |_| time::wait(until_us, app.store_now()));
     live(move || wait.get().map_or_else(|| fact.clone(), |wait| format!("{wait} {STILL_WORKING}")))
 }

@@ -5,22 +5,25 @@ use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;
 
 use super::Draft;
-use crate::app::widgets::icons::{self, icon};
-use crate::app::widgets::parts::live;
+use crate::app::widgets::fields::Choice;
+use crate::app::widgets::icons;
+use crate::app::widgets::icons::Icon;
+use crate::app::widgets::live::live;
 use crate::logic::settlements::advice;
 
 /// The options of a list of columns. The first one, without a value, has the text `none`.
-pub(super) fn column_options(none: &str, columns: &[String]) -> Vec<(String, String)> {
-    let mut options = vec![(String::new(), none.to_owned())];
-    options.extend(columns.iter().map(|column| (column.clone(), column.clone())));
+pub(super) fn column_options(none: &str, columns: &[String]) -> Vec<Choice> {
+    let mut options = vec![Choice::new("", none)];
+    options.extend(columns.iter().map(|column| Choice::plain(column)));
     options
 }
 
 /// What to do, while the preview lacks `choice`.
-pub(super) fn missing(draft: Draft, choice: MissingChoice) -> AnyView {
+#[component]
+pub(super) fn MissingWarning(draft: Draft, choice: MissingChoice) -> impl IntoView {
     let all = draft.of_preview(|preview| preview.missing.clone());
     live(move || {
         let text = all.get().contains(&choice.into()).then_some(advice(choice))?;
-        Some(view! { <p class="missing">{icon(icons::WARN)}<span>{text}</span></p> })
+        Some(view! { <p class="missing"><Icon paths=icons::WARN /><span>{text}</span></p> })
     })
 }

@@ -4,38 +4,54 @@
 use latchkey_api::settlements::{LineSelection, MatchBy, MissingChoice, SettleChoices, TypeColumn};
 use leptos::prelude::*;
 
-use super::choice_parts::{column_options, missing};
-use super::{Draft, table, times};
-use crate::app::keys::actions;
-use crate::app::widgets::fields;
-use crate::app::widgets::parts::live;
+use super::choice_parts::{MissingWarning, column_options};
+use super::draft::Problem;
+use super::times::TimeFields;
+use super::{Draft, table};
+use crate::app::keys::actions::ResultFields;
+use crate::app::widgets::fields::{Choice, SelectField, TextField};
+use crate::app::widgets::live::live;
 use crate::logic::settlements::{
     MEANINGS, NAMES, Step, decide, meaning, set_result_column, set_selected, template_of,
 };
 use crate::logic::words;
 
 /// The fields for a file with these columns.
-pub(super) fn step(draft: Draft, columns: &[String]) -> AnyView {
+#[component]
+pub(super) fn MeaningStep(
+    draft: Draft,
+    /// The names of the file's columns.
+    columns: Vec<String>,
+) -> impl IntoView {
     let has_preview = Memo::new(move |_| draft.current().is_some());
     view! {
-        <div class="settle" id="settle-choices" aria-busy=move || draft.busy.get().to_string()
-            on:change=move |_| draft.ask()>
-            {sheet(draft)}
-            {keys(draft, columns)}
-            {results(draft, columns)}
-            {types(draft, columns)}
-            {times::fields(draft, columns)}
-            {for_developers(draft, columns)}
-            {draft.problem(Step::Meaning)}
+        <div
+            class="settle"
+            id="settle-choices"
+            aria-busy=move || draft.busy.get().to_string()
+            on:change=move |_| draft.refresh_preview()
+        >
+            <SheetField draft />
+            <OrderFields draft columns=columns.clone() />
+            <MeaningFields draft columns=columns.clone() />
+            <TypeFields draft columns=columns.clone() />
+            <TimeFields draft columns=columns.clone() />
+            <DeveloperFields draft columns />
+            <Problem draft step=Step::Meaning />
             {live(move || draft.current().map(|preview| table::counts(&preview)))}
             <div class="buttons start">
                 <button type="button" on:click=move |_| draft.go_to(Step::File)>"Back"</button>
-                <button type="button" class="primary" disabled=move || !has_preview.get()
-                    on:click=move |_| draft.go_to(Step::Confirm)>"Show the table"</button>
+                <button
+                    type="button"
+                    class="primary"
+                    disabled=move || !has_preview.get()
+                    on:click=move |_| draft.go_to(Step::Confirm)
+                >
+                    "Show the table"
+                </button>
             </div>
         </div>
     }
-    .into_any()
 }
 
 fn text_field(
@@ -46,10 +62,12 @@ fn text_field(
     // A response must not replace what you are typing.
     let value = Memo::new(move |_| field(&mut draft.choices.get()).clone());
     let set = move |text| draft.choices.update(|choices| *field(choices) = text);
-    fields::filter(label, move || value.get(), set)
+    view! { <TextField label value=move || value.get() on_change=set /> }.into_any()
 }
 
-fn sheet(draft: Draft) -> Option<AnyView> {
+/// The choice of the sheet. Nothing unless the file has several.
+#[component]
+fn SheetField(draft: Draft) -> impl IntoView {
     let sheets = draft.of_preview(|preview| preview.sheets.clone()).get_untracked();
     let [first_read, _, ..] = sheets.as_slice() else { return None };
     let first_read = first_read.clone();
@@ -57,29 +75,45 @@ fn sheet(draft: Draft) -> Option<AnyView> {
         let chosen = draft.choices.with(|choices| choices.sheet.clone());
         if chosen.is_empty() { first_read.clone() } else { chosen }
     };
-    let options = sheets.into_iter().map(|name| (name.clone(), name)).collect();
+
+    let options = sheets.iter().map(|name| Choice::plain(name)).collect();
     // The other choices name columns of the earlier sheet.
     let choose = move |sheet| {
         let SettleChoices { exported_at, time_zone, .. } = draft.choices.get_untracked();
         draft.choices.set(SettleChoices { sheet, exported_at, time_zone, ..Default::default() });
     };
-    let list = fields::choice("Sheet", options, chosen, choose);
-    Some(view! { <div class="filters">{list}</div> }.into_any())
+
+    Some(view! {
+        <div class="filters">
+            <SelectField label="Sheet" options value=chosen on_change=choose />
+        </div>
+    })
 }
 
-fn keys(draft: Draft, columns: &[String]) -> AnyView {
-    let mut options = vec![(String::new(), "Choose\u{2026}".to_owned())];
-    options.extend(columns.iter().map(|column| (template_of(column), column.clone())));
+/// How a line of the file names its order.
+#[component]
+fn OrderFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
+    let mut options = vec![Choice::new("", "Choose\u{2026}")];
+    options.extend(columns.iter().map(|column| Choice::new(&template_of(column), column)));
+
     let template = Memo::new(move |_| draft.choices.with(|choices| choices.template.clone()));
-    let plain_templates: Vec<_> = options.iter().map(|(template, _)| template.clone()).collect();
+    let plain_templates: Vec<_> = options.iter().map(|option| option.value.clone()).collect();
     // Such as `order-{order}`, which the server has guessed or a developer has written.
     let pattern =
-        Memo::new(move |_| Some(template.get()).filter(|it| !plain_templates.contains(it)));
+        Memo::new(move |_| Some(template.get()).filter(|text| !plain_templates.contains(text)));
+
     let column = move || {
         let mut options = options.clone();
-        options.extend(pattern.get().map(|pattern| (pattern.clone(), pattern)));
+        options.extend(pattern.get().map(|pattern| Choice::plain(&pattern)));
         let choose = move |text| draft.choices.update(|choices| choices.template = text);
-        fields::choice("Order column", options, move || template.get(), choose)
+        view! {
+            <SelectField
+                label="Order column"
+                options
+                value=move || template.get()
+                on_change=choose
+            />
+        }
     };
 
     let by = Memo::new(move |_| draft.choices.with(|choices| choices.by));
@@ -91,7 +125,8 @@ fn keys(draft: Draft, columns: &[String]) -> AnyView {
         let found = NAMES.into_iter().find(|(_, text)| *text == chosen);
         draft.choices.update(|choices| choices.by = found.map(|(by, _)| by).unwrap_or_default());
     };
-    let names = NAMES.map(|(_, text)| (text.to_owned(), text.to_owned())).into();
+    let names = NAMES.map(|(_, text)| Choice::plain(text)).into();
+
     let recommendation = move || match by.get() {
         MatchBy::UpstreamKey => {
             "The upstream key names exactly one request, so this match is exact."
@@ -104,49 +139,61 @@ fn keys(draft: Draft, columns: &[String]) -> AnyView {
     let set_contains = move |event| {
         draft.choices.update(|choices| choices.contains = event_target_checked(&event));
     };
+
     view! {
         <fieldset id="settle-keys">
             <legend>"Which order is each line about?"</legend>
             <div class="filters">
                 {live(column)}
-                {fields::choice("That column has", names, by_name, set_by)}
+                <SelectField label="That column has" options=names value=by_name on_change=set_by />
                 {text_field(draft, "Only this client (optional)", |choices| &mut choices.client)}
                 {text_field(draft, "Only this rule (optional)", |choices| &mut choices.rule)}
             </div>
             <label class="check">
-                <input type="checkbox" name="contains" on:change=set_contains
-                    prop:checked=move || draft.choices.with(|choices| choices.contains) />
-                <span>"The number is part of a text, as in \u{201c}Order 1001, thank you\u{201d}"</span>
+                <input
+                    type="checkbox"
+                    name="contains"
+                    on:change=set_contains
+                    prop:checked=move || draft.choices.with(|choices| choices.contains)
+                />
+                <span>
+                    "The number is part of a text, as in \u{201c}Order 1001, thank you\u{201d}"
+                </span>
             </label>
             <p class="faint">{live(recommendation)}</p>
-            {missing(draft, MissingChoice::ClientOrRule)}
+            <MissingWarning draft choice=MissingChoice::ClientOrRule />
         </fieldset>
     }
-    .into_any()
 }
 
-fn results(draft: Draft, columns: &[String]) -> AnyView {
-    let options = column_options("None: all lines mean the same", columns);
+/// The column with the result, and what each of its values means.
+#[component]
+fn MeaningFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
+    let options = column_options("None: all lines mean the same", &columns);
     let column = move || draft.choices.with(|choices| choices.column.clone()).unwrap_or_default();
     let set_column = move |name| draft.choices.update(|choices| set_result_column(choices, name));
+
     let values = draft.of_preview(|preview| preview.values.clone());
     let values = move || {
         let field = |(value, lines)| meaning_field(draft, value, lines);
         values.get().into_iter().map(field).collect_view()
     };
+
     view! {
         <fieldset id="settle-values">
             <legend>"Was it paid?"</legend>
-            <div class="filters">{fields::choice("Result column", options, column, set_column)}{live(values)}</div>
+            <div class="filters">
+                <SelectField label="Result column" options value=column on_change=set_column />
+                {live(values)}
+            </div>
             <p class="faint">
-                "Choose \u{201c}Not paid\u{201d} only for a final failure. Ignore a step that every \
-                 payment goes through, such as \u{201c}Received\u{201d}. Leave \u{201c}Pending\u{201d} \
-                 without a meaning: such an order may still be paid."
+                "Choose \u{201c}Not paid\u{201d} only for a final failure. Ignore a step that \
+                 every payment goes through, such as \u{201c}Received\u{201d}. Leave \
+                 \u{201c}Pending\u{201d} without a meaning: such an order may still be paid."
             </p>
-            {missing(draft, MissingChoice::Meaning)}
+            <MissingWarning draft choice=MissingChoice::Meaning />
         </fieldset>
     }
-    .into_any()
 }
 
 /// A value of a column, and how many lines have it.
@@ -156,13 +203,20 @@ fn value_label(value: &str, lines: usize) -> String {
 }
 
 fn meaning_field(draft: Draft, value: String, lines: usize) -> AnyView {
-    let (label, name) = (value_label(&value, lines), value.clone());
+    let label = value_label(&value, lines);
+    let name = value.clone();
     let value = StoredValue::new(value);
-    let chosen = Memo::new(move |_| draft.choices.with(|it| meaning(it, &value.get_value())));
-    let option = |text| view! { <option value=text prop:selected=move || chosen.get() == text>{text}</option> };
-    let change = move |event| {
-        draft.choices.update(|it| decide(it, &value.get_value(), &event_target_value(&event)));
+    let chosen =
+        Memo::new(move |_| draft.choices.with(|choices| meaning(choices, &value.get_value())));
+    let option = |text| {
+        view! { <option value=text prop:selected=move || chosen.get() == text>{text}</option> }
     };
+    let change = move |event| {
+        draft
+            .choices
+            .update(|choices| decide(choices, &value.get_value(), &event_target_value(&event)));
+    };
+
     view! {
         <label class="field">
             <span>{label}</span>
@@ -172,8 +226,10 @@ fn meaning_field(draft: Draft, value: String, lines: usize) -> AnyView {
     .into_any()
 }
 
-fn types(draft: Draft, columns: &[String]) -> AnyView {
-    let options = column_options("None", columns);
+/// Which lines are payments, rather than refunds or fees.
+#[component]
+fn TypeFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
+    let options = column_options("None", &columns);
     let found = draft.of_preview(|preview| preview.type_column.clone());
     let column = move || {
         let chosen = draft.choices.with(|choices| Some(choices.only.as_ref()?.column.clone()));
@@ -183,36 +239,44 @@ fn types(draft: Draft, columns: &[String]) -> AnyView {
         let only = (!column.is_empty()).then(|| LineSelection { column, values: Vec::new() });
         draft.choices.update(|choices| choices.only = only);
     };
+
     let boxes = move || {
         let TypeColumn { name, values } = found.get()?;
         let tick_box = |(value, lines)| type_box(draft, name.clone(), value, lines);
         Some(view! { <div class="ticks">{values.into_iter().map(tick_box).collect_view()}</div> })
     };
+
     view! {
         <fieldset id="settle-types">
             <legend>"Which lines are payments?"</legend>
-            <div class="filters">{fields::choice("Type column", options, column, set_column)}</div>
+            <div class="filters">
+                <SelectField label="Type column" options value=column on_change=set_column />
+            </div>
             {live(boxes)}
             <p class="faint">
                 "If the file also has refunds or fees, tick only the payments. Without a tick, all \
                  lines count. Latchkey does not compare amounts."
             </p>
-            {missing(draft, MissingChoice::Only)}
+            <MissingWarning draft choice=MissingChoice::Only />
         </fieldset>
     }
-    .into_any()
 }
 
 fn type_box(draft: Draft, column: String, value: String, lines: usize) -> AnyView {
-    let (label, name, shown_value) = (value_label(&value, lines), value.clone(), value.clone());
+    let label = value_label(&value, lines);
+    let name = value.clone();
+    let shown_value = value.clone();
     let is_ticked = move || {
-        draft
-            .choices
-            .with(|it| it.only.as_ref().is_some_and(|only| only.values.contains(&shown_value)))
+        draft.choices.with(|choices| {
+            choices.only.as_ref().is_some_and(|only| only.values.contains(&shown_value))
+        })
     };
     let toggle = move |event| {
-        draft.choices.update(|it| set_selected(it, &column, &value, event_target_checked(&event)));
+        draft
+            .choices
+            .update(|choices| set_selected(choices, &column, &value, event_target_checked(&event)));
     };
+
     view! {
         <label class="check">
             <input type="checkbox" name="only" value=name prop:checked=is_ticked on:change=toggle />
@@ -222,7 +286,9 @@ fn type_box(draft: Draft, column: String, value: String, lines: usize) -> AnyVie
     .into_any()
 }
 
-fn for_developers(draft: Draft, columns: &[String]) -> AnyView {
+/// The template for names, and the response that retries of paid keys get.
+#[component]
+fn DeveloperFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
     let slots: Vec<_> = columns.iter().map(|column| template_of(column)).collect();
     let sample = draft.of_preview(|preview| preview.sample.clone());
     let sample = move || {
@@ -230,16 +296,22 @@ fn for_developers(draft: Draft, columns: &[String]) -> AnyView {
             .get()
             .map(|text| view! { <p>"A retry of the first paid order gets:"</p><pre>{text}</pre> })
     };
+
+    let label = "Template for the key's name, such as order-{order}";
+    let template = text_field(draft, label, |choices| &mut choices.template);
+
     view! {
         <details id="settle-advanced">
             <summary>"For developers: the response to retries, and templates"</summary>
             <div class="settle">
-                <p class="faint">"The template, the client and the response can use these columns: "<code>{slots.join(" ")}</code></p>
-                {text_field(draft, "Template for the key's name, such as order-{order}", |choices| &mut choices.template)}
-                {actions::supplied_fields(draft.supplied, "Result for paid keys")}
+                <p class="faint">
+                    "The template, the client and the response can use these columns: "
+                    <code>{slots.join(" ")}</code>
+                </p>
+                {template}
+                <ResultFields supplied=draft.supplied title="Result for paid keys" />
                 {live(sample)}
             </div>
         </details>
     }
-    .into_any()
 }

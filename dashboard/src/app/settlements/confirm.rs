@@ -3,40 +3,62 @@
 use latchkey_api::settlements::{RowAction, SettlementPreview};
 use leptos::prelude::*;
 
+use super::draft::Problem;
 use super::{Draft, table};
-use crate::app::widgets::parts::live;
-use crate::app::widgets::{fields, parts};
+use crate::app::widgets::fields::ReasonField;
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::Notice;
 use crate::logic::settlements::{Step, advice, further_notes};
-use crate::logic::words::{self, Tone};
+use crate::logic::words;
+use crate::logic::words::Tone;
 
-pub(super) fn step(draft: Draft) -> AnyView {
+/// The table of changes, and the button that makes them.
+#[component]
+pub(super) fn ConfirmStep(draft: Draft) -> impl IntoView {
     let preview = Memo::new(move |_| draft.current());
-    let changes = Memo::new(move |_| preview.with(|it| it.as_ref().map_or(0, |it| it.changes)));
-    let is_off = move || {
-        draft.busy.get() || changes.get() == 0 || draft.reason.with(|it| it.trim().is_empty())
+    let changes = Memo::new(move |_| {
+        preview.with(|preview| preview.as_ref().map_or(0, |preview| preview.changes))
+    });
+    let is_disabled = move || {
+        draft.busy.get()
+            || changes.get() == 0
+            || draft.reason.with(|reason| reason.trim().is_empty())
     };
-    let submit = move |event: web_sys::SubmitEvent| {
+    let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        if !untrack(is_off) {
+        if !untrack(is_disabled) {
             draft.start();
         }
     };
+
     view! {
-        <form id="settle-confirm" on:submit=submit aria-busy=move || draft.busy.get().to_string()>
+        <form
+            id="settle-confirm"
+            on:submit=on_submit
+            aria-busy=move || draft.busy.get().to_string()
+        >
             {live(move || preview.with(|preview| preview.as_ref().map(changes_of)))}
-            {draft.problem(Step::Confirm)}
-            {fields::reason(draft.reason, "settle-reasons", &["The provider's export of "])}
+            <Problem draft step=Step::Confirm />
+            <ReasonField
+                reason=draft.reason
+                list_id="settle-reasons"
+                suggestions=&["The provider's export of "]
+            />
             <div class="buttons start">
                 <button type="button" on:click=move |_| draft.go_to(Step::Meaning)>"Back"</button>
-                <button type="button" disabled=move || draft.busy.get()
-                    on:click=move |_| draft.download_table()>"Download table"</button>
-                <button type="submit" class="primary" disabled=is_off>
+                <button
+                    type="button"
+                    disabled=move || draft.busy.get()
+                    on:click=move |_| draft.download_table()
+                >
+                    "Download table"
+                </button>
+                <button type="submit" class="primary" disabled=is_disabled>
                     {live(move || format!("Settle {}", words::keys(changes.get())))}
                 </button>
             </div>
         </form>
     }
-    .into_any()
 }
 
 fn changes_of(preview: &SettlementPreview) -> AnyView {
@@ -45,17 +67,20 @@ fn changes_of(preview: &SettlementPreview) -> AnyView {
         let title = "The file shows orders that were paid more than once".to_owned();
         let detail = "They are first in the table. Check each with your provider, and refund what \
                       was paid too much.";
-        view! { <div id="paid-twice">{parts::notice(Tone::Bad, title, detail.to_owned(), None)}</div> }
+        view! { <div id="paid-twice"><Notice tone=Tone::Bad title detail /></div> }
     });
+
     let missing = (!preview.missing.is_empty()).then(|| {
         let title = "Some orders stay stuck with these choices".to_owned();
         let advice: Vec<_> = preview.missing.iter().map(|choice| choice.text(advice)).collect();
-        parts::notice(Tone::Warn, title, advice.join(" "), None)
+        view! { <Notice tone=Tone::Warn title detail=advice.join(" ") /> }.into_any()
     });
     let notes =
         further_notes(preview).into_iter().map(|note| view! { <li>{note}</li> }).collect_view();
+
     view! {
-        {paid_twice}{missing}
+        {paid_twice}
+        {missing}
         {table::counts(preview)}
         {table::table(preview)}
         <ul class="notes faint">{notes}</ul>

@@ -6,16 +6,16 @@ use latchkey_api::settlements::{
     StartSettlement,
 };
 use leptos::prelude::*;
-use wasm_bindgen::JsCast as _;
+use wasm_bindgen::{JsCast as _, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use web_sys::HtmlInputElement;
 
-use super::super::App;
+use crate::app::App;
 use crate::app::browser::poll::Poll;
 use crate::app::browser::{dom, fetch};
 use crate::app::keys::actions::Supplied;
-use crate::app::widgets::parts;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::{FailureAlert, Notice};
 use crate::logic::failure::Failure;
 use crate::logic::settlements::{Step, derived_file_name};
 use crate::logic::words::Tone;
@@ -35,7 +35,7 @@ pub(super) struct Draft {
     /// The server makes one preview at a time, so more requests would only delay the last one.
     previewing: StoredValue<Option<Previewing>>,
     pub(super) busy: RwSignal<bool>,
-    wrong: RwSignal<Option<Wrong>>,
+    error: RwSignal<Option<DraftError>>,
 }
 
 /// A file from your computer.
@@ -58,7 +58,7 @@ enum Previewing {
 }
 
 #[derive(Clone)]
-enum Wrong {
+enum DraftError {
     File(&'static str),
     Preview(Failure),
     Start(Failure),
@@ -77,7 +77,7 @@ impl Draft {
             preview: RwSignal::new(None),
             previewing: StoredValue::new(None),
             busy: RwSignal::new(false),
-            wrong: RwSignal::new(None),
+            error: RwSignal::new(None),
         }
     }
 
@@ -86,13 +86,16 @@ impl Draft {
         self,
         part: fn(&SettlementPreview) -> T,
     ) -> Memo<T> {
-        Memo::new(move |_| self.preview.with(|it| it.as_ref().map(part).unwrap_or_default()))
+        Memo::new(move |_| {
+            self.preview.with(|preview| preview.as_ref().map(part).unwrap_or_default())
+        })
     }
 
     /// The preview, unless the server has rejected what the fields have now.
     pub(super) fn current(self) -> Option<SettlementPreview> {
-        let is_wrong = self.wrong.with(|it| matches!(it, Some(Wrong::Preview(_))));
-        self.preview.get().filter(|_| !is_wrong)
+        let is_rejected = self.error.with(|error| matches!(error, Some(DraftError::Preview(_))));
+        let preview = self.preview.get();
+        if is_rejected { None } else { preview }
     }
 
     pub(super) fn heading(self) -> String {
@@ -109,53 +112,42 @@ impl Draft {
         dom::focus("settle-step");
     }
 
-    /// What went wrong, while you are at `step`.
-    pub(super) fn problem(self, step: Step) -> AnyView {
-        live(move || match self.wrong.get().filter(|_| self.step.get() == step)? {
-            Wrong::File(why) => {
-                let notice =
-                    parts::notice(Tone::Bad, "Invalid file".to_owned(), why.to_owned(), None);
-                Some(view! { <div role="alert">{notice}</div> }.into_any())
-            }
-            Wrong::Preview(failure) | Wrong::Start(failure) => Some(parts::failed(&failure)),
-        })
-    }
-
     /// Reads the file that you have chosen, and asks for its first preview.
     pub(super) fn open(self, event: &web_sys::Event) {
         let input = event_target::<HtmlInputElement>(event);
         let Some(file) = input.files().and_then(|files| files.get(0)) else { return };
-        self.previewing.update_value(|it| *it = it.and(Some(Previewing::Unwanted)));
+
+        if self.previewing.get_value().is_some() {
+            self.previewing.set_value(Some(Previewing::Unwanted));
+        }
         self.busy.set(false);
-        self.wrong.set(None);
+        self.error.set(None);
         self.preview.set(None);
         self.choices.set(SettleChoices::default());
         // A response with the columns of the earlier file would fail before you can see its fields.
         self.supplied.reset("201");
+
         if file.size() > FILE_BYTES_MAX as f64 {
-            return self.wrong.set(Some(Wrong::File("It is larger than 8 MiB. Split it.")));
+            return self.error.set(Some(DraftError::File("It is larger than 8 MiB. Split it.")));
         }
+
         leptos::task::spawn_local(async move {
-            let base64 = JsFuture::from(file.array_buffer()).await.and_then(|buffer| {
-                let bytes = js_sys::Uint8Array::new(&buffer).to_vec();
-                window().btoa(&bytes.into_iter().map(char::from).collect::<String>())
-            });
-            let Ok(base64) = base64 else {
-                return self
-                    .wrong
-                    .set(Some(Wrong::File("The browser cannot read it. Choose it again.")));
+            let Ok(base64) = read_as_base64(&file).await else {
+                let why = "The browser cannot read it. Choose it again.";
+                return self.error.set(Some(DraftError::File(why)));
             };
+
             let saved_at_us = (file.last_modified() * 1e3) as u64;
             let chosen = ChosenFile { name: file.name(), base64, saved_at_us };
             // The page may be gone.
             if self.file.try_set_value(chosen).is_none() {
-                self.ask();
+                self.refresh_preview();
             }
         });
     }
 
     /// Asks for the preview of what is in the fields.
-    pub(super) fn ask(self) {
+    pub(super) fn refresh_preview(self) {
         self.request_preview(false);
     }
 
@@ -169,29 +161,33 @@ impl Draft {
         if self.previewing.get_value().is_some() {
             return self.previewing.set_value(Some(Previewing::Outdated));
         }
+
         let (status, response) = self.supplied.result();
         let choices =
             SettleChoices { status: Some(status), response, ..self.choices.get_untracked() };
         let ChosenFile { name, base64, .. } = self.file.get_value();
         let body = PreviewSettlement { file: base64, choices, with_csv };
+
         self.previewing.set_value(Some(Previewing::Current));
         leptos::task::spawn_local(async move {
-            let answer = fetch::upload::<SettlementPreview>("/settlements/preview", &body).await;
+            let response = fetch::upload::<SettlementPreview>("/settlements/preview", &body).await;
             match self.previewing.try_update_value(Option::take).flatten() {
                 Some(Previewing::Current) => self.busy.set(false),
-                Some(Previewing::Outdated) => return self.ask(),
+                Some(Previewing::Outdated) => return self.refresh_preview(),
                 Some(Previewing::Unwanted) | None => return,
             }
-            self.wrong.set(answer.as_ref().err().cloned().map(Wrong::Preview));
-            let mut preview = match answer {
+
+            self.error.set(response.as_ref().err().cloned().map(DraftError::Preview));
+            let mut preview = match response {
                 Ok(preview) => preview,
-                Err(failure) => return self.app.note(&failure),
+                Err(failure) => return self.app.check_session(&failure),
             };
             if let Some(csv) = preview.csv.take() {
                 dom::save_file(&derived_file_name(&name, "preview"), &csv);
             }
+
             let is_first = self.preview.with_untracked(Option::is_none);
-            self.app.say(preview.summary.join(" "));
+            self.app.announce(preview.summary.join(" "));
             self.choices.set(preview.choices.clone());
             self.preview.set(Some(preview));
             if is_first {
@@ -206,23 +202,26 @@ impl Draft {
             return;
         };
         let ChosenFile { name, base64, .. } = self.file.get_value();
+
         let reason = self.reason.get_untracked();
         self.busy.set(true);
         leptos::task::spawn_local(async move {
             let body = StartSettlement { name, file: base64, choices, seen, reason };
-            let answer = fetch::upload::<Settlement>("/settlements", &body).await;
+            let response = fetch::upload::<Settlement>("/settlements", &body).await;
             self.busy.set(false);
             // If the response was lost, the list shows whether it has started.
-            self.poll.ask_now();
-            if let Err(failure) = answer {
-                self.app.note(&failure);
-                return self.wrong.set(Some(Wrong::Start(failure)));
+            self.poll.refresh();
+
+            if let Err(failure) = response {
+                self.app.check_session(&failure);
+                return self.error.set(Some(DraftError::Start(failure)));
             }
-            self.wrong.set(None);
+            self.error.set(None);
             self.preview.set(None);
             self.reason.set(String::new());
             self.step.set(Step::File);
-            self.app.say("Started. You can close this page.");
+
+            self.app.announce("Started. You can close this page.");
             // Otherwise the browser would not report the same file again.
             if let Some(input) = document().get_element_by_id("settle-file") {
                 input.unchecked_into::<HtmlInputElement>().set_value("");
@@ -230,4 +229,35 @@ impl Draft {
             dom::focus("settlements");
         });
     }
+}
+
+async fn read_as_base64(file: &web_sys::File) -> Result<String, JsValue> {
+    let buffer = JsFuture::from(file.array_buffer()).await?;
+    let bytes = js_sys::Uint8Array::new(&buffer).to_vec();
+    window().btoa(&bytes.into_iter().map(char::from).collect::<String>())
+}
+
+/// What went wrong with the file or the last request.
+#[component]
+pub(super) fn Problem(
+    draft: Draft,
+    /// The problem is shown only while you are at this step.
+    step: Step,
+) -> impl IntoView {
+    live(move || {
+        let error = draft.error.get()?;
+        if draft.step.get() != step {
+            return None;
+        }
+
+        Some(match error {
+            DraftError::File(detail) => view! {
+                <div role="alert"><Notice tone=Tone::Bad title="Invalid file" detail /></div>
+            }
+            .into_any(),
+            DraftError::Preview(failure) | DraftError::Start(failure) => {
+                view! { <FailureAlert failure /> }.into_any()
+            }
+        })
+    })
 }

@@ -5,11 +5,15 @@ use latchkey_api::settlements::{ActionCount, RowAction, SettlementPreview, Settl
 use leptos::prelude::*;
 
 use crate::app::browser::location::href;
-use crate::app::widgets::{icons, parts};
+use crate::app::widgets::badges::Badge;
+use crate::app::widgets::icons;
+use crate::app::widgets::notices::Notice;
+use crate::app::widgets::table::Table;
+use crate::app::widgets::times::{date_and_time, with_local_times};
 use crate::logic::route::Route;
 use crate::logic::settlements::{action_words, has_match};
-use crate::logic::time;
-use crate::logic::words::{self, Tone};
+use crate::logic::words::Tone;
+use crate::logic::{time, words};
 
 /// How many rows have each action, and what the action means.
 pub(super) fn counts(preview: &SettlementPreview) -> AnyView {
@@ -23,13 +27,17 @@ pub(super) fn counts(preview: &SettlementPreview) -> AnyView {
             </li>
         }
     };
+
     // The summary says why: no keys are stuck, or the column is wrong.
     let no_match = (!has_match(preview)).then(|| {
         let title = "No line names a stuck order".to_owned();
-        parts::notice(Tone::Warn, title, preview.summary.join(" "), None)
+        view! { <Notice tone=Tone::Warn title detail=preview.summary.join(" ") /> }.into_any()
     });
-    view! { {no_match}<ul class="action-counts">{preview.actions.iter().map(item).collect_view()}</ul> }
-        .into_any()
+    view! {
+        {no_match}
+        <ul class="action-counts">{preview.actions.iter().map(item).collect_view()}</ul>
+    }
+    .into_any()
 }
 
 /// The table, if it has any rows.
@@ -37,12 +45,20 @@ pub(super) fn table(preview: &SettlementPreview) -> Option<AnyView> {
     if preview.rows.is_empty() {
         return None;
     }
+
     let heads = ["Order", "Line", "The file says", "Client", "Rule", "Request sent", "Action"];
     let rows = preview.rows.iter().map(row).collect_view();
-    let table = parts::table("settle-table", "Lines and their keys", &heads, 1..2, rows.into_any());
+    let table = view! {
+        <Table id="settle-table" label="Lines and their keys" heads numbers=1..2>{rows}</Table>
+    }
+    .into_any();
     let left_out = (preview.rows_left_out > 0).then(|| {
         let more = words::many(preview.rows_left_out as u64, "more row");
-        view! { <p id="settle-left-out">{more}" did not fit here. Download the table to check them all."</p> }
+        view! {
+            <p id="settle-left-out">
+                {more}" did not fit here. Download the table to check them all."
+            </p>
+        }
     });
     Some(view! { {table}{left_out} }.into_any())
 }
@@ -54,7 +70,7 @@ fn badge(action: Open<RowAction>) -> AnyView {
         RowAction::NotInFile | RowAction::NoChange => icons::PAUSE,
         RowAction::PaidTwice | RowAction::Check | RowAction::Resolve => icons::of_tone(tone),
     };
-    parts::badge(action.text(RowAction::label), tone, shape)
+    view! { <Badge text=action.text(RowAction::label) tone icon=shape /> }.into_any()
 }
 
 fn row(row: &SettlementRow) -> AnyView {
@@ -68,6 +84,7 @@ fn row(row: &SettlementRow) -> AnyView {
         None if row.order.is_empty() => "(empty)".into_any(),
         None => row.order.clone().into_any(),
     };
+
     let cell = |label: &'static str, text: Option<String>| {
         view! { <td data-label=text.is_some().then_some(label)>{text.clone()}</td> }
     };
@@ -75,11 +92,13 @@ fn row(row: &SettlementRow) -> AnyView {
         <tr data-action=action_words(row.action).id data-order=row.order.clone()>
             <th scope="row">{order}</th>
             <td class="number" data-label=row.line.map(|_| "Line")>{row.line}</td>
-            <td data-label=row.line.map(|_| "The file says")>{row.value.clone()}" "<small>{row.line_time.clone()}</small></td>
+            <td data-label=row.line.map(|_| "The file says")>
+                {row.value.clone()}" "<small>{row.line_time.clone()}</small>
+            </td>
             {cell("Client", key.map(|key| words::client(&key.client).to_owned()))}
             {cell("Rule", key.map(|key| key.rule.clone()))}
-            {cell("Request sent", key.map(|key| parts::date_and_time(key.requested_at_us)))}
-            <td class="row-action">{badge(row.action)}<p>{parts::with_local_times(&row.doubt)}</p></td>
+            {cell("Request sent", key.map(|key| date_and_time(key.requested_at_us)))}
+            <td class="row-action">{badge(row.action)}<p>{with_local_times(&row.doubt)}</p></td>
         </tr>
     }
     .into_any()

@@ -5,19 +5,22 @@ use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;
 
 use super::Draft;
-use super::choice_parts::{column_options, missing};
+use super::choice_parts::{MissingWarning, column_options};
 use crate::app::browser::dom;
-use crate::app::widgets::fields;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::fields::SelectField;
+use crate::app::widgets::live::live;
 
-pub(super) fn fields(draft: Draft, columns: &[String]) -> AnyView {
-    let options = column_options("None", columns);
+/// The column with the times, their zone, and the time of the export.
+#[component]
+pub(super) fn TimeFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
+    let options = column_options("None", &columns);
     let found = draft.of_preview(|preview| preview.time_column.clone());
     let column = move || {
         let chosen = draft.choices.with(|choices| choices.time_column.clone());
         chosen.or_else(|| found.get().map(|column| column.name)).unwrap_or_default()
     };
     let set_column = move |name| draft.choices.update(|choices| choices.time_column = Some(name));
+
     let needs_zone = Memo::new(move |_| {
         found.get().is_some_and(|column| !column.has_zone)
             || draft.choices.with(|choices| !choices.time_zone.is_empty())
@@ -25,51 +28,64 @@ pub(super) fn fields(draft: Draft, columns: &[String]) -> AnyView {
     let example = move || {
         found.get().map(|column| format!("The first time in the file is {}. ", column.example))
     };
+
     view! {
         <fieldset id="settle-times">
             <legend>"How recent is the file?"</legend>
             <div class="filters">
-                {fields::choice("Time column", options, column, set_column)}
-                {live(move || needs_zone.get().then(|| zone_field(draft)))}
+                <SelectField label="Time column" options value=column on_change=set_column />
+                {live(move || needs_zone.get().then(|| view! { <ZoneField draft /> }))}
             </div>
-            {export_field(draft)}
+            <ExportTimeField draft />
             <p class="faint">
-                {live(example)}"An order is only released if the file is newer than its last attempt. \
-                 If the export ends earlier than it was made, or your provider's reports lag, enter \
-                 the earlier time."
+                {live(example)}
+                "An order is only released if the file is newer than its last attempt. If the \
+                 export ends earlier than it was made, or your provider's reports lag, enter the \
+                 earlier time."
             </p>
-            {missing(draft, MissingChoice::TimeZone)}
-            {missing(draft, MissingChoice::ExportedAt)}
+            <MissingWarning draft choice=MissingChoice::TimeZone />
+            <MissingWarning draft choice=MissingChoice::ExportedAt />
         </fieldset>
     }
-    .into_any()
 }
 
-fn zone_field(draft: Draft) -> AnyView {
+#[component]
+fn ZoneField(draft: Draft) -> impl IntoView {
     let zone = draft.choices.with_untracked(|choices| choices.time_zone.clone());
     let set_zone = move |event| {
         let zone = event_target_value(&event).trim().to_owned();
         draft.choices.update(|choices| choices.time_zone = zone);
     };
+
     view! {
         <label class="field">
             <span>"Time zone of the file"</span>
-            <input type="text" name="zone" list="settle-zones" autocomplete="off" spellcheck="false"
-                placeholder="Such as Europe/Berlin" prop:value=zone on:change=set_zone />
+            <input
+                type="text"
+                name="zone"
+                list="settle-zones"
+                autocomplete="off"
+                spellcheck="false"
+                placeholder="Such as Europe/Berlin"
+                prop:value=zone
+                on:change=set_zone
+            />
             <datalist id="settle-zones">
-                <option value="UTC"></option><option value=dom::time_zone()></option>
+                <option value="UTC"></option>
+                <option value=dom::time_zone()></option>
             </datalist>
         </label>
     }
-    .into_any()
 }
 
 /// There is no button "now": the file cannot know anything that happened after it was saved.
-fn export_field(draft: Draft) -> AnyView {
+#[component]
+fn ExportTimeField(draft: Draft) -> impl IntoView {
     let stated = draft.choices.with_untracked(|choices| dom::parse_time(&choices.exported_at));
     // Only the button sets this. Previews must not replace what you are typing.
     let shown = RwSignal::new(stated.map(dom::local_time).unwrap_or_default());
-    let state = move |at_us: Option<u64>| {
+
+    let set_time = move |at_us: Option<u64>| {
         draft
             .choices
             .update(|choices| choices.exported_at = at_us.map(dom::iso).unwrap_or_default());
@@ -77,18 +93,25 @@ fn export_field(draft: Draft) -> AnyView {
     let use_saved_time = move |_| {
         let saved_at_us = draft.file.with_value(|file| file.saved_at_us);
         shown.set(dom::local_time(saved_at_us));
-        state(Some(saved_at_us.saturating_add_signed(draft.app.ahead_us.get_untracked())));
-        draft.ask();
+        set_time(Some(saved_at_us.saturating_add_signed(draft.app.ahead_us.get_untracked())));
+        draft.refresh_preview();
     };
+
     view! {
         <div class="export-time">
             <label class="field">
                 <span>{format!("Time of the export ({})", dom::time_zone())}</span>
-                <input type="datetime-local" name="exported" step="1" bind:value=shown
-                    on:change=move |event| state(dom::parse_time(&event_target_value(&event))) />
+                <input
+                    type="datetime-local"
+                    name="exported"
+                    step="1"
+                    bind:value=shown
+                    on:change=move |event| set_time(dom::parse_time(&event_target_value(&event)))
+                />
             </label>
-            <button type="button" id="use-saved-time" on:click=use_saved_time>"Use the file's save time"</button>
+            <button type="button" id="use-saved-time" on:click=use_saved_time>
+                "Use the file's save time"
+            </button>
         </div>
     }
-    .into_any()
 }

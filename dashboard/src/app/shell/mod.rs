@@ -5,132 +5,179 @@ mod side;
 use latchkey_api::statistics::Statistics;
 use leptos::prelude::*;
 
-use super::access::sign_in;
+use super::access::AccessPage;
+use super::access::sign_in::SignInPage;
+use super::audit::AuditLogPage;
 use super::browser::location::href;
 use super::browser::{fetch, poll};
-use super::keys::{actions, find, list, page};
-use super::widgets::parts::{live, notice};
-use super::widgets::{help, parts};
-use super::{
-    App, Who, access, audit, budgets, client_reports, conflicts, data_loss, gateways, live_updates,
-    outages, overview, settlements, stored_errors, traffic,
-};
+use super::budgets::BudgetsPage;
+use super::client_reports::ClientReportPage;
+use super::conflicts::RejectionsPage;
+use super::data_loss::DataLossBanner;
+use super::duplicates::DuplicatesPage;
+use super::gateways::GatewaysPage;
+use super::keys::actions::ActionDialog;
+use super::keys::find::SearchDialog;
+use super::keys::list::KeyListPage;
+use super::keys::page::KeyPage;
+use super::outages::OutagesPage;
+use super::overview::OverviewPage;
+use super::settlements::SettlePage;
+use super::stored_errors::StoredErrorsPage;
+use super::traffic::RequestsPage;
+use super::traffic::missed::MissedPage;
+use super::widgets::help;
+use super::widgets::help::HelpDialog;
+use super::widgets::live::live;
+use super::widgets::notices::{FailureAlert, Loading, Notice};
+use super::{App, StuckKeys, Who, live_updates};
 use crate::logic::failure::Failure;
 use crate::logic::route::Route;
-use crate::logic::words::{self, Tone};
+use crate::logic::words;
+use crate::logic::words::Tone;
+use side::Sidebar;
 
 /// The polling interval for the number of stuck keys, in ms.
 const STUCK_EVERY_MS: u64 = 10_000;
 
-/// All of it.
-pub(crate) fn shell(app: App) -> AnyView {
+/// The root of the dashboard.
+#[component]
+pub(crate) fn Shell(app: App) -> impl IntoView {
     // A form must not be drawn again because another request found that you are signed out.
+    // Any other change of the user redraws everything, so components may read the user untracked.
     let who = Memo::new(move |_| app.who.get());
-    let drawn = move || match who.get() {
-        Who::Asking => view! { <main id="main">{parts::waiting()}</main> }.into_any(),
-        Who::SignedOut => sign_in::page(app),
-        Who::SignedIn(_) => signed_in(app),
-        Who::Failed(failure) => unknown(app, &failure),
+    let content = move || match who.get() {
+        Who::Loading => view! { <main id="main"><Loading /></main> }.into_any(),
+        Who::SignedOut => view! { <SignInPage app /> }.into_any(),
+        Who::SignedIn(_) => view! { <SignedIn app /> }.into_any(),
+        Who::Failed(failure) => view! { <UserFailure app failure /> }.into_any(),
     };
+
     view! {
-        {live(drawn)}
-        <div class="hidden" role="status" aria-live="polite">{live(move || app.said.get())}</div>
+        {live(content)}
+        <div class="hidden" role="status" aria-live="polite">
+            {live(move || app.announcement.get())}
+        </div>
     }
-    .into_any()
 }
 
-fn unknown(app: App, failure: &Failure) -> AnyView {
+/// Says why the user could not be loaded.
+#[component]
+fn UserFailure(app: App, failure: Failure) -> impl IntoView {
     view! {
         <main class="sign-in" id="main">
             <div class="card">
                 <h1 id="heading" tabindex="-1">"Latchkey"</h1>
-                {parts::failed(failure)}
-                <button type="button" class="primary" on:click=move |_| app.ask_who()>"Try again"</button>
+                <FailureAlert failure />
+                <button type="button" class="primary" on:click=move |_| app.load_user()>
+                    "Try again"
+                </button>
             </div>
         </main>
     }
-    .into_any()
 }
 
-fn signed_in(app: App) -> AnyView {
-    poll::poll(
-        app,
-        STUCK_EVERY_MS,
-        move || async move {
-            // Events have the number too.
-            if app.stream.connected.get_untracked() {
-                return Ok(None);
-            }
-            fetch::get("/statistics?minutes=1&by=total&spans=false").await.map(Some)
-        },
-        move |data: Option<Statistics>| {
-            let Some(data) = data else { return };
-            app.heard(data.now_us);
-            app.stuck.set(Some((data.open.stuck, data.open.more)));
-        },
-    );
+/// The sidebar, the current page, and the dialogs that every page has.
+#[component]
+fn SignedIn(app: App) -> impl IntoView {
+    poll_stuck_keys(app);
     live_updates::listen(app);
     help::listen(app);
+
     let route = Memo::new(move |_| app.location.with(|location| location.route.clone()));
-    Effect::new(move |_| {
-        let environment = app.me().map(|me| me.environment).unwrap_or_default();
-        let is_key = matches!(route.get(), Route::Key(_));
-        let label = Some(app.label.get()).filter(|it| is_key && !it.is_empty());
-        let title = label.unwrap_or_else(|| route.get().title());
-        let name = if environment.is_empty() { "Latchkey" } else { &environment };
-        // Tabs are narrow, and you open many keys.
-        let badge =
-            app.stuck.get().filter(|_| !is_key).and_then(words::title_badge).unwrap_or_default();
-        document().set_title(&format!("{badge}{title} \u{b7} {name}"));
-    });
-    Effect::new(move |_| app.say(route.get().title()));
-    let page = move || match route.get() {
-        Route::Overview => overview::page(app),
-        Route::InFlight => list::page(app),
-        Route::Key(identity) => page::page(app, identity),
-        Route::Duplicates => crate::app::duplicates::page(app),
-        Route::Settle => settlements::page(app),
-        Route::Conflicts => conflicts::page(app),
-        Route::StoredErrors => stored_errors::page(app),
-        Route::Traffic => traffic::page(app),
-        Route::Missed => traffic::missed::page(app),
-        Route::Outages => outages::page(app),
-        Route::Clients => client_reports::page(app),
-        Route::Budgets => budgets::page(app),
-        Route::Gateways => gateways::page(app),
-        Route::Audit => audit::page(app),
-        Route::Access => access::page(app),
-        Route::Unknown => not_found(),
-    };
+    Effect::new(move |_| document().set_title(&tab_title(app, &route.get())));
+    Effect::new(move |_| app.announce(route.get().title()));
+
+    let current_page = move || page_at(app, route.get());
     view! {
         <a class="skip" href="#main">"Skip to content"</a>
         <div class="frame">
-            {side::side(app, route)}
+            <Sidebar app route />
             <div class="content">
-                {read_only(app)}
-                <main id="main" tabindex="-1">{data_loss::banner(app)}{page}</main>
+                <ReadOnlyBanner app />
+                <main id="main" tabindex="-1"><DataLossBanner app />{current_page}</main>
             </div>
         </div>
-        {actions::dialog(app)}
-        {find::find(app)}
-        {help::help(app)}
+        <ActionDialog app />
+        <SearchDialog app />
+        <HelpDialog open=app.help_open />
     }
-    .into_any()
 }
 
-fn not_found() -> AnyView {
+fn poll_stuck_keys(app: App) {
+    let load = move || async move {
+        // Events have the number too.
+        if app.stream.connected.get_untracked() {
+            return Ok(None);
+        }
+        fetch::get("/statistics?minutes=1&by=total&spans=false").await.map(Some)
+    };
+    let on_response = move |statistics: Option<Statistics>| {
+        let Some(Statistics { now_us, open, .. }) = statistics else { return };
+        app.sync_clock(now_us);
+        app.stuck.set(Some(StuckKeys { count: open.stuck, more: open.more }));
+    };
+
+    poll::poll(app, STUCK_EVERY_MS, load, on_response);
+}
+
+/// The title of the browser's tab.
+fn tab_title(app: App, route: &Route) -> String {
+    let environment = app.me().map(|me| me.environment).unwrap_or_default();
+    let name = if environment.is_empty() { "Latchkey" } else { &environment };
+
+    let is_key = matches!(route, Route::Key(_));
+    let label = app.label.get();
+    let title = if is_key && !label.is_empty() { label } else { route.title() };
+
+    // Tabs are narrow, and you open many keys, so a key's tab has no badge.
+    let badge = match app.stuck.get() {
+        Some(stuck) if !is_key => words::title_badge((stuck.count, stuck.more)).unwrap_or_default(),
+        _ => String::new(),
+    };
+
+    format!("{badge}{title} \u{b7} {name}")
+}
+
+fn page_at(app: App, route: Route) -> AnyView {
+    match route {
+        Route::Overview => view! { <OverviewPage app /> }.into_any(),
+        Route::InFlight => view! { <KeyListPage app /> }.into_any(),
+        Route::Key(identity) => view! { <KeyPage app identity /> }.into_any(),
+        Route::Duplicates => view! { <DuplicatesPage app /> }.into_any(),
+        Route::Settle => view! { <SettlePage app /> }.into_any(),
+        Route::Conflicts => view! { <RejectionsPage app /> }.into_any(),
+        Route::StoredErrors => view! { <StoredErrorsPage app /> }.into_any(),
+        Route::Traffic => view! { <RequestsPage app /> }.into_any(),
+        Route::Missed => view! { <MissedPage app /> }.into_any(),
+        Route::Outages => view! { <OutagesPage app /> }.into_any(),
+        Route::Clients => view! { <ClientReportPage app /> }.into_any(),
+        Route::Budgets => view! { <BudgetsPage app /> }.into_any(),
+        Route::Gateways => view! { <GatewaysPage app /> }.into_any(),
+        Route::Audit => view! { <AuditLogPage app /> }.into_any(),
+        Route::Access => view! { <AccessPage app /> }.into_any(),
+        Route::Unknown => view! { <NotFoundPage /> }.into_any(),
+    }
+}
+
+#[component]
+fn NotFoundPage() -> impl IntoView {
     view! {
         <h1 id="heading" tabindex="-1">"Page not found"</h1>
         <p><a href=href(&Route::Overview, "")>"Go to the overview"</a></p>
     }
-    .into_any()
 }
 
-fn read_only(app: App) -> impl IntoView {
-    move || {
-        app.me().filter(|me| me.read_only).map(|_| {
-            let (title, detail) = ("Read-only mode".to_owned(), "Changes are disabled.".to_owned());
-            view! { <div class="banner">{notice(Tone::Calm, title, detail, None)}</div> }
+#[component]
+fn ReadOnlyBanner(app: App) -> impl IntoView {
+    live(move || {
+        let is_read_only = app.me().is_some_and(|me| me.read_only);
+        is_read_only.then(|| {
+            view! {
+                <div class="banner">
+                    <Notice tone=Tone::Calm title="Read-only mode" detail="Changes are disabled." />
+                </div>
+            }
         })
-    }
+    })
 }

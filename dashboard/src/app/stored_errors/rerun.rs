@@ -9,14 +9,16 @@ use leptos::prelude::*;
 use crate::app::App;
 use crate::app::browser::poll::Poll;
 use crate::app::browser::{dom, fetch};
-use crate::app::widgets::parts::live;
-use crate::app::widgets::{dialog, fields, parts};
-use crate::logic::actions::barred;
+use crate::app::widgets::dialog::Dialog;
+use crate::app::widgets::fields::ReasonField;
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::{ChangeFailureAlert, FailureAlert};
+use crate::app::widgets::times::date_and_time;
 use crate::logic::failure::Failure;
 
 /// The dialog, and the error that it is about.
 #[derive(Clone, Copy)]
-pub(super) struct RerunDialog {
+pub(super) struct Rerunning {
     app: App,
     open: RwSignal<bool>,
     busy: RwSignal<bool>,
@@ -28,7 +30,7 @@ pub(super) struct RerunDialog {
 /// What you have entered, and what the server has answered.
 #[derive(Clone, Copy)]
 struct Form {
-    dialog: RerunDialog,
+    dialog: Rerunning,
     poll: Poll,
     /// Times in the browser's zone, as their fields have them.
     from: RwSignal<String>,
@@ -43,46 +45,132 @@ struct Form {
     failure: RwSignal<Option<Failure>>,
 }
 
-impl RerunDialog {
+impl Rerunning {
     pub(super) fn new(app: App) -> Self {
-        let (open, busy) = (RwSignal::new(false), RwSignal::new(false));
         Self {
             app,
-            open,
-            busy,
+            open: RwSignal::new(false),
+            busy: RwSignal::new(false),
             errors: StoredValue::default(),
             needs_location: StoredValue::default(),
         }
     }
+}
 
-    /// A button that opens the dialog, if you may make changes and the status can qualify.
-    pub(super) fn button(self, error: &ReplayedError) -> AnyView {
-        if !error.can_rerun {
-            return "The service may have done the work".into_any();
-        }
-        if self.app.me().is_none_or(|me| barred(&me).is_some()) {
-            return ().into_any();
-        }
-        let errors = StoredErrors {
-            rule: error.rule.clone(),
-            status: error.status,
-            namespace: Some(error.namespace.clone()),
-            ..StoredErrors::default()
-        };
-        let (label, needs_location) = (title(&errors), error.needs_location);
-        let click = move |_| {
-            self.errors.set_value(errors.clone());
-            self.needs_location.set_value(needs_location);
-            self.open.set(true);
-        };
-        view! { <button type="button" class="small" aria-label=label on:click=click>"Run again"</button> }
-            .into_any()
+/// A button that opens the [`RerunDialog`], if you may make changes and the status can qualify.
+#[component]
+pub(super) fn RerunButton(
+    rerunning: Rerunning,
+    /// The error of the button's row.
+    error: ReplayedError,
+) -> impl IntoView {
+    if !error.can_rerun {
+        return "The service may have done the work".into_any();
+    }
+    if !rerunning.app.may_change() {
+        return ().into_any();
     }
 
-    /// The dialog. After a change, `poll` loads again.
-    pub(super) fn view(self, poll: Poll) -> AnyView {
-        let heading = move || title(&self.errors.get_value());
-        dialog::dialog(self.open, self.busy, heading, move || Form::new(self, poll).view())
+    let ReplayedError { rule, status, namespace, needs_location, .. } = error;
+    let errors =
+        StoredErrors { rule, status, namespace: Some(namespace), ..StoredErrors::default() };
+    let label = title(&errors);
+    let on_click = move |_| {
+        rerunning.errors.set_value(errors.clone());
+        rerunning.needs_location.set_value(needs_location);
+        rerunning.open.set(true);
+    };
+
+    view! {
+        <button type="button" class="small" aria-label=label on:click=on_click>"Run again"</button>
+    }
+    .into_any()
+}
+
+/// The dialog that all [`RerunButton`]s share.
+#[component]
+pub(super) fn RerunDialog(
+    rerunning: Rerunning,
+    /// Refreshed after a change.
+    poll: Poll,
+) -> impl IntoView {
+    let title = move || title(&rerunning.errors.get_value());
+    view! {
+        <Dialog open=rerunning.open busy=rerunning.busy title><RerunForm rerunning poll /></Dialog>
+    }
+}
+
+#[component]
+fn RerunForm(rerunning: Rerunning, poll: Poll) -> impl IntoView {
+    let form = Form::new(rerunning, poll);
+    let on_submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        form.submit();
+    };
+
+    let location = rerunning.needs_location.get_value().then(|| {
+        view! {
+            <SelectionField form label="Exact Location header" kind="text" value=form.location />
+        }
+    });
+    let sentences = move || {
+        form.sentences.get().into_iter().map(|sentence| view! { <p>{sentence}</p> }).collect_view()
+    };
+
+    let has_keys = move || form.change.with(Option::is_some);
+    let reason = move || {
+        has_keys().then(|| view! { <ReasonField reason=form.reason list_id="rerun-reasons" /> })
+    };
+    let failure = move || {
+        let failure = form.failure.get()?;
+        Some(if has_keys() {
+            view! { <ChangeFailureAlert failure /> }.into_any()
+        } else {
+            view! { <FailureAlert failure /> }.into_any()
+        })
+    };
+
+    view! {
+        <form on:submit=on_submit>
+            <p>{WARNING}</p>
+            <div class="filters">
+                <SelectionField form label="Stored from" kind="datetime-local" value=form.from />
+                <SelectionField form label="Until" kind="datetime-local" value=form.until />
+                {location}
+            </div>
+            <div role="status">{live(sentences)}</div>
+            {live(reason)}
+            {live(failure)}
+            <div class="buttons">
+                <button type="button" on:click=move |_| rerunning.open.set(false)>"Close"</button>
+                <button type="submit" class="primary">
+                    {live(move || if has_keys() { "Run again" } else { "Preview" })}
+                </button>
+            </div>
+        </form>
+    }
+}
+
+/// A field that narrows down which keys are deleted.
+#[component]
+fn SelectionField(
+    form: Form,
+    label: &'static str,
+    /// The `type` of the `input` element.
+    kind: &'static str,
+    /// Gets each input.
+    value: RwSignal<String>,
+) -> impl IntoView {
+    let on_input = move |event: web_sys::Event| {
+        value.set(event_target_value(&event));
+        form.discard_preview();
+    };
+
+    view! {
+        <label class="field">
+            <span>{label}</span>
+            <input type=kind readonly=move || form.dialog.busy.get() on:input=on_input />
+        </label>
     }
 }
 
@@ -96,15 +184,14 @@ fn minute_us(field: RwSignal<String>) -> Option<u64> {
 }
 
 impl Form {
-    fn new(dialog: RerunDialog, poll: Poll) -> Self {
-        let [from, until, location, reason] = [(); 4].map(|()| RwSignal::new(String::new()));
+    fn new(dialog: Rerunning, poll: Poll) -> Self {
         Self {
             dialog,
             poll,
-            from,
-            until,
-            location,
-            reason,
+            from: RwSignal::default(),
+            until: RwSignal::default(),
+            location: RwSignal::default(),
+            reason: RwSignal::default(),
             change: RwSignal::new(None),
             next: StoredValue::default(),
             sentences: RwSignal::new(Vec::new()),
@@ -112,81 +199,32 @@ impl Form {
         }
     }
 
-    fn view(self) -> AnyView {
-        let submit = move |event: web_sys::SubmitEvent| {
-            event.prevent_default();
-            self.submit();
-        };
-        let needs_location = self.dialog.needs_location.get_value();
-        let location =
-            needs_location.then(|| self.field("Exact Location header", "text", self.location));
-        let sentences = live(move || {
-            let paragraph = |sentence: String| view! { <p>{sentence}</p> };
-            self.sentences.get().into_iter().map(paragraph).collect_view()
-        });
-        let has_keys = move || self.change.with(Option::is_some);
-        let reason =
-            live(move || has_keys().then(|| fields::reason(self.reason, "rerun-reasons", &[])));
-        let failure = live(move || {
-            let failure = self.failure.get()?;
-            Some(if has_keys() { parts::change_failed(&failure) } else { parts::failed(&failure) })
-        });
-        view! {
-            <form on:submit=submit>
-                <p>{WARNING}</p>
-                <div class="filters">
-                    {self.field("Stored from", "datetime-local", self.from)}
-                    {self.field("Until", "datetime-local", self.until)}
-                    {location}
-                </div>
-                <div role="status">{sentences}</div>
-                {reason}
-                {failure}
-                <div class="buttons">
-                    <button type="button" on:click=move |_| self.dialog.open.set(false)>"Close"</button>
-                    <button type="submit" class="primary">
-                        {live(move || if has_keys() { "Run again" } else { "Preview" })}
-                    </button>
-                </div>
-            </form>
-        }
-        .into_any()
-    }
-
-    /// A field of the selection. Each input ends the preview, which was for another selection.
-    fn field(self, label: &'static str, kind: &'static str, value: RwSignal<String>) -> AnyView {
-        let input = move |event: web_sys::Event| {
-            value.set(event_target_value(&event));
-            self.change.set(None);
-            self.next.set_value(None);
-            self.sentences.set(Vec::new());
-        };
-        view! {
-            <label class="field">
-                <span>{label}</span>
-                <input type=kind readonly=move || self.dialog.busy.get() on:input=input />
-            </label>
-        }
-        .into_any()
+    /// Each input ends the preview, which was for another selection.
+    fn discard_preview(self) {
+        self.change.set(None);
+        self.next.set_value(None);
+        self.sentences.set(Vec::new());
     }
 
     fn submit(self) {
         if self.dialog.busy.get_untracked() {
             return;
         }
+
         self.dialog.busy.set(true);
         self.failure.set(None);
+
         let reason = self.reason.get_untracked();
         let change = self.change.get_untracked().map(|change| Rerun { reason, ..change });
         let errors = self.selection();
         leptos::task::spawn_local(async move {
-            let answered = match change {
+            let result = match change {
                 Some(change) => self.rerun(change).await,
                 None => self.preview(errors).await,
             };
             // You may have left the page, so each signal may be gone.
             self.dialog.busy.try_set(false);
-            self.failure.try_set(answered.err());
+            self.failure.try_set(result.err());
         });
     }
 
@@ -204,7 +242,7 @@ impl Form {
 
     async fn preview(self, errors: StoredErrors) -> fetch::ApiResult<()> {
         let preview: RerunPreview = fetch::post("/stored-errors/preview", &errors).await?;
-        self.sentences.try_set(preview.sentences(parts::date_and_time));
+        self.sentences.try_set(preview.sentences(date_and_time));
         self.next.try_set_value(preview.next);
         let change = Rerun { errors, keys: preview.keys, reason: String::new() };
         self.change.try_set(Some(change).filter(|change| !change.keys.is_empty()));
@@ -218,9 +256,10 @@ impl Form {
         if self.next.try_get_value().flatten().is_some() {
             sentences.push("More keys follow in the next preview.".to_owned());
         }
+
         self.change.try_set(None);
         if self.sentences.try_set(sentences).is_none() {
-            self.poll.ask_now();
+            self.poll.refresh();
         }
         Ok(())
     }

@@ -3,11 +3,13 @@
 use latchkey_api::statistics::{By, Outcomes, Statistics, StatisticsQuery, Whole};
 use leptos::prelude::*;
 
-use super::rules::outcome_cells;
+use super::rules::OutcomeCells;
 use crate::app::browser::fetch;
 use crate::app::browser::location::href;
-use crate::app::widgets::page::part;
-use crate::app::widgets::{chart, icons, page, parts};
+use crate::app::widgets::notices::Empty;
+use crate::app::widgets::page::{PageContent, part};
+use crate::app::widgets::table::{LinkedCell, ShownOf, Table, TableCard, TextCell};
+use crate::app::widgets::{chart, icons, page};
 use crate::app::{App, client_reports};
 use crate::logic::chart::ChartQuery;
 use crate::logic::filters::write;
@@ -15,49 +17,68 @@ use crate::logic::route::Route;
 use crate::logic::series::most_first;
 use crate::logic::words;
 
-const LINES_MAX: usize = 20;
+const ROWS_MAX: usize = 20;
 
-pub(super) fn card(app: App) -> AnyView {
-    let question = move || StatisticsQuery {
+/// The card, which polls for its own data.
+#[component]
+pub(super) fn ClientsCard(app: App) -> impl IntoView {
+    let query = move || StatisticsQuery {
         by: Some(By::Client),
         spans: Some(false),
-        ..chart::question(app)
+        ..chart::statistics_query(app)
     };
-    let ask = |query| async move {
-        Ok(fetch::get::<Statistics>(&format!("/statistics{}", write(&query))).await?.wholes)
-    };
-    let (poll, wholes) = page::load(app, question, ask);
-    page::content(poll, parts::failed, move || {
-        part(wholes, move |wholes: &Vec<Whole>| table(app, wholes))
-    })
+    let (poll, wholes) = page::load(app, query, load);
+
+    view! { <PageContent poll>{part(wholes, move |wholes| table(app, wholes))}</PageContent> }
+}
+
+async fn load(query: StatisticsQuery) -> fetch::ApiResult<Vec<Whole>> {
+    let statistics: Statistics = fetch::get(&format!("/statistics{}", write(&query))).await?;
+    Ok(statistics.wholes)
 }
 
 fn table(app: App, wholes: &[Whole]) -> AnyView {
     let guarded = wholes
         .iter()
         .map(|whole| (whole, whole.sums.outcomes()))
-        .filter(|(_, got)| got.total() > 0);
-    let busiest = most_first(guarded.collect(), |(_, got)| got.total());
-    let lines = most_first(busiest, |(_, got)| got.failed + got.declined);
+        .filter(|(_, outcomes)| outcomes.total() > 0);
+    let busiest = most_first(guarded.collect(), |(_, outcomes)| outcomes.total());
+    let lines = most_first(busiest, |(_, outcomes)| outcomes.failed + outcomes.declined);
     if lines.is_empty() {
-        return parts::empty(icons::CHART, "No guarded requests in this window", "", None);
+        return view! { <Empty icon=icons::CHART title="No guarded requests in this window" /> }
+            .into_any();
     }
-    let rows =
-        lines.iter().take(LINES_MAX).map(|(whole, got)| row(app, whole, *got)).collect_view();
+
+    let rows = lines
+        .iter()
+        .take(ROWS_MAX)
+        .map(|(whole, outcomes)| row(app, whole, *outcomes))
+        .collect_view();
     let heads = [&["Client", "Rule"][..], &Outcomes::LABELS, &["Rejections"]].concat();
-    let table = parts::table("clients", "Clients", &heads, 2..9, rows.into_any());
-    let cut = parts::shown_of(LINES_MAX, lines.len());
-    parts::card("Clients", cut, table)
+    let total = lines.len();
+
+    view! {
+        <TableCard title="Clients">
+            <ShownOf shown=ROWS_MAX total />
+            <Table id="clients" label="Clients" heads numbers=2..9>{rows}</Table>
+        </TableCard>
+    }
+    .into_any()
 }
 
-fn row(app: App, Whole { rule, client, sums, .. }: &Whole, got: Outcomes) -> AnyView {
-    let own = write(&ChartQuery {
-        rule: Some(rule.clone()),
-        client: Some(client.clone()),
-        ..chart::query(app)
-    });
-    let mut all = vec![parts::text_cell("Rule", words::rule(rule).to_owned().into_any())];
-    all.extend(outcome_cells(got));
-    all.push(parts::linked_cell("Rejections", sums.errors(), href(&Route::Conflicts, &own)));
-    parts::row(parts::link(client_reports::address(client), words::counted_client(client)), all)
+fn row(app: App, Whole { rule, client, sums, .. }: &Whole, outcomes: Outcomes) -> AnyView {
+    let query =
+        ChartQuery { rule: Some(rule.clone()), client: Some(client.clone()), ..chart::query(app) };
+    let rejections = href(&Route::Conflicts, &write(&query));
+    let name = words::counted_client(client).to_owned();
+
+    view! {
+        <tr>
+            <th scope="row"><a href=client_reports::address(client)>{name}</a></th>
+            <TextCell label="Rule" text=words::rule(rule) />
+            <OutcomeCells outcomes />
+            <LinkedCell label="Rejections" number=sums.errors() address=rejections />
+        </tr>
+    }
+    .into_any()
 }

@@ -5,22 +5,24 @@ use latchkey_api::overview::status::Status;
 use leptos::prelude::*;
 
 use crate::app::App;
-
 use crate::app::browser::location::href;
-use crate::app::widgets::page::part;
-use crate::app::widgets::{chart, icons, page, parts, status};
+use crate::app::widgets::notices::Empty;
+use crate::app::widgets::page::{PageContent, part};
+use crate::app::widgets::status::PageHeader;
+use crate::app::widgets::table::{NumberCell, Table, TableCard, TextCell};
+use crate::app::widgets::{chart, icons};
 use crate::logic::route::Route;
 use crate::logic::time::count;
 use crate::logic::words;
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
+#[component]
+pub(crate) fn MissedPage(app: App) -> impl IntoView {
     let (poll, data) = super::load(app);
     view! {
-        {status::top(app, poll, "Missed")}
-        {page::content(poll, parts::failed, move || part(data, move |data| table(app, &data.status)))}
+        <PageHeader app poll title="Missed" />
+        <PageContent poll>{part(data, move |data| table(app, &data.status))}</PageContent>
     }
-    .into_any()
 }
 
 fn table(app: App, status: &Status) -> AnyView {
@@ -31,29 +33,34 @@ fn table(app: App, status: &Status) -> AnyView {
         .filter(|miss| rule.as_ref().is_none_or(|rule| *rule == miss.rule))
         .map(row)
         .collect();
-    let all = rule.map(|_| parts::link(href(&Route::Missed, ""), "Show all rules"));
+    let all = rule.map(|_| view! { <a href=href(&Route::Missed, "")>"Show all rules"</a> });
     if rows.is_empty() {
-        return parts::empty(icons::CHECK, "No missed requests in the last 15 minutes", "", all);
+        return view! {
+            <Empty icon=icons::CHECK title="No missed requests in the last 15 minutes">{all}</Empty>
+        }
+        .into_any();
     }
+
     let title = "Not guarded in the last 15 minutes";
-    let table = parts::table(
-        "missed",
-        title,
-        &["Request", "Closest rule", "Reason", "Requests"],
-        3..4,
-        rows.into_any(),
-    );
-    view! { {parts::card(title, None, table)}{all} }.into_any()
+    let heads = ["Request", "Closest rule", "Reason", "Requests"];
+    view! {
+        <TableCard title>
+            <Table id="missed" label=title heads numbers=3..4>{rows}</Table>
+        </TableCard>
+        {all}
+    }
+    .into_any()
 }
 
 fn row(miss: &MissRow) -> AnyView {
     let request = if miss.request.is_empty() { "Other paths" } else { &miss.request };
-    parts::row(
-        request.to_owned().into_any(),
-        vec![
-            parts::text_cell("Closest rule", words::rule(&miss.rule).to_owned().into_any()),
-            parts::text_cell("Reason", miss.why.clone().into_any()),
-            parts::cell("Requests", count(miss.requests)),
-        ],
-    )
+    view! {
+        <tr>
+            <th scope="row">{request.to_owned()}</th>
+            <TextCell label="Closest rule" text=words::rule(&miss.rule) />
+            <TextCell label="Reason" text=miss.why.clone() />
+            <NumberCell label="Requests" text=count(miss.requests) />
+        </tr>
+    }
+    .into_any()
 }

@@ -8,81 +8,101 @@ mod rules;
 use latchkey_api::overview::Overview as Data;
 use latchkey_api::statistics::{By, StatisticsQuery};
 use leptos::prelude::*;
-pub(crate) use observations::card as observations_card;
-pub(crate) use rules::card as rules_card;
 
 use super::App;
 use super::browser::poll::Poll;
-use super::widgets::chart::{Recent, chart};
-use super::widgets::page::part;
-use super::widgets::parts::live;
-use super::widgets::{chart, page, parts, status};
+use super::widgets::chart::{ChartCard, Recent};
+use super::widgets::live::live;
+use super::widgets::page::{PageContent, part};
+use super::widgets::status::PageHeader;
+use super::widgets::{chart, page};
 use crate::logic::chart::{Chart, DAY, claim_latency, observed, outcomes};
 use crate::logic::series::{Points, points, total};
+use clients::ClientsCard;
+pub(crate) use observations::ObservationsCard;
+pub(crate) use rules::RulesCard;
+use rules::WindowAndRule;
 
 /// The page.
-pub(crate) fn page(app: App) -> AnyView {
+#[component]
+pub(crate) fn RequestsPage(app: App) -> impl IntoView {
     let (poll, data) = load(app);
     view! {
-        {status::top(app, poll, "Requests")}
-        {page::content(poll, parts::failed, move || known(app, data))}
+        <PageHeader app poll title="Requests" />
+        <PageContent poll><Content app data /></PageContent>
     }
-    .into_any()
 }
 
 /// Loads the numbers of all rules, for the window in the address.
 pub(crate) fn load(app: App) -> (Poll, page::Data<Data>) {
-    let question = move || {
+    let query = move || {
         let minutes = Some(chart::minutes(app));
         StatisticsQuery { minutes, by: Some(By::Rule), ..StatisticsQuery::default() }
     };
     let recent = Recent::new();
-    page::load(app, question, move |it| {
-        recent.within("/overview", it, |data: &mut Data| &mut data.statistics)
+    page::load(app, query, move |query| {
+        recent.within("/overview", query, |data: &mut Data| &mut data.statistics)
     })
 }
 
 /// The chart of requests under rules that enforce.
-pub(crate) fn outcomes_chart(app: App, data: page::Data<Data>) -> AnyView {
-    let what = "What clients got";
-    chart(app, "outcomes", "Request outcomes", what, drawn(app, data, outcomes))
+#[component]
+pub(crate) fn OutcomesChart(app: App, data: page::Data<Data>) -> impl IntoView {
+    let data = chart_data(app, data, outcomes);
+    view! {
+        <ChartCard app id="outcomes" title="Request outcomes" caption="What clients got" data />
+    }
 }
 
 /// The chart of requests under rules that only observe.
-pub(crate) fn observed_chart(app: App, data: page::Data<Data>) -> AnyView {
-    let what = "Requests that rules only observed";
+#[component]
+pub(crate) fn ObservedChart(app: App, data: page::Data<Data>) -> impl IntoView {
     // The card of observe mode has the last day.
     let findings =
         part(data, move |data| (chart::minutes(app) > DAY).then(|| observations::by_rule(data)));
-    view! { {chart(app, "observed-chart", "Observed requests", what, drawn(app, data, observed))}{findings} }.into_any()
+
+    view! {
+        <ChartCard
+            app
+            id="observed-chart"
+            title="Observed requests"
+            caption="Requests that rules only observed"
+            data=chart_data(app, data, observed)
+        />
+        {findings}
+    }
 }
 
-fn known(app: App, data: page::Data<Data>) -> AnyView {
-    let is_observed = Memo::new(move |_| {
-        data.with(|data| {
-            data.as_ref().is_some_and(|data| {
-                data.observations.day.requests + total(&data.statistics, None).observed.requests > 0
-            })
-        })
+#[component]
+fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
+    let is_observed = page::select(data, |data| {
+        data.observations.day.requests + total(&data.statistics, None).observed.requests > 0
     });
-    let latency = drawn(app, data, claim_latency);
+
     view! {
         <div class="stack">
-            {rules::choices(app, data)}
-            {clients::card(app)}
-            {observations::card(app, data)}
-            {chart(app, "claim-latency", "Store latency", "How long a request waits for the store before it runs", latency)}
-            {live(move || is_observed.get().then(|| observed_chart(app, data)))}
+            <WindowAndRule app data />
+            <ClientsCard app />
+            <ObservationsCard app data />
+            <ChartCard
+                app
+                id="claim-latency"
+                title="Store latency"
+                caption="How long a request waits for the store before it runs"
+                data=chart_data(app, data, claim_latency)
+            />
+            {live(move || is_observed.get().then(|| view! { <ObservedChart app data /> }))}
         </div>
     }
-    .into_any()
 }
 
 /// A chart of the rule and the time in the address.
-fn drawn(app: App, data: page::Data<Data>, make: fn(&Points) -> Chart) -> Memo<Option<Chart>> {
+fn chart_data(app: App, data: page::Data<Data>, make: fn(&Points) -> Chart) -> Memo<Option<Chart>> {
     Memo::new(move |_| {
         let query = chart::query(app);
-        let of = |it: &Data| make(&points(&it.statistics, &query.shown(), query.rule.as_deref()));
-        data.with(|data| data.as_ref().map(of))
+        data.with(|data| {
+            let points = points(&data.as_ref()?.statistics, &query.shown(), query.rule.as_deref());
+            Some(make(&points))
+        })
     })
 }

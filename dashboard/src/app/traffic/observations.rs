@@ -6,9 +6,13 @@ use latchkey_api::observations::{
 use latchkey_api::statistics::Whole;
 use leptos::prelude::*;
 
-use super::super::App;
 use super::Data;
-use crate::app::widgets::{page, parts};
+use crate::app::App;
+use crate::app::widgets::copy::CopyButton;
+use crate::app::widgets::live::live;
+use crate::app::widgets::page;
+use crate::app::widgets::table::{NumberCell, Table};
+use crate::app::widgets::times::Ago;
 use crate::logic::overview::any_rule_observes;
 use crate::logic::series::{share, trend};
 use crate::logic::time::count;
@@ -30,56 +34,76 @@ const ORDER_HEADS: [&str; 6] =
     ["Order paid twice", "Rule", "Client", "Payments", "Request IDs", "Last"];
 
 /// A sentence, and the requests behind it. Nothing if no rule observes.
-pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
-    let observations = Memo::new(move |_| {
-        data.with(|data| data.as_ref().map(|data| data.observations.clone())).unwrap_or_default()
-    });
-    let is_observed = Memo::new(move |_| {
-        data.with(|data| {
-            data.as_ref()
-                .is_some_and(|data| data.observations.day.requests > 0 || any_rule_observes(data))
-        })
-    });
-    let sentence = move || {
-        observations.with(|it| {
-            let summary = it
-                .day
-                .summary()
-                .unwrap_or_else(|| "No request was observed in the last 24 hours.".to_owned());
-            let (first, rest) = summary.split_at(summary.find('.').map_or(0, |end| end + 1));
-            // The bars show requests, so they do not belong next to a sentence about orders.
-            let hours: &[u64] = if it.day.orders_paid_twice > 0 { &[] } else { &it.hours };
-            view! {
-                <div class="saved">
-                    <div><p class="notice-title">{first.to_owned()}</p><p class="faint">{rest.to_owned()}</p></div>
-                    <svg viewBox="0 0 96 24" aria-hidden="true" inner_html=trend(hours)></svg>
-                </div>
-            }
-        })
-    };
-    let clients = move || {
-        let list = observations.with(|it| it.clients.clone());
-        let row = |it: &ObservedClient| {
-            let [name, numbers @ ..] = cells(it);
-            let cells =
-                numbers.into_iter().zip(&HEADS[1..]).map(|(text, label)| parts::cell(label, text));
-            view! { <tr><th scope="row">{name}</th>{cells.collect_view()}</tr> }
-        };
-        let rows = list.iter().map(row).collect_view().into_any();
-        (!list.is_empty()).then(|| parts::table("observed-clients", "Clients", &HEADS, 1..9, rows))
-    };
-    parts::live(move || {
+#[component]
+pub(crate) fn ObservationsCard(app: App, data: page::Data<Data>) -> impl IntoView {
+    let observations = page::select(data, |data| data.observations.clone());
+    let is_observed =
+        page::select(data, |data| data.observations.day.requests > 0 || any_rule_observes(data));
+
+    live(move || {
         is_observed.get().then(|| {
             view! {
                 <section class="card" id="observed">
                     <h2>"Observe mode"</h2>
-                    {parts::live(sentence)}{orders(app, observations)}{parts::live(clients)}
-                    <div>{parts::copy_button(app, "Copy as Markdown", "the findings", move || observations.with_untracked(markdown))}</div>
-                    <details><summary>"Requests"</summary>{part_of(app, observations)}{unclear(app, observations)}</details>
+                    {live(move || observations.with(summary))}
+                    <OrdersPaidTwice app observations />
+                    {live(move || observations.with(|list| client_table(&list.clients)))}
+                    <div>
+                        <CopyButton
+                            app
+                            label="Copy as Markdown"
+                            what="the findings"
+                            text=move || observations.with_untracked(markdown)
+                        />
+                    </div>
+                    <details>
+                        <summary>"Requests"</summary>
+                        <ObservedRequests app observations />
+                        <UnclearRequests app observations />
+                    </details>
                 </section>
             }
         })
     })
+}
+
+fn summary(list: &ObservationList) -> AnyView {
+    let summary = list.day.summary();
+    let summary = summary.as_deref().unwrap_or("No request was observed in the last 24 hours.");
+    let (first, rest) = summary.split_at(summary.find('.').map_or(0, |end| end + 1));
+
+    // The bars show requests, so they do not belong next to a sentence about orders.
+    let hours: &[u64] = if list.day.orders_paid_twice > 0 { &[] } else { &list.hours };
+
+    view! {
+        <div class="saved">
+            <div>
+                <p class="notice-title">{first.to_owned()}</p>
+                <p class="faint">{rest.to_owned()}</p>
+            </div>
+            <svg viewBox="0 0 96 24" aria-hidden="true" inner_html=trend(hours)></svg>
+        </div>
+    }
+    .into_any()
+}
+
+fn client_table(clients: &[ObservedClient]) -> Option<AnyView> {
+    if clients.is_empty() {
+        return None;
+    }
+
+    let rows = clients.iter().map(client_row).collect_view();
+    let table = view! {
+        <Table id="observed-clients" label="Clients" heads=HEADS numbers=1..9>{rows}</Table>
+    };
+    Some(table.into_any())
+}
+
+fn client_row(client: &ObservedClient) -> AnyView {
+    let [name, numbers @ ..] = cells(client);
+    let labelled = numbers.into_iter().zip(&HEADS[1..]);
+    let cells = labelled.map(|(text, label)| view! { <NumberCell label text /> });
+    view! { <tr><th scope="row">{name}</th>{cells.collect_view()}</tr> }.into_any()
 }
 
 /// The findings of each rule in the window of the charts.
@@ -106,23 +130,24 @@ pub(super) fn by_rule(data: &Data) -> AnyView {
         let cells = numbers
             .into_iter()
             .zip(&HEADS[1..])
-            .map(|(number, label)| parts::cell(label, count(number)));
+            .map(|(number, label)| view! { <NumberCell label text=count(number) /> }.into_any());
         view! { <tr><th scope="row">{whole.rule.clone()}</th>{cells.collect_view()}</tr> }
     };
+
     let observed = data.statistics.wholes.iter().filter(|whole| whole.sums.observed.requests > 0);
-    parts::table(
-        "observed-rules",
-        "Findings in this window",
-        &HEADS,
-        1..7,
-        observed.map(row).collect_view().into_any(),
-    )
+    let rows = observed.map(row).collect_view();
+    view! {
+        <Table id="observed-rules" label="Findings in this window" heads=HEADS numbers=1..7>
+            {rows}
+        </Table>
+    }
+    .into_any()
 }
 
 fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 9] {
-    let (name, twice) = (format!("{rule}, {}", words::counted_client(client)), day.ran_twice());
+    let twice = day.ran_twice();
     [
-        name,
+        format!("{rule}, {}", words::counted_client(client)),
         count(day.requests),
         count(twice),
         share(twice, day.requests),
@@ -135,27 +160,33 @@ fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 9] {
 }
 
 fn markdown(list: &ObservationList) -> String {
-    let row = |it| format!("| {} |\n", cells(it).map(|cell| cell.replace('|', "\\|")).join(" | "));
-    let (summary, rows) = (list.day.summary().unwrap_or_default(), list.clients.iter().map(row));
-    let mut text = format!(
-        "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|---|---|\n{}",
-        HEADS.join(" | "),
-        rows.collect::<String>()
-    );
+    let summary = list.day.summary().unwrap_or_default();
+    let mut text =
+        format!("{summary}\n\n| {} |\n|---|---|---|---|---|---|---|---|---|\n", HEADS.join(" | "));
+    for client in &list.clients {
+        text += &markdown_row(&cells(client).each_ref().map(String::as_str));
+    }
+
     if !list.orders_paid_twice.is_empty() {
         text += &format!("\n| {} |\n|---|---|---|---|---|\n", ORDER_HEADS[..5].join(" | "));
     }
     for OrderPaidTwice { order, rule, client, payments, request_ids, .. } in &list.orders_paid_twice
     {
-        let cells: [&str; 5] =
-            [order, rule, words::client(client), &count(*payments), &request_ids.join(", ")];
-        text += &format!("| {} |\n", cells.map(|cell| cell.replace('|', "\\|")).join(" | "));
+        let client = words::client(client);
+        text += &markdown_row(&[order, rule, client, &count(*payments), &request_ids.join(", ")]);
     }
+
     text
 }
 
+fn markdown_row(cells: &[&str]) -> String {
+    let escaped: Vec<_> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
+    format!("| {} |\n", escaped.join(" | "))
+}
+
 /// The orders that were paid twice. Nothing if there are none.
-fn orders(app: App, observations: Memo<ObservationList>) -> AnyView {
+#[component]
+fn OrdersPaidTwice(app: App, observations: Memo<ObservationList>) -> impl IntoView {
     let row = move |order: &OrderPaidTwice| {
         view! {
             <tr>
@@ -164,30 +195,45 @@ fn orders(app: App, observations: Memo<ObservationList>) -> AnyView {
                 <td>{words::client(&order.client).to_owned()}</td>
                 <td class="number">{count(order.payments)}</td>
                 <td class="reason"><code>{order.request_ids.join(", ")}</code></td>
-                <td>{parts::ago(app, order.last_at_us)}</td>
+                <td><Ago app at_us=order.last_at_us /></td>
             </tr>
         }
         .into_any()
     };
-    parts::live(move || {
-        let list = observations.with(|it| it.orders_paid_twice.clone());
-        let rows = list.iter().map(row).collect_view().into_any();
-        (!list.is_empty())
-            .then(|| parts::table("observed-orders", "Orders paid twice", &ORDER_HEADS, 3..4, rows))
+
+    live(move || {
+        let orders = observations.with(|list| list.orders_paid_twice.clone());
+        if orders.is_empty() {
+            return None;
+        }
+
+        let rows = orders.iter().map(row).collect_view();
+        Some(view! {
+            <Table id="observed-orders" label="Orders paid twice" heads=ORDER_HEADS numbers=3..4>
+                {rows}
+            </Table>
+        }.into_any())
     })
 }
 
-fn part_of(app: App, observations: Memo<ObservationList>) -> AnyView {
-    parts::live(move || {
+#[component]
+fn ObservedRequests(app: App, observations: Memo<ObservationList>) -> impl IntoView {
+    live(move || {
         let heads =
             ["Latchkey would have", "Request", "Rule", "Client", "Count", "Request IDs", "Last"];
-        let rows = observations
-            .with(|it| it.requests.iter().map(|request| line(app, request)).collect_view());
-        parts::table("observed-requests", "Observed requests", &heads, 4..5, rows.into_any())
+        let rows = observations.with(|list| {
+            list.requests.iter().map(|request| request_row(app, request)).collect_view()
+        });
+        view! {
+            <Table id="observed-requests" label="Observed requests" heads numbers=4..5>
+                {rows}
+            </Table>
+        }
+        .into_any()
     })
 }
 
-fn line(app: App, request: &ObservedRequest) -> AnyView {
+fn request_row(app: App, request: &ObservedRequest) -> AnyView {
     let ids = [&request.other_request_id, &request.request_id];
     let ids: Vec<_> = ids.into_iter().filter(|id| !id.is_empty()).cloned().collect();
     view! {
@@ -198,14 +244,15 @@ fn line(app: App, request: &ObservedRequest) -> AnyView {
             <td>{words::client(&request.client).to_owned()}</td>
             <td class="number">{count(request.count)}</td>
             <td class="reason"><code>{ids.join(", ")}</code></td>
-            <td>{parts::ago(app, request.last_at_us)}</td>
+            <td><Ago app at_us=request.last_at_us /></td>
         </tr>
     }
     .into_any()
 }
 
 /// The requests of which observing cannot tell. Nothing if there are none.
-fn unclear(app: App, observations: Memo<ObservationList>) -> AnyView {
+#[component]
+fn UnclearRequests(app: App, observations: Memo<ObservationList>) -> impl IntoView {
     let row = move |unclear: UnclearRequest| {
         view! {
             <tr>
@@ -214,15 +261,21 @@ fn unclear(app: App, observations: Memo<ObservationList>) -> AnyView {
                 <td>{unclear.rule}</td>
                 <td class="number">{count(unclear.count)}</td>
                 <td class="reason"><code>{unclear.request_id}</code></td>
-                <td>{parts::ago(app, unclear.last_at_us)}</td>
+                <td><Ago app at_us=unclear.last_at_us /></td>
             </tr>
         }
     };
-    parts::live(move || {
-        let list =
-            Some(observations.with(|it| it.cannot_tell.clone())).filter(|list| !list.is_empty())?;
+
+    live(move || {
+        let list = observations.with(|list| list.cannot_tell.clone());
+        if list.is_empty() {
+            return None;
+        }
+
         let heads = ["Cannot tell", "Request", "Rule", "Count", "Request ID", "Last"];
         let rows = list.into_iter().map(row).collect_view().into_any();
-        Some(parts::table("observed-unclear", "Unclear requests", &heads, 3..4, rows))
+        Some(view! {
+            <Table id="observed-unclear" label="Unclear requests" heads numbers=3..4>{rows}</Table>
+        }.into_any())
     })
 }

@@ -8,12 +8,13 @@ use latchkey_api::problem::{Code, Problem};
 use leptos::prelude::*;
 use serde::de::IgnoredAny;
 
-use super::parts::{self, live};
-use super::{dialog, fields};
+use super::dialog::Dialog;
+use super::fields::ReasonField;
+use super::live::live;
+use super::notices::ChangeFailureAlert;
 use crate::app::App;
 use crate::app::browser::fetch;
 use crate::app::browser::poll::Poll;
-use crate::logic::actions::barred;
 use crate::logic::failure::Failure;
 
 /// What you are asked to confirm.
@@ -58,78 +59,107 @@ impl Confirming {
     pub(crate) fn new(app: App) -> Self {
         Self { app, open: RwSignal::new(false), question: StoredValue::default() }
     }
-
-    /// A button of this CSS `class` that opens the dialog, if you may make changes.
-    pub(crate) fn button(self, class: &'static str, question: Question) -> AnyView {
-        if self.app.me().is_none_or(|me| barred(&me).is_some()) {
-            return ().into_any();
-        }
-        let (action, label) = (question.action, question.title.clone());
-        let click = move |_| {
-            self.question.set_value(question.clone());
-            self.open.set(true);
-        };
-        view! { <button type="button" class=class aria-label=label on:click=click>{action}</button> }
-            .into_any()
-    }
-
-    /// The dialog. After a request, `poll` loads again.
-    pub(crate) fn dialog(self, poll: Poll) -> AnyView {
-        let busy = RwSignal::new(false);
-        let title = move || self.question.get_value().title;
-        dialog::dialog(self.open, busy, title, move || self.form(busy, poll))
-    }
-
-    fn form(self, busy: RwSignal<bool>, poll: Poll) -> AnyView {
-        let (reason, wrong) = (RwSignal::new(String::new()), RwSignal::new(None));
-        let submit = move |event: web_sys::SubmitEvent| {
-            event.prevent_default();
-            let (question, reason) = (self.question.get_value(), reason.get_untracked());
-            busy.set(true);
-            leptos::task::spawn_local(async move {
-                let ended = send(question, reason).await;
-                // You may have left the page.
-                if busy.try_set(false).is_none() {
-                    self.open.set(ended.is_err());
-                    wrong.try_set(ended.err());
-                    poll.ask_now();
-                }
-            });
-        };
-        let Question { action, consequence, body, .. } = self.question.get_value();
-        let needs_reason = body != RequestBody::Empty;
-        let class =
-            if matches!(body, RequestBody::Duplicates { .. }) { "primary" } else { "danger" };
-        let is_reopening = matches!(body, RequestBody::Reopen { .. });
-        let can_succeed = RwSignal::new(None);
-        let is_off = move || {
-            busy.get()
-                || (needs_reason && reason.read().trim().is_empty())
-                || (is_reopening && can_succeed.get() != Some(false))
-        };
-        view! {
-            <form on:submit=submit>
-                <p>{consequence}</p>
-                {is_reopening.then(|| can_still_succeed(can_succeed))}
-                {needs_reason.then(|| fields::reason(reason, "reasons", &[]))}
-                {live(move || wrong.get().map(|failure| parts::change_failed(&failure)))}
-                <div class="buttons">
-                    <button type="button" on:click=move |_| self.open.set(false)>"Cancel"</button>
-                    <button type="submit" class=class disabled=is_off>{action}</button>
-                </div>
-            </form>
-        }
-        .into_any()
-    }
 }
 
+/// A button that opens the page's [`ConfirmDialog`]. Nothing if you may not make changes.
+#[component]
+pub(crate) fn ConfirmButton(
+    confirming: Confirming,
+    /// The button's CSS class.
+    #[prop(optional)]
+    class: &'static str,
+    /// What the dialog asks.
+    question: Question,
+) -> impl IntoView {
+    if !confirming.app.may_change() {
+        return ().into_any();
+    }
+
+    let action = question.action;
+    let label = question.title.clone();
+    let on_click = move |_| {
+        confirming.question.set_value(question.clone());
+        confirming.open.set(true);
+    };
+
+    view! { <button type="button" class=class aria-label=label on:click=on_click>{action}</button> }
+        .into_any()
+}
+
+/// The dialog that all [`ConfirmButton`]s of a page share.
+#[component]
+pub(crate) fn ConfirmDialog(
+    confirming: Confirming,
+    /// Refreshed after each request.
+    poll: Poll,
+) -> impl IntoView {
+    let busy = RwSignal::new(false);
+    let title = move || confirming.question.get_value().title;
+
+    view! { <Dialog open=confirming.open busy title><ConfirmForm confirming busy poll /></Dialog> }
+}
+
+#[component]
+fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl IntoView {
+    let reason = RwSignal::new(String::new());
+    let failure = RwSignal::new(None);
+    let on_submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        let question = confirming.question.get_value();
+        let reason = reason.get_untracked();
+
+        busy.set(true);
+        leptos::task::spawn_local(async move {
+            let ended = send(question, reason).await;
+            // You may have left the page.
+            if busy.try_set(false).is_none() {
+                confirming.open.set(ended.is_err());
+                failure.try_set(ended.err());
+                poll.refresh();
+            }
+        });
+    };
+
+    let Question { action, consequence, body, .. } = confirming.question.get_value();
+    let needs_reason = body != RequestBody::Empty;
+    let class = if matches!(body, RequestBody::Duplicates { .. }) { "primary" } else { "danger" };
+    let is_reopening = matches!(body, RequestBody::Reopen { .. });
+
+    let can_succeed = RwSignal::new(None);
+    let is_disabled = move || {
+        busy.get()
+            || (needs_reason && reason.read().trim().is_empty())
+            || (is_reopening && can_succeed.get() != Some(false))
+    };
+
+    view! {
+        <form on:submit=on_submit>
+            <p>{consequence}</p>
+            {is_reopening.then(|| view! { <CanStillSucceed answer=can_succeed /> })}
+            {needs_reason.then(|| view! { <ReasonField reason list_id="reasons" /> })}
+            {live(move || failure.get().map(|failure| view! { <ChangeFailureAlert failure /> }))}
+            <div class="buttons">
+                <button type="button" on:click=move |_| confirming.open.set(false)>"Cancel"</button>
+                <button type="submit" class=class disabled=is_disabled>{action}</button>
+            </div>
+        </form>
+    }
+}
 /// A customer who has only left the bank's page can come back. A reopened order would then be paid twice.
-fn can_still_succeed(answer: RwSignal<Option<bool>>) -> AnyView {
+#[component]
+fn CanStillSucceed(
+    /// `None` until you choose.
+    answer: RwSignal<Option<bool>>,
+) -> impl IntoView {
     let choice = move |can_succeed: bool, text: &'static str| {
         view! {
             <label class="check">
-                <input type="radio" name="can-succeed" value=can_succeed.to_string()
-                    on:change=move |_| answer.set(Some(can_succeed)) />
+                <input
+                    type="radio"
+                    name="can-succeed"
+                    value=can_succeed.to_string()
+                    on:change=move |_| answer.set(Some(can_succeed))
+                />
                 <span>{text}</span>
             </label>
         }
@@ -147,7 +177,6 @@ fn can_still_succeed(answer: RwSignal<Option<bool>>) -> AnyView {
             <p class="remedy" role="status">{live(advice)}</p>
         </fieldset>
     }
-    .into_any()
 }
 
 async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::ApiResult<Ended> {
@@ -173,6 +202,7 @@ fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult
     if status == 200 || outcome == OperationOutcome::NeedsApproval {
         return Ok(Ended { _id: IgnoredAny });
     }
+
     Err(Failure::Problem(Box::new(Problem {
         r#type: String::new(),
         title: outcome.or_unknown().label().to_owned(),

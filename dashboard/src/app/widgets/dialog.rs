@@ -1,77 +1,92 @@
 //! Modal dialogs. They hold the focus while they are open, and restore it when they close.
 
-use leptos::html::Dialog;
+use leptos::html;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;
 use web_sys::Element;
 
-use super::parts::live;
+use super::live::live;
 use crate::app::browser::dom;
 
-/// A dialog that is open while `open` is, and whose content is drawn when it is opened.
-///
-/// The element with `data-focus` gets the focus. While `busy`, the Esc key does not close it.
-pub(crate) fn dialog(
+/// A modal dialog. The element with `data-focus` gets the focus.
+#[component]
+pub(crate) fn Dialog(
+    /// Set it to open or close the dialog. The dialog clears it when the user closes it.
     open: RwSignal<bool>,
+    /// While it is true, neither the Esc key nor a click outside closes the dialog.
+    #[prop(optional)]
     busy: RwSignal<bool>,
-    title: impl Fn() -> String + Send + Sync + 'static,
-    content: impl Fn() -> AnyView + Send + Sync + 'static,
-) -> AnyView {
-    let node = NodeRef::<Dialog>::new();
+    /// If a signal that it reads changes, the children are drawn again too.
+    #[prop(into)]
+    title: TextProp,
+    /// Drawn each time the dialog opens.
+    children: ChildrenFn,
+) -> impl IntoView {
+    let node = NodeRef::<html::Dialog>::new();
     Effect::new(move |_| {
         if let (false, Some(element)) = (open.get(), node.get()) {
             element.close();
         }
     });
-    let cancelled = move |event: web_sys::Event| {
+
+    let on_cancel = move |event: web_sys::Event| {
         if busy.get_untracked() {
             event.prevent_default();
         }
     };
-    // A click on the dialog element itself is a click outside of its content.
-    let clicked = move |event: web_sys::MouseEvent| {
-        let target = event.target().and_then(|it| it.dyn_into::<Element>().ok());
-        let outside = target.is_some_and(|it| it.tag_name() == "DIALOG");
-        if outside && !busy.get_untracked() {
+    let on_click = move |event: web_sys::MouseEvent| {
+        if is_outside(&event) && !busy.get_untracked() {
             open.set(false);
         }
     };
-    let closed = move |_| {
+    let on_close = move |_| {
         // The event may arrive after the dialog was opened again.
         if node.get_untracked().is_some_and(|element| element.open()) {
             return;
         }
+
         open.set(false);
         // The browser gives the focus back, unless the element that had it is gone.
         if dom::is_nothing_focused() {
             dom::focus_page();
         }
     };
-    let drawn = move || {
-        open.get().then(|| {
-            // An effect runs after its content is drawn and before the browser handles the next key
-            // press. Waiting for a frame would lose the first characters to the page's shortcuts.
-            Effect::new(move |_| show(node));
-            let title = title();
-            view! {
-                <div class="dialog-body">
-                    <h2 id="dialog-title">{title}</h2>
-                    {content()}
-                </div>
-            }
+
+    let body = move || {
+        if !open.get() {
+            return None;
+        }
+
+        // An effect runs after its content is drawn and before the browser handles the next key
+        // press. Waiting for a frame would lose the first characters to the page's shortcuts.
+        Effect::new(move |_| show(node));
+        let title = title.get().into_owned();
+        Some(view! {
+            <div class="dialog-body"><h2 id="dialog-title">{title}</h2>{children()}</div>
         })
     };
+
     view! {
-        <dialog node_ref=node aria-labelledby="dialog-title" on:close=closed
-            on:cancel=cancelled on:click=clicked>
-            {live(drawn)}
+        <dialog
+            node_ref=node
+            aria-labelledby="dialog-title"
+            on:close=on_close
+            on:cancel=on_cancel
+            on:click=on_click
+        >
+            {live(body)}
         </dialog>
     }
-    .into_any()
 }
 
-fn show(node: NodeRef<Dialog>) {
-    let Some(element) = node.get_untracked().filter(|it| !it.open()) else { return };
+/// A click on the dialog element itself is a click outside of its content.
+fn is_outside(event: &web_sys::MouseEvent) -> bool {
+    let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
+    target.is_some_and(|element| element.tag_name() == "DIALOG")
+}
+
+fn show(node: NodeRef<html::Dialog>) {
+    let Some(element) = node.get_untracked().filter(|element| !element.open()) else { return };
     if element.show_modal().is_ok()
         && let Some(wanted) = element.query_selector("[data-focus]").ok().flatten()
     {

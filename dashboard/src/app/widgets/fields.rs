@@ -1,5 +1,6 @@
 //! Fields of forms: filters, choices, and the reason with its suggested texts.
 
+use latchkey_api::keys::operations::REASON_MAX;
 use leptos::prelude::*;
 
 use crate::app::{App, Who};
@@ -10,45 +11,79 @@ pub(crate) const FIRST_DAY: &str = "From (YYYY-MM-DD, UTC)";
 /// The label of the filter for the last day.
 pub(crate) const LAST_DAY: &str = "To (YYYY-MM-DD, UTC)";
 
-/// A field that is filled from the address, and says when it was changed.
-pub(crate) fn filter(
+/// A text field that reports its text when you leave it or press Enter.
+#[component]
+pub(crate) fn TextField(
     label: &'static str,
-    value: impl Fn() -> String + Send + 'static,
-    changed: impl Fn(String) + 'static,
-) -> AnyView {
+    /// The text to show.
+    #[prop(into)]
+    value: TextProp,
+    /// Gets the trimmed text.
+    on_change: impl Fn(String) + 'static,
+) -> impl IntoView {
     view! {
         <label class="field">
             <span>{label}</span>
             <input
-                type="text" autocomplete="off" spellcheck="false" prop:value=value
-                on:change=move |event| changed(event_target_value(&event).trim().to_owned())
+                type="text"
+                autocomplete="off"
+                spellcheck="false"
+                prop:value=move || value.get().into_owned()
+                on:change=move |event| on_change(event_target_value(&event).trim().to_owned())
             />
         </label>
     }
-    .into_any()
 }
 
-/// A field of a few choices, the first of which is all of them.
-pub(crate) fn choice(
+/// An option of a [`SelectField`].
+#[derive(Clone)]
+pub(crate) struct Choice {
+    pub(crate) value: String,
+    text: String,
+}
+
+impl Choice {
+    pub(crate) fn new(value: &str, text: &str) -> Self {
+        Self { value: value.to_owned(), text: text.to_owned() }
+    }
+
+    /// An option whose text is its value.
+    pub(crate) fn plain(value: &str) -> Self {
+        Self::new(value, value)
+    }
+}
+
+/// A dropdown.
+#[component]
+pub(crate) fn SelectField(
+    /// Also part of the element's id, so it must be unique on the page.
     label: &'static str,
-    choices: Vec<(String, String)>,
-    value: impl Fn() -> String + Send + Clone + 'static,
-    changed: impl Fn(String) + 'static,
-) -> AnyView {
-    let options = choices
-        .into_iter()
-        .map(|(name, text)| {
-            let (value, own) = (value.clone(), name.clone());
-            view! { <option value=name prop:selected=move || value() == own>{text}</option> }
-        })
-        .collect_view();
+    options: Vec<Choice>,
+    /// The value of the selected option.
+    #[prop(into)]
+    value: TextProp,
+    /// Gets the value of the option that you chose.
+    on_change: impl Fn(String) + 'static,
+) -> impl IntoView {
+    let options = options.into_iter().map(|choice| option(choice, value.clone())).collect_view();
     view! {
         <label class="field">
             <span>{label}</span>
-            <select id=format!("filter-{label}") aria-label=label on:change=move |event| changed(event_target_value(&event))>{options}</select>
+            <select
+                id=format!("filter-{label}")
+                aria-label=label
+                on:change=move |event| on_change(event_target_value(&event))
+            >
+                {options}
+            </select>
         </label>
     }
-    .into_any()
+}
+
+fn option(Choice { value, text }: Choice, selected: TextProp) -> AnyView {
+    let own_value = value.clone();
+    let is_selected = move || selected.get().as_str() == own_value;
+    view! { <option value=value prop:selected=is_selected>{text}</option> }.into_any()
 }
 
 /// Common reasons to change a key.
@@ -60,34 +95,56 @@ pub(crate) const REASONS: [&str; 4] = [
 ];
 
 /// Restores `text` after a session has ended, also if single sign-on loads the page again.
-pub(crate) fn keep(app: App, text: RwSignal<String>, name: &'static str) {
-    let storage = || window().session_storage().ok().flatten();
-    if let Some(kept) = storage().and_then(|it| it.get_item(name).ok().flatten()) {
+pub(crate) fn keep_across_sign_in(app: App, text: RwSignal<String>, name: &'static str) {
+    if let Some(storage) = session_storage()
+        && let Ok(Some(kept)) = storage.get_item(name)
+    {
         text.set(kept);
-        let _ = storage().map(|it| it.remove_item(name));
+        let _ = storage.remove_item(name);
     }
+
     on_cleanup(move || {
         let has_ended = app.who.try_get_untracked() == Some(Who::SignedOut);
-        if let Some(text) = text.try_get_untracked().filter(|it| has_ended && !it.is_empty()) {
-            let _ = storage().map(|it| it.set_item(name, &text));
+        if has_ended
+            && let Some(text) = text.try_get_untracked()
+            && !text.is_empty()
+            && let Some(storage) = session_storage()
+        {
+            let _ = storage.set_item(name, &text);
         }
     });
 }
 
-/// The field for a reason, with `common` ones in the list `id`.
-pub(crate) fn reason(
+fn session_storage() -> Option<web_sys::Storage> {
+    window().session_storage().ok().flatten()
+}
+
+/// The field for the reason that goes into the audit log.
+#[component]
+pub(crate) fn ReasonField(
+    /// Bound to the field.
     reason: RwSignal<String>,
-    id: &'static str,
-    common: &[&'static str],
-) -> AnyView {
-    let options = common.iter().map(|&text| view! { <option value=text></option> }).collect_view();
+    /// The id of the `datalist` with the suggestions.
+    list_id: &'static str,
+    /// Common reasons, which the browser suggests.
+    #[prop(optional)]
+    suggestions: &'static [&'static str],
+) -> impl IntoView {
+    let options = suggestions.iter().map(|&text| view! { <option value=text></option> });
+
     view! {
         <label class="field wide">
             <span>"Reason (for the audit log)"</span>
-            <input type="text" required maxlength=latchkey_api::keys::operations::REASON_MAX.to_string()
-                list=id autocomplete="off" data-focus="" bind:value=reason />
-            <datalist id=id>{options}</datalist>
+            <input
+                type="text"
+                required
+                maxlength=REASON_MAX.to_string()
+                list=list_id
+                autocomplete="off"
+                data-focus=""
+                bind:value=reason
+            />
+            <datalist id=list_id>{options.collect_view()}</datalist>
         </label>
     }
-    .into_any()
 }

@@ -3,29 +3,51 @@
 use leptos::prelude::*;
 
 use super::chart;
-use super::parts::live;
+use super::live::live;
 use crate::app::App;
 use crate::logic::figures::Figure;
+use crate::logic::route::Link;
+
+/// The part of a [`Figure`] that stays when its number changes.
+#[derive(Clone, PartialEq)]
+struct Tile {
+    name: &'static str,
+    label: &'static str,
+    to: Link,
+}
+
+impl Tile {
+    fn of(figure: &Figure) -> Self {
+        Self { name: figure.name, label: figure.label, to: figure.to.clone() }
+    }
+}
 
 /// Only the texts are drawn again when a number changes, so a link keeps the focus.
-pub(crate) fn figures(app: App, all: Memo<Vec<Figure>>) -> AnyView {
-    let pages = Memo::new(move |_| {
-        all.with(|all| all.iter().map(|it| (it.name, it.label, it.to.clone())).collect::<Vec<_>>())
-    });
-    let tiles = move || {
-        let mut tiles = Vec::new();
-        for (at, (name, label, to)) in pages.get().into_iter().enumerate() {
-            let figure = move || all.with(|all| all.get(at).cloned());
-            let is_marked = move || figure().is_some_and(|it| it.needs_attention);
-            tiles.push(view! {
-                <a class="figure" data-figure=name href=chart::address(app, &to) class:warn=is_marked>
+#[component]
+pub(crate) fn Figures(app: App, figures: Memo<Vec<Figure>>) -> impl IntoView {
+    let tiles = Memo::new(move |_| figures.with(|all| Vec::from_iter(all.iter().map(Tile::of))));
+    let links = move || {
+        let mut links = Vec::new();
+        for (index, Tile { name, label, to }) in tiles.get().into_iter().enumerate() {
+            let figure = move || figures.with(|all| all.get(index).cloned());
+            let is_marked = move || figure().is_some_and(|figure| figure.needs_attention);
+            links.push(view! {
+                <a
+                    class="figure"
+                    data-figure=name
+                    href=chart::address(app, &to)
+                    class:warn=is_marked
+                >
                     <span class="figure-label">{label}</span>
-                    <span class="figure-value">{live(move || figure().map(|it| it.value))}</span>
-                    <span class="faint">{live(move || figure().map(|it| it.note))}</span>
+                    <span class="figure-value">
+                        {live(move || figure().map(|figure| figure.value))}
+                    </span>
+                    <span class="faint">{live(move || figure().map(|figure| figure.note))}</span>
                 </a>
             });
         }
-        tiles
+        links
     };
-    view! { <div class="figures">{live(tiles)}</div> }.into_any()
+
+    view! { <div class="figures">{live(links)}</div> }
 }

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;
 use web_sys::{Element, KeyboardEvent};
 
-use super::dialog;
+use super::dialog::Dialog;
 use crate::app::App;
 use crate::app::browser::dom;
 
@@ -21,22 +21,27 @@ const KEYS: [(&str, &str); 8] = [
 
 /// The key that was pressed, unless a text field has the focus or a dialog is open.
 pub(crate) fn pressed(event: &KeyboardEvent) -> Option<String> {
-    let target = event.target().and_then(|it| it.dyn_into::<Element>().ok());
-    let writes = target.is_some_and(|it| {
-        let checks = it.get_attribute("type").is_some_and(|kind| kind == "checkbox");
-        matches!(it.tag_name().as_str(), "INPUT" | "SELECT" | "TEXTAREA") && !checks
-    });
-    let modified = event.ctrl_key() || event.meta_key() || event.alt_key();
-    (!writes && !modified && !event.default_prevented() && !dom::is_dialog_open())
-        .then(|| event.key())
+    let target = event.target().and_then(|target| target.dyn_into::<Element>().ok());
+    let is_typing = target.as_ref().is_some_and(takes_text);
+    let has_modifier = event.ctrl_key() || event.meta_key() || event.alt_key();
+    if is_typing || has_modifier || event.default_prevented() || dom::is_dialog_open() {
+        return None;
+    }
+
+    Some(event.key())
+}
+
+fn takes_text(element: &Element) -> bool {
+    let is_checkbox = element.get_attribute("type").is_some_and(|kind| kind == "checkbox");
+    matches!(element.tag_name().as_str(), "INPUT" | "SELECT" | "TEXTAREA") && !is_checkbox
 }
 
 /// Listens on every page.
 pub(crate) fn listen(app: App) {
     let handle = window_event_listener(leptos::ev::keydown, move |event| {
         let opened = match pressed(&event).as_deref() {
-            Some("/") => app.finding,
-            Some("?") => app.helping,
+            Some("/") => app.search_open,
+            Some("?") => app.help_open,
             Some(_) | None => return,
         };
         event.prevent_default();
@@ -45,19 +50,18 @@ pub(crate) fn listen(app: App) {
     on_cleanup(move || handle.remove());
 }
 
-/// The dialog.
-pub(crate) fn help(app: App) -> AnyView {
-    let content = move || {
-        let rows = KEYS
-            .map(|(key, what)| view! { <div><dt><kbd>{key}</kbd></dt><dd>{what}</dd></div> })
-            .collect_view();
-        view! {
-            <dl class="keys">{rows}</dl>
+/// The dialog that lists the shortcuts.
+#[component]
+pub(crate) fn HelpDialog(open: RwSignal<bool>) -> impl IntoView {
+    let row = |(key, what)| view! { <div><dt><kbd>{key}</kbd></dt><dd>{what}</dd></div> };
+    view! {
+        <Dialog open title="Keyboard shortcuts">
+            <dl class="keys">{KEYS.map(row).collect_view()}</dl>
             <div class="buttons">
-                <button type="button" data-focus="" on:click=move |_| app.helping.set(false)>"Close"</button>
+                <button type="button" data-focus="" on:click=move |_| open.set(false)>
+                    "Close"
+                </button>
             </div>
-        }
-        .into_any()
-    };
-    dialog::dialog(app.helping, RwSignal::new(false), || "Keyboard shortcuts".to_owned(), content)
+        </Dialog>
+    }
 }

@@ -6,11 +6,15 @@ use leptos::prelude::*;
 use crate::logic::words::Tone;
 
 /// A drawing of 16 by 16, in the colour of the text around it. Screen readers pass over it.
-pub(crate) fn icon(paths: &'static str) -> AnyView {
+#[component]
+pub(crate) fn Icon(
+    /// The SVG content: one of this module's constants.
+    paths: &'static str,
+) -> impl IntoView {
     view! {
-        <svg class="icon" viewBox="0 0 16 16" aria-hidden="true" focusable="false" inner_html=paths></svg>
+        <svg class="icon" viewBox="0 0 16 16" aria-hidden="true" focusable="false" inner_html=paths>
+        </svg>
     }
-    .into_any()
 }
 
 pub(crate) const KEY: &str =

@@ -2,7 +2,8 @@
 
 use leptos::prelude::*;
 
-use super::parts::{failed, live, waiting};
+use super::live::live;
+use super::notices::{FailureAlert, Loading};
 use crate::app::App;
 use crate::app::browser::fetch;
 use crate::app::browser::poll::{Poll, poll};
@@ -15,27 +16,38 @@ const EVERY_MS: u64 = 6_000;
 /// What a page shows, `None` before the first response.
 pub(crate) type Data<T> = RwSignal<Option<T>>;
 
-/// Loads what `ask` returns for `question`, and loads it again at once when the question changes.
+/// Polls `fetch` with the value of `query`, and polls again at once when that value changes.
 pub(crate) fn load<Q, T, F>(
     app: App,
-    question: impl Fn() -> Q + Send + Sync + 'static,
-    ask: impl Fn(Q) -> F + 'static,
+    query: impl Fn() -> Q + Send + Sync + 'static,
+    fetch: impl Fn(Q) -> F + 'static,
 ) -> (Poll, Data<T>)
 where
     Q: Clone + PartialEq + Send + Sync + 'static,
     T: PartialEq + Send + Sync + 'static,
     F: Future<Output = fetch::ApiResult<T>> + 'static,
 {
-    let (question, data) = (Memo::new(move |_| question()), RwSignal::new(None));
-    let ask = move || ask(question.get_untracked());
-    let take = move |now: T| {
+    let query = Memo::new(move |_| query());
+    let data = RwSignal::new(None);
+
+    let on_response = move |now: T| {
         if data.with_untracked(|before| before.as_ref() != Some(&now)) {
             data.set(Some(now));
         }
     };
-    let poll = poll(app, EVERY_MS, ask, take);
-    poll.ask_on_change(move || question.get());
+    let poll = poll(app, EVERY_MS, move || fetch(query.get_untracked()), on_response);
+    poll.refresh_on_change(move || query.get());
+
     (poll, data)
+}
+
+/// A memo of something in `data`. It has the default value until the first response.
+pub(crate) fn select<T, U>(data: Data<T>, get: impl Fn(&T) -> U + Send + Sync + 'static) -> Memo<U>
+where
+    T: Send + Sync + 'static,
+    U: Default + PartialEq + Send + Sync + 'static,
+{
+    Memo::new(move |_| data.with(|data| data.as_ref().map(&get)).unwrap_or_default())
 }
 
 /// A part that is drawn from `data`, and again when it changes.
@@ -48,24 +60,40 @@ pub(crate) fn part<T: Send + Sync + 'static, V: IntoAny + 'static>(
 
 /// What a page shows: its data, greyed while it may be out of date; or that it is loading; or why
 /// loading failed.
-pub(crate) fn content(
+#[component]
+pub(crate) fn PageContent(
+    /// Loads the page's data.
     poll: Poll,
-    failed: fn(&Failure) -> AnyView,
-    known: impl Fn() -> AnyView + Send + Sync + 'static,
-) -> AnyView {
-    let knows = Memo::new(move |_| poll.connection.with(Connection::has_answer));
+    /// Draws a failure that occurs before the first response.
+    #[prop(default = failure_alert)]
+    failure_view: fn(Failure) -> AnyView,
+    /// Drawn once, after the first response. They have to update themselves.
+    children: ChildrenFn,
+) -> impl IntoView {
+    let has_data = Memo::new(move |_| poll.connection.with(Connection::has_answer));
     let failure = Memo::new(move |_| poll.failure());
-    // The data is drawn once, and then updates automatically.
-    let drawn = move || {
-        if knows.get() {
-            return known();
+
+    let content = move || {
+        if has_data.get() {
+            return children();
         }
-        failure.with(|failure| failure.as_ref().map_or_else(waiting, failed))
+        match failure.get() {
+            Some(failure) => failure_view(failure),
+            None => view! { <Loading /> }.into_any(),
+        }
     };
-    let greyed = move || knows.get() && failure.with(Option::is_some);
-    let why = move || {
-        let why = failure.get().filter(|_| knows.get());
-        why.map(|failure| view! { <div class="stale-why">{self::failed(&failure)}</div> })
+    let is_stale = move || has_data.get() && failure.with(Option::is_some);
+    let why_stale = move || {
+        let failure = failure.get()?;
+        has_data.get().then(|| view! { <div class="stale-why"><FailureAlert failure /></div> })
     };
-    view! { {live(why)}<div class="stack" class:greyed=greyed>{live(drawn)}</div> }.into_any()
+
+    view! {
+        {live(why_stale)}
+        <div class="stack" class:greyed=is_stale>{live(content)}</div>
+    }
+}
+
+fn failure_alert(failure: Failure) -> AnyView {
+    view! { <FailureAlert failure /> }.into_any()
 }

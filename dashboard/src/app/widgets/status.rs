@@ -2,17 +2,24 @@
 
 use leptos::prelude::*;
 
-use super::icons::{self, icon};
-use super::parts::live;
+use super::icons;
+use super::icons::Icon;
+use super::live::live;
 use crate::app::App;
 use crate::app::browser::location::href;
 use crate::app::browser::poll::Poll;
-use crate::logic::live_updates::{Pause, Standing};
+use crate::logic::live_updates::{Connection, Pause, Standing};
 use crate::logic::route::{Route, Section};
 use crate::logic::time;
 
 /// The top of a page: its title or the tabs of its section, and whether it is up to date.
-pub(crate) fn top(app: App, poll: Poll, title: &'static str) -> AnyView {
+#[component]
+pub(crate) fn PageHeader(
+    app: App,
+    /// Loads the page's data.
+    poll: Poll,
+    title: &'static str,
+) -> impl IntoView {
     let route = app.location.with_untracked(|location| location.route.clone());
     let pages = route.section().map(Section::pages).filter(|pages| pages.len() > 1);
     let tab = |page: &Route| {
@@ -22,22 +29,26 @@ pub(crate) fn top(app: App, poll: Poll, title: &'static str) -> AnyView {
     let tabs = pages.map(|pages| {
         view! { <nav class="tabs" aria-label="Tabs">{pages.iter().map(tab).collect_view()}</nav> }
     });
+
     // The current tab shows the title already. Screen readers still need the heading.
     let is_in_tab = pages.is_some_and(|pages| pages.contains(&route)) && route.title() == title;
+
     view! {
         <div class="page-top">
             <h1 id="heading" tabindex="-1" class:hidden=is_in_tab>{title}</h1>
             {tabs}
-            {status(app, poll)}
+            <PollStatus app poll />
         </div>
     }
-    .into_any()
 }
 
-/// Shows the status of polling.
-pub(crate) fn status(app: App, poll: Poll) -> AnyView {
-    let standing = Memo::new(move |_| poll.connection.with(|it| it.standing()));
-    let wanted = Memo::new(move |_| poll.connection.with(|it| it.is_paused(Pause::Wanted)));
+/// Whether the page is up to date, and a button that pauses its updates.
+#[component]
+pub(crate) fn PollStatus(app: App, poll: Poll) -> impl IntoView {
+    let standing = Memo::new(move |_| poll.connection.with(Connection::standing));
+    let is_paused =
+        Memo::new(move |_| poll.connection.with(|connection| connection.is_paused(Pause::Wanted)));
+
     let class = move || match standing.get() {
         Standing::Waiting => "live waits",
         Standing::Live => "live on",
@@ -52,21 +63,34 @@ pub(crate) fn status(app: App, poll: Poll) -> AnyView {
         }
         Standing::Paused(at, why) => format!("Paused: {}{}", why.why(), as_of(app, at)),
     };
-    let toggle = move |_| {
-        let on = !wanted.get_untracked();
-        poll.connection.update(|it| it.pause(Pause::Wanted, on));
+
+    let button_icon = move || {
+        let paths = if is_paused.get() { icons::GO } else { icons::PAUSE };
+        view! { <Icon paths /> }
     };
+    let toggle = move |_| {
+        let on = !is_paused.get_untracked();
+        poll.connection.update(|connection| connection.pause(Pause::Wanted, on));
+    };
+
     view! {
         <div class="status">
-            <span class=class><span class="live-dot" aria-hidden="true"></span><span>{live(text)}</span></span>
-            <button type="button" class="quiet small" on:click=toggle aria-pressed=move || wanted.get().to_string()
-                title="Pause or resume live updates">
-                {live(move || icon(if wanted.get() { icons::GO } else { icons::PAUSE }))}
-                <span>{live(move || if wanted.get() { "Resume" } else { "Pause" })}</span>
+            <span class=class>
+                <span class="live-dot" aria-hidden="true"></span>
+                <span>{live(text)}</span>
+            </span>
+            <button
+                type="button"
+                class="quiet small"
+                on:click=toggle
+                aria-pressed=move || is_paused.get().to_string()
+                title="Pause or resume live updates"
+            >
+                {live(button_icon)}
+                <span>{live(move || if is_paused.get() { "Resume" } else { "Pause" })}</span>
             </button>
         </div>
     }
-    .into_any()
 }
 
 fn as_of(app: App, at_ms: Option<u64>) -> String {

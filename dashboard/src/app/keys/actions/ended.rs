@@ -4,52 +4,79 @@
 use latchkey_api::keys::operations::Operated;
 use leptos::prelude::*;
 
-use super::super::doubts;
-use super::Form;
 use crate::app::App;
 use crate::app::browser::dom;
 use crate::app::browser::location::href;
-use crate::app::widgets::icons;
-use crate::app::widgets::parts::{badge, live, with_local_times};
+use crate::app::keys::doubts;
+use crate::app::widgets::badges::Badge;
+use crate::app::widgets::live::live;
+use crate::app::widgets::times::with_local_times;
 use crate::logic::actions::results_file;
 use crate::logic::keys::results::{doubt_ends_at_us, groups};
 use crate::logic::route::Route;
 use crate::logic::{time, words};
 
 /// The results, with one line for those that are equal.
-pub(super) fn ended(form: Form) -> AnyView {
-    let it = form.app.acting;
-    let results = &it.results.get();
+#[component]
+pub(super) fn Results(app: App) -> impl IntoView {
+    let acting = app.acting;
+    let results = &acting.results.get_untracked();
+
     let needs_person =
         |result: &Operated| !result.doubts.is_empty() && doubt_ends_at_us(result).is_none();
     let advice = results.iter().any(needs_person).then(|| view! {
-        <p>"A selection never overrides a doubt. Open each of the keys in doubt, and decide it on its own page."</p>
+        <p>
+            "A selection never overrides a doubt. Open each of the keys in doubt, and decide it on \
+             its own page."
+        </p>
     });
-    let rows = groups(results).iter().filter_map(|group| row(form.app, group)).collect_view();
+    let rows = groups(results).iter().filter_map(|group| row(app, group)).collect_view();
     let is_single = results.len() == 1;
-    let file = (!is_single).then(|| view! { <a class="button" download="latchkey-results.csv" href=results_file(results)>"Save as CSV"</a> });
+    let file = (!is_single).then(|| {
+        view! {
+            <a class="button" download="latchkey-results.csv" href=results_file(results)>
+                "Save as CSV"
+            </a>
+        }
+    });
+
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
+
     view! {
         {(!is_single).then(|| view! { <p role="status">{words::sentence(results)}</p> })}
         {advice}
-        <div role=is_single.then_some("status")><ul class="preview" tabindex="0" aria-label="Results">{rows}</ul></div>
+        <div role=is_single.then_some("status")>
+            <ul class="preview" tabindex="0" aria-label="Results">{rows}</ul>
+        </div>
         <div class="buttons">
             {file}
-            <button type="button" class="primary" id="dialog-close"
-                on:click=move |_| it.open.set(false)>"Close"</button>
+            <button
+                type="button"
+                class="primary"
+                id="dialog-close"
+                on:click=move |_| acting.open.set(false)
+            >
+                "Close"
+            </button>
         </div>
     }
-    .into_any()
 }
 
 /// One line for a `group` of equal results.
 fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
     let first = *group.first()?;
     let (outcome, tone) = words::result(first);
+
     let detail = if let Some(at_us) = group.iter().copied().filter_map(doubt_ends_at_us).max() {
         let wait = move || time::wait(at_us, app.store_now());
-        view! { <p>"The service may still be working. "{live(wait)}" Then check your provider, and try again."</p> }.into_any()
+        view! {
+            <p>
+                "The service may still be working. "{live(wait)}
+                " Then check your provider, and try again."
+            </p>
+        }
+        .into_any()
     } else if first.doubts.is_empty() {
         // Keys can expire at different times. The file has each.
         let is_shared = group.iter().all(|result| result.detail == first.detail);
@@ -57,6 +84,7 @@ fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
     } else {
         doubts::list(&first.doubts)
     };
+
     let (name, names) = if group.len() == 1 {
         (link(first), None)
     } else {
@@ -64,10 +92,12 @@ fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
         let names = view! { <details><summary>"Show the keys"</summary>{links}</details> };
         (words::keys(group.len()).into_any(), Some(names))
     };
+
     let row = view! {
         <li class=format!("outcome {}", tone.class()) data-outcome=first.outcome.name()>
-            <p class="preview-key">{name}{badge(outcome, tone, icons::of_tone(tone))}</p>
-            {detail}{names}
+            <p class="preview-key">{name}<Badge text=outcome tone /></p>
+            {detail}
+            {names}
         </li>
     };
     Some(row.into_any())
@@ -75,5 +105,8 @@ fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
 
 fn link(result: &Operated) -> AnyView {
     let address = href(&Route::Key(result.identity.clone()), "");
-    view! { <a href=address data-identity=result.identity.clone()>{result.shown_name().to_owned()}</a> }.into_any()
+    view! {
+        <a href=address data-identity=result.identity.clone()>{result.shown_name().to_owned()}</a>
+    }
+    .into_any()
 }

@@ -5,6 +5,7 @@
 //! have not ticked.
 
 mod ended;
+mod form;
 mod keep;
 mod overrides;
 mod preview;
@@ -21,15 +22,20 @@ use leptos::prelude::*;
 
 use crate::app::App;
 use crate::app::browser::fetch;
-use crate::app::widgets::parts::live;
-use crate::app::widgets::{dialog, fields, parts};
-use crate::logic::actions::{Task, may_run_twice};
+use crate::app::widgets::dialog::Dialog;
+use crate::app::widgets::fields;
+use crate::app::widgets::live::live;
+use crate::logic::actions::Task;
 use crate::logic::failure::Failure;
 use crate::logic::keys::doubts::Overrides;
 use crate::logic::keys::remedies::Remedy;
 use crate::logic::words;
-pub(crate) use overrides::remedy_buttons;
-pub(crate) use supplied::{Supplied, fields as supplied_fields};
+use ended::Results;
+use form::ActionForm;
+pub(crate) use form::proposed_response;
+pub(crate) use overrides::RemedyButtons;
+use started::Progress;
+pub(crate) use supplied::{ResultFields, Supplied};
 
 /// What the dialog is about.
 #[derive(Clone, Copy)]
@@ -56,14 +62,8 @@ pub(crate) struct Acting {
     proposal: RwSignal<Option<Proposal>>,
     /// The work on a large selection, once the server has taken it over.
     started: RwSignal<Option<Settlement>>,
-    wrong: RwSignal<Option<Failure>>,
+    failure: RwSignal<Option<Failure>>,
     results: RwSignal<Vec<Operated>>,
-}
-
-/// The dialog's content.
-#[derive(Clone, Copy)]
-struct Form {
-    app: App,
 }
 
 // === impl Acting ===
@@ -84,7 +84,7 @@ impl Acting {
             has_met_new_doubt: RwSignal::default(),
             proposal: RwSignal::default(),
             started: RwSignal::default(),
-            wrong: RwSignal::default(),
+            failure: RwSignal::default(),
             results: RwSignal::default(),
         }
     }
@@ -144,6 +144,7 @@ impl Acting {
         if keys.is_empty() || self.busy.get_untracked() {
             return false;
         }
+
         self.task.set(task);
         self.keys.set(keys);
         self.reason.set(String::new());
@@ -153,9 +154,10 @@ impl Acting {
         self.overrides.set(Overrides::default());
         self.has_met_new_doubt.set(false);
         self.proposal.set(None);
-        self.wrong.set(None);
+        self.failure.set(None);
         self.started.set(None);
         self.results.set(Vec::new());
+
         self.open.set(true);
         true
     }
@@ -188,6 +190,7 @@ impl Acting {
         if self.task.get() != Task::Decide(KeyAction::Resolve) {
             return None;
         }
+
         let proposed = self.proposal.with(|proposal| proposal.as_ref()?.status);
         // While you type a status, the doubts against a success stay.
         Some(proposed.or_else(|| self.supplied.number()).unwrap_or(200))
@@ -214,105 +217,31 @@ impl Acting {
 }
 
 /// The dialog, which is on every page.
-pub(crate) fn dialog(app: App) -> AnyView {
-    let it = app.acting;
-    let content = move || {
-        fields::keep(app, it.reason, "latchkey-reason");
-        let has_ended = Memo::new(move |_| !it.results.with(Vec::is_empty));
-        let has_started = Memo::new(move |_| it.started.with(Option::is_some));
-        live(move || {
-            if has_started.get() {
-                untrack(|| started::progress(Form { app }))
-            } else if has_ended.get() {
-                untrack(|| ended::ended(Form { app }))
-            } else {
-                Form { app }.draw()
-            }
-        })
-    };
-    dialog::dialog(it.open, it.busy, move || it.title(), content)
+#[component]
+pub(crate) fn ActionDialog(app: App) -> impl IntoView {
+    let acting = app.acting;
+    view! {
+        <Dialog open=acting.open busy=acting.busy title=move || acting.title()>
+            <Content app />
+        </Dialog>
+    }
 }
 
-/// The response that another operator has proposed, if there is one.
-pub(crate) fn proposed_response(proposal: &Proposal) -> Option<AnyView> {
-    proposal.response_text().map(|text| view! { <pre tabindex="0">{text}</pre> }.into_any())
-}
+/// The form, and then the progress or the results.
+#[component]
+fn Content(app: App) -> impl IntoView {
+    let acting = app.acting;
+    fields::keep_across_sign_in(app, acting.reason, "latchkey-reason");
+    let has_ended = Memo::new(move |_| !acting.results.with(Vec::is_empty));
+    let has_started = Memo::new(move |_| acting.started.with(Option::is_some));
 
-// === impl Form ===
-
-impl Form {
-    fn draw(self) -> AnyView {
-        let it = self.app.acting;
-        let (task, keys) = (it.task.get(), it.keys.get_untracked());
-        let submit = move |event: web_sys::SubmitEvent| {
-            event.prevent_default();
-            if !it.busy.get_untracked() && untrack(|| it.is_complete()) {
-                self.submit();
-            }
-        };
-        let incomplete = move || it.busy.get() || !it.is_complete();
-        let (fields, is_risky, reasons) = match task {
-            Task::Decide(action) => {
-                let may_record_unpaid = keys
-                    .iter()
-                    .filter_map(|key| key.state.known())
-                    .any(|state| action.may_record_unpaid(state));
-                let is_risky = may_record_unpaid || may_run_twice(action, &keys);
-                (self.decision_fields(action, &keys), is_risky, &fields::REASONS[..])
-            }
-            Task::Keep => (keep::fields(&keys, it.days), false, &["Waiting for the provider"][..]),
-        };
-        let class = move || {
-            let has_doubts = it.overrides.with(|all| !all.against(it.status()).is_empty());
-            if is_risky || has_doubts { "danger" } else { "primary" }
-        };
-        let running = preview::running(&keys);
-        let force = match task {
-            Task::Decide(action @ (KeyAction::Release | KeyAction::Resolve)) if running > 0 => {
-                Some(preview::force(action, running, it.force))
-            }
-            Task::Decide(_) | Task::Keep => None,
-        };
-        view! {
-            <form on:submit=submit>
-                {fields}
-                {fields::reason(it.reason, "reasons", reasons)}
-                {force}
-                {live(move || it.wrong.get().map(|failure| parts::change_failed(&failure)))}
-                <div class="buttons">
-                    <button type="button" disabled=move || it.busy.get() on:click=move |_| it.open.set(false)>
-                        "Cancel"
-                    </button>
-                    <button type="submit" class=class disabled=incomplete>
-                        {live(move || self.button(task, keys.len()))}
-                    </button>
-                </div>
-            </form>
-        }
-        .into_any()
-    }
-
-    /// What `action` will do, its result, and what speaks against it.
-    fn decision_fields(self, action: KeyAction, keys: &[KeySummary]) -> AnyView {
-        let it = self.app.acting;
-        let result = match it.proposal.get_untracked() {
-            Some(proposal) => Some(
-                view! { <p class="why">{proposal.sentence()}</p>{proposed_response(&proposal)} }
-                    .into_any(),
-            ),
-            None => (action == KeyAction::Resolve).then(|| supplied::fields(it.supplied, "Result")),
-        };
-        view! { {preview::preview(action, keys)}{result}{overrides::fields(self.app)} }.into_any()
-    }
-
-    /// What its button says.
-    fn button(self, task: Task, number: usize) -> String {
-        if self.app.acting.busy.get() {
-            "Working\u{2026}".to_owned()
-        } else if number == 1 {
-            task.phrase(None)
+    live(move || {
+        if has_started.get() {
+            view! { <Progress app /> }.into_any()
+        } else if has_ended.get() {
+            view! { <Results app /> }.into_any()
         } else {
-            task.phrase(Some(&words::keys(number)))
+            view! { <ActionForm app task=acting.task.get() /> }.into_any()
         }
-    }
+    })
 }

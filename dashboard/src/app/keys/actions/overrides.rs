@@ -4,81 +4,116 @@
 use latchkey_api::keys::doubts::Doubt;
 use leptos::prelude::*;
 
-use super::super::doubts::{fact, other_key_link};
 use crate::app::App;
-use crate::app::widgets::parts::live;
+use crate::app::keys::doubts::{fact, other_key_link};
+use crate::app::widgets::live::live;
 use crate::logic::actions::barred;
 use crate::logic::keys::remedies::{Remedy, remedies};
 
 /// The doubts against what is in the fields, if there are any.
-pub(super) fn fields(app: App) -> AnyView {
+#[component]
+pub(super) fn OverrideFields(app: App) -> impl IntoView {
     let acting = app.acting;
     // A tick must not redraw the box that has the focus.
-    let doubts = Memo::new(move |_| acting.overrides.with(|it| it.against(acting.status())));
+    let doubts =
+        Memo::new(move |_| acting.overrides.with(|overrides| overrides.against(acting.status())));
     let refusal = move || {
-        acting.has_met_new_doubt.get().then(|| view! {
-            <p role="alert" class="notice-title">"Nothing was changed, because there is a new doubt."</p>
+        acting.has_met_new_doubt.get().then(|| {
+            view! {
+                <p role="alert" class="notice-title">
+                    "Nothing was changed, because there is a new doubt."
+                </p>
+            }
         })
     };
+
     live(move || {
         let doubts = doubts.get();
         if doubts.is_empty() {
             return None;
         }
+
         let state = acting.keys.with_untracked(|keys| keys.first().map(|key| key.state))?;
         let remedies = remedies(&Vec::from_iter(&doubts), state.known()?);
-        let remedies = remedy_buttons(app, remedies, move |remedy| acting.switch_to_remedy(remedy));
+        let on_choose = move |remedy| acting.switch_to_remedy(remedy);
         let boxes = doubts.into_iter().map(|doubt| tick_box(app, doubt)).collect_view();
         Some(view! {
-            <div id="overrides" class="overrides warn" role="group" aria-labelledby="overrides-title" tabindex="-1">
+            <div
+                id="overrides"
+                class="overrides warn"
+                role="group"
+                aria-labelledby="overrides-title"
+                tabindex="-1"
+            >
                 {live(refusal)}
                 <p id="overrides-title">
                     <strong>"This speaks against it. "</strong>
-                    "To go on anyway, tick each fact that you have checked. The audit log records that."
+                    "To go on anyway, tick each fact that you have checked. The audit log records \
+                     that."
                 </p>
                 {boxes}
-                {remedies}
+                <RemedyButtons app remedies on_choose />
             </div>
         })
     })
 }
 
 /// A button for each of `remedies`.
-pub(crate) fn remedy_buttons(
+#[component]
+pub(crate) fn RemedyButtons(
     app: App,
     remedies: Vec<Remedy>,
-    take: impl Fn(Remedy) + Copy + 'static,
-) -> AnyView {
+    /// Gets the remedy that you clicked.
+    on_choose: impl Fn(Remedy) + Copy + 'static,
+) -> impl IntoView {
     let is_barred = move || app.me().is_some_and(|me| barred(&me).is_some());
     let button = |remedy: Remedy| {
-        view! { <button type="button" disabled=is_barred on:click=move |_| take(remedy)>{remedy.label()}</button> }
+        view! {
+            <button type="button" disabled=is_barred on:click=move |_| on_choose(remedy)>
+                {remedy.label()}
+            </button>
+        }
     };
-    view! { <p class="remedies">{remedies.into_iter().map(button).collect_view()}</p> }.into_any()
+    view! { <p class="remedies">{remedies.into_iter().map(button).collect_view()}</p> }
 }
 
 fn tick_box(app: App, doubt: Doubt) -> AnyView {
-    let (acting, kind) = (app.acting, doubt.kind.name());
+    let acting = app.acting;
+    let kind = doubt.kind.name();
     let may_run_until_us = acting.keys.with_untracked(|keys| keys.first()?.may_run_until_us);
-    let (fact, link) = (fact(app, &doubt, may_run_until_us), other_key_link(&doubt));
-    let is_ticked = acting.overrides.with_untracked(|it| it.is_ticked(&doubt));
+    let fact = fact(app, &doubt, may_run_until_us);
+    let link = other_key_link(&doubt);
+    let is_ticked = acting.overrides.with_untracked(|overrides| overrides.is_ticked(&doubt));
+
     let unseen_by = acting
         .proposal
         .get_untracked()
         .filter(|proposal| proposal.despite.iter().all(|kind| doubt.kind != *kind));
     let unseen = unseen_by.map(|proposal| {
         let text = format!(
-            "{} did not override this doubt. If you do, another operator has to approve your change.",
+            "{} did not override this doubt. If you do, another operator has to approve your \
+             change.",
             proposal.actor
         );
         view! { <small>{text}</small> }
     });
+
     let toggle = move |event| {
-        acting.overrides.update(|it| it.set_ticked(&doubt, event_target_checked(&event)));
+        acting
+            .overrides
+            .update(|overrides| overrides.set_ticked(&doubt, event_target_checked(&event)));
     };
+
     view! {
         <div>
             <label class="check">
-                <input type="checkbox" name="despite" value=kind prop:checked=is_ticked on:change=toggle />
+                <input
+                    type="checkbox"
+                    name="despite"
+                    value=kind
+                    prop:checked=is_ticked
+                    on:change=toggle
+                />
                 <span>{fact}{unseen}</span>
             </label>
             {link}

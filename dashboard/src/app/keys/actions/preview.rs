@@ -5,7 +5,7 @@ use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::{KeyState, KeySummary};
 use leptos::prelude::*;
 
-use crate::app::widgets::parts;
+use crate::app::widgets::badges::{KeyBadge, StateBadge};
 use crate::logic::actions::label;
 use crate::logic::words;
 
@@ -19,41 +19,70 @@ pub(super) fn running(keys: &[KeySummary]) -> usize {
 
 /// The keys by state, with what `action` would do to them.
 pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
-    let states = KeyState::all().filter_map(|state| {
-        let keys: Vec<_> = keys.iter().filter(|key| key.state == state).collect();
-        (!keys.is_empty()).then(|| group(action, state, &keys))
-    });
-    let states = states.collect_view();
-    let intro = (keys.len() > 1).then(|| {
+    let is_selection = keys.len() > 1;
+    let intro = is_selection.then(|| {
         view! {
             <p class="faint">
                 "Keys that have a doubt, or changed since you selected them, are skipped."
             </p>
         }
     });
-    let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
+
+    let mut states = Vec::new();
+    for state in KeyState::all() {
+        let in_state: Vec<_> = keys.iter().filter(|key| key.state == state).collect();
+        if !in_state.is_empty() {
+            states.push(group(action, state, &in_state));
+        }
+    }
+
+    let mut notes = Vec::new();
+    for (note, count) in action.notes(keys) {
+        let about = is_selection.then(|| format!("{}: ", words::keys(count)));
+        notes.push(view! { <p data-note="">{about}{note}</p> });
+    }
+
+    view! {
+        {intro}
+        <div class="preview" role="region" tabindex="0" aria-label="What will happen">
+            {timed_out_warning(keys)}
+            {still_working_warning(action, keys)}
+            {states}
+        </div>
+        {notes}
+    }
+    .into_any()
+}
+
+fn timed_out_warning(keys: &[KeySummary]) -> Option<AnyView> {
+    let count = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
     // The dialog of a single key has this warning among its doubts.
-    let listening = (listening > 0 && keys.len() > 1).then(|| {
-        view! { <section class="risky" id="timed-out"><p>{words::keys(listening)}" timed out. "{STILL_LISTENING}</p></section> }
-    });
-    let waiting = keys
+    if count == 0 || keys.len() == 1 {
+        return None;
+    }
+
+    let warning = view! {
+        <section class="risky" id="timed-out">
+            <p>{words::keys(count)}" timed out. "{STILL_LISTENING}</p>
+        </section>
+    };
+    Some(warning.into_any())
+}
+
+fn still_working_warning(action: KeyAction, keys: &[KeySummary]) -> Option<AnyView> {
+    let count = keys
         .iter()
         .filter(|key| key.may_run_until_us.is_some() && key.listening_until_us.is_none())
         .count();
-    let waiting = (waiting > 0 && keys.len() > 1 && action == KeyAction::Release).then(|| {
-        let text = format!(
-            "The service may still be working on {}. That doubt ends within five minutes.",
-            words::keys(waiting)
-        );
-        view! { <section class="risky" id="still-working"><p>{text}</p></section> }
-    });
-    let mut notes = Vec::new();
-    for (note, count) in action.notes(keys) {
-        let about = (keys.len() > 1).then(|| format!("{}: ", words::keys(count)));
-        notes.push(view! { <p data-note="">{about}{note}</p> });
+    if count == 0 || keys.len() == 1 || action != KeyAction::Release {
+        return None;
     }
-    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{waiting}{states}</div>{notes} }
-        .into_any()
+
+    let text = format!(
+        "The service may still be working on {}. That doubt ends within five minutes.",
+        words::keys(count)
+    );
+    Some(view! { <section class="risky" id="still-working"><p>{text}</p></section> }.into_any())
 }
 
 fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
@@ -64,12 +93,13 @@ fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
         Effect::Impossible(text) => ("unfit", text),
     };
     let badge = match keys {
-        [key] => parts::key_badge(key),
-        [key, ..] if keys.iter().all(|key| key.asking) => parts::key_badge(key),
-        _ => parts::state_badge(state),
+        [key] => view! { <KeyBadge key /> }.into_any(),
+        [key, ..] if keys.iter().all(|key| key.asking) => view! { <KeyBadge key /> }.into_any(),
+        _ => view! { <StateBadge state /> }.into_any(),
     };
     let number = (keys.len() > 1).then(|| words::keys(keys.len()));
     let rows = (keys.len() <= SHOWN_MAX).then(|| keys.iter().map(|key| row(key)).collect_view());
+
     view! {
         <section class=class data-state=state.name()>
             <p class="preview-key">{badge}{number}</p>
@@ -84,14 +114,23 @@ fn row(key: &KeySummary) -> AnyView {
     view! {
         <li data-identity=key.identity.clone()>
             <strong>{key.name().to_owned()}</strong>" "
-            <span class="faint">{key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}</span>
+            <span class="faint">
+                {key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}
+            </span>
         </li>
     }
     .into_any()
 }
 
 /// The choice to include running keys, which is off at first.
-pub(super) fn force(action: KeyAction, running: usize, force: RwSignal<bool>) -> AnyView {
+#[component]
+pub(super) fn ForceCheckbox(
+    action: KeyAction,
+    /// How many of the keys are running.
+    running: usize,
+    /// Bound to the checkbox.
+    force: RwSignal<bool>,
+) -> impl IntoView {
     let are = if running == 1 { "is" } else { "are" };
     let risk = match action {
         KeyAction::Release => "may cause duplicate requests",
@@ -99,11 +138,11 @@ pub(super) fn force(action: KeyAction, running: usize, force: RwSignal<bool>) ->
     };
     let text =
         format!("{} {} that {are} still running ({risk})", label(action), words::keys(running));
+
     view! {
         <label class="check">
             <input type="checkbox" name="force" bind:checked=force />
             <span>{text}<small>"Running keys are skipped otherwise."</small></span>
         </label>
     }
-    .into_any()
 }

@@ -7,8 +7,8 @@ use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_api::keys::operations::{
-    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, Selected,
-    SuppliedResponse,
+    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Proposal, Release, Resolve,
+    Selected, SuppliedResponse,
 };
 use latchkey_api::keys::retention::BulkKeep;
 use latchkey_api::selections::{SelectionChange, StartSelection};
@@ -16,7 +16,8 @@ use latchkey_api::settlements::Settlement;
 use leptos::ev;
 use leptos::prelude::*;
 
-use super::{Form, keep};
+use super::{Acting, keep};
+use crate::app::App;
 use crate::app::browser::{dom, fetch};
 use crate::logic::actions::Task;
 use crate::logic::words;
@@ -32,112 +33,129 @@ struct Change {
     days: u32,
 }
 
-// === impl Form ===
+/// Changes the keys, and shows the results.
+pub(super) fn submit(app: App) {
+    let acting = app.acting;
+    acting.busy.set(true);
+    acting.failure.set(None);
+    acting.has_met_new_doubt.set(false);
 
-impl Form {
-    /// Changes the keys, and shows the results.
-    pub(super) fn submit(self) {
-        let app = self.app;
-        let acting = app.acting;
-        acting.busy.set(true);
-        acting.wrong.set(None);
-        acting.has_met_new_doubt.set(false);
-        let leaving = window_event_listener(ev::beforeunload, |event| event.prevent_default());
-        let escape = window_event_listener(ev::keydown, move |event| {
-            if event.key() == "Escape" {
-                // Browsers close a dialog on the second Esc, whatever the dialog says.
-                event.prevent_default();
-            }
-        });
-        leptos::task::spawn_local(async move {
-            let (results, failure) = match self.send().await {
-                Ok(results) => (results, None),
-                Err(failure) => (Vec::new(), Some(failure)),
-            };
-            leaving.remove();
-            escape.remove();
-            acting.busy.set(false);
-            let has_started = acting.started.with_untracked(Option::is_some);
-            if has_started
-                || !results.is_empty()
-                || failure.as_ref().is_some_and(|error| error.leaves_change_unknown())
-            {
-                acting.done.update(|done| *done += 1);
-            }
-            if let Some(failure) = &failure {
-                app.note(failure);
-            }
-            acting.wrong.set(failure.filter(|error| !error.is_signed_out()));
-            if !results.is_empty() {
-                app.say(words::sentence(&results));
-                acting.results.set(results);
-            }
-        });
+    let leaving = window_event_listener(ev::beforeunload, |event| event.prevent_default());
+    let escape = window_event_listener(ev::keydown, move |event| {
+        if event.key() == "Escape" {
+            // Browsers close a dialog on the second Esc, whatever the dialog says.
+            event.prevent_default();
+        }
+    });
+
+    leptos::task::spawn_local(async move {
+        let response = send(acting).await;
+        leaving.remove();
+        escape.remove();
+        acting.busy.set(false);
+        show_response(app, response);
+    });
+}
+
+fn show_response(app: App, response: fetch::ApiResult<Vec<Operated>>) {
+    let acting = app.acting;
+    let (results, failure) = match response {
+        Ok(results) => (results, None),
+        Err(failure) => (Vec::new(), Some(failure)),
+    };
+
+    let has_started = acting.started.with_untracked(Option::is_some);
+    let is_unknown = failure.as_ref().is_some_and(|failure| failure.leaves_change_unknown());
+    if has_started || !results.is_empty() || is_unknown {
+        acting.done.update(|done| *done += 1);
     }
 
-    /// Returns no results for a large selection, which the server changes in the background.
-    async fn send(self) -> fetch::ApiResult<Vec<Operated>> {
-        let acting = self.app.acting;
-        let change = Change {
-            task: acting.task.get_untracked(),
-            reason: acting.reason.get_untracked().trim().to_owned(),
-            force: acting.force.get_untracked(),
-            result: (acting
-                .proposal
-                .get_untracked()
-                .and_then(|proposed| Some((proposed.status?, proposed.response))))
-            .unwrap_or_else(|| acting.supplied.result()),
-            days: keep::valid_days(&acting.days.get_untracked()).unwrap_or_default(),
-        };
-        let keys: Vec<_> =
-            acting.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
-        if let (Task::Decide(action), [key]) = (change.task, keys.as_slice()) {
-            return Ok(self.decide_one_key(&change, action, key).await?.into_iter().collect());
-        }
-        let Some(in_background) = change.in_background().filter(|_| keys.len() > BULK_MAX) else {
-            return change.send_several(&keys).await;
-        };
+    if let Some(failure) = &failure {
+        app.check_session(failure);
+    }
+    acting.failure.set(failure.filter(|failure| !failure.is_signed_out()));
+
+    if !results.is_empty() {
+        app.announce(words::sentence(&results));
+        acting.results.set(results);
+    }
+}
+
+/// Returns no results for a large selection, which the server changes in the background.
+async fn send(acting: Acting) -> fetch::ApiResult<Vec<Operated>> {
+    let change = Change::from_form(acting);
+    let keys: Vec<_> = acting.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
+
+    if let Task::Decide(action) = change.task
+        && let [key] = keys.as_slice()
+    {
+        let result = decide_one_key(acting, &change, action, key).await?;
+        return Ok(result.into_iter().collect());
+    }
+
+    if keys.len() > BULK_MAX
+        && let Some(in_background) = change.in_background()
+    {
         let start = StartSelection { keys, reason: change.reason, change: in_background };
         let started: Settlement = fetch::upload("/settlements/selection", &start).await?;
         acting.started.set(Some(started));
-        Ok(Vec::new())
+        return Ok(Vec::new());
     }
 
-    /// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows that doubt.
-    async fn decide_one_key(
-        self,
-        change: &Change,
-        action: KeyAction,
-        key: &Selected,
-    ) -> fetch::ApiResult<Option<Operated>> {
-        let acting = self.app.acting;
-        let status = untrack(|| acting.status());
-        // Each doubt has a checkbox. This is `None` while one is not ticked, and empty if there is no doubt.
-        let kinds_if_all_ticked = || acting.overrides.with_untracked(|boxes| boxes.despite(status));
-        let show =
-            |doubts: &[Doubt]| acting.overrides.update(|boxes| boxes.add_late(status, doubts));
-        if kinds_if_all_ticked().is_some_and(|kinds| !kinds.is_empty()) {
-            // The request overrides doubts by their kind, so a tick for one payment would also cover a second payment
-            // that you have not seen. Read the doubts again: a new doubt gets an empty checkbox, and stops the request.
-            let detail: KeyDetail = fetch::get(&format!("/keys/{}", key.identity)).await?;
-            show(detail.doubts.against(status));
-        }
-        if let Some(despite) = kinds_if_all_ticked() {
-            let result = change.send_one(action, key, despite).await?;
-            if result.doubts.is_empty() {
-                return Ok(Some(result));
-            }
-            show(&result.doubts);
-        }
-        acting.has_met_new_doubt.set(true);
-        request_animation_frame(|| dom::focus("overrides"));
-        Ok(None)
+    change.send_several(&keys).await
+}
+
+/// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows that doubt.
+async fn decide_one_key(
+    acting: Acting,
+    change: &Change,
+    action: KeyAction,
+    key: &Selected,
+) -> fetch::ApiResult<Option<Operated>> {
+    let status = untrack(|| acting.status());
+    // Each doubt has a checkbox. This is `None` while one is not ticked, and empty if there is no doubt.
+    let kinds_if_all_ticked = || acting.overrides.with_untracked(|boxes| boxes.despite(status));
+    let show = |doubts: &[Doubt]| acting.overrides.update(|boxes| boxes.add_late(status, doubts));
+
+    if kinds_if_all_ticked().is_some_and(|kinds| !kinds.is_empty()) {
+        // The request overrides doubts by their kind, so a tick for one payment would also cover a second payment
+        // that you have not seen. Read the doubts again: a new doubt gets an empty checkbox, and stops the request.
+        let detail: KeyDetail = fetch::get(&format!("/keys/{}", key.identity)).await?;
+        show(detail.doubts.against(status));
     }
+
+    if let Some(despite) = kinds_if_all_ticked() {
+        let result = change.send_one(action, key, despite).await?;
+        if result.doubts.is_empty() {
+            return Ok(Some(result));
+        }
+        show(&result.doubts);
+    }
+
+    acting.has_met_new_doubt.set(true);
+    request_animation_frame(|| dom::focus("overrides"));
+    Ok(None)
 }
 
 // === impl Change ===
 
 impl Change {
+    fn from_form(acting: Acting) -> Self {
+        // An approval records the proposed result, not what is in the fields.
+        let result = match acting.proposal.get_untracked() {
+            Some(Proposal { status: Some(status), response, .. }) => (status, response),
+            _ => acting.supplied.result(),
+        };
+
+        Self {
+            task: acting.task.get_untracked(),
+            reason: acting.reason.get_untracked().trim().to_owned(),
+            force: acting.force.get_untracked(),
+            result,
+            days: keep::valid_days(&acting.days.get_untracked()).unwrap_or_default(),
+        }
+    }
+
     /// The change as the server's worker takes it. Lists do not offer to delete a selection.
     fn in_background(&self) -> Option<SelectionChange> {
         let force = self.force;
@@ -154,7 +172,10 @@ impl Change {
 
     /// A selection overrides no doubt.
     async fn send_several(&self, keys: &[Selected]) -> fetch::ApiResult<Vec<Operated>> {
-        let (keys, reason, force) = (keys.to_vec(), self.reason.clone(), self.force);
+        let keys = keys.to_vec();
+        let reason = self.reason.clone();
+        let force = self.force;
+
         let operated: BulkOperated = match self.task {
             Task::Decide(KeyAction::Release) => {
                 fetch::post("/keys/release", &BulkRelease { keys, reason, force }).await?
@@ -185,7 +206,10 @@ impl Change {
         despite: Vec<DoubtKind>,
     ) -> fetch::ApiResult<Operated> {
         let path = format!("/keys/{}/{}", key.identity, action.name());
-        let (seen, reason, force) = (key.seen, self.reason.clone(), self.force);
+        let seen = key.seen;
+        let reason = self.reason.clone();
+        let force = self.force;
+
         match action {
             KeyAction::Release => {
                 fetch::post(&path, &Release { seen, reason, force, despite }).await

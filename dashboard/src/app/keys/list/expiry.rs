@@ -4,25 +4,37 @@ use latchkey_api::keys::KeySummary;
 use leptos::prelude::*;
 
 use super::Page;
-use crate::app::widgets::parts;
-use crate::app::widgets::parts::live;
-use crate::logic::actions::barred;
-use crate::logic::words::{self, AFTER_EXPIRY, Tone};
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::Notice;
+use crate::logic::words;
+use crate::logic::words::{AFTER_EXPIRY, Tone};
 
 /// The warning, while keys on this page expire soon.
-pub(super) fn warning(page: Page) -> AnyView {
+#[component]
+pub(super) fn ExpiringKeys(page: Page) -> impl IntoView {
     let count = Memo::new(move |_| expiring_keys(page).len());
+    let keep = move |_| page.app.acting.ask_to_keep(untrack(|| expiring_keys(page)));
+
     live(move || {
-        let count = Some(count.get()).filter(|count| *count > 0)?;
+        let count = count.get();
+        if count == 0 {
+            return None;
+        }
+
         let expire = if count == 1 { "expires" } else { "expire" };
         let title = format!("{} on this page {expire} soon", words::keys(count));
-        let keep = move |_| page.app.acting.ask_to_keep(untrack(|| expiring_keys(page)));
-        let button = page.app.me().filter(|me| barred(me).is_none()).map(|_| {
-            view! { <div class="buttons start"><button type="button" on:click=keep>"Keep longer\u{2026}"</button></div> }
-                .into_any()
+        let button = page.app.may_change().then(|| {
+            view! {
+                <div class="buttons start">
+                    <button type="button" on:click=keep>"Keep longer\u{2026}"</button>
+                </div>
+            }
         });
-        let notice = parts::notice(Tone::Warn, title, AFTER_EXPIRY.to_owned(), button);
-        Some(view! { <div id="expiry">{notice}</div> })
+        Some(view! {
+            <div id="expiry">
+                <Notice tone=Tone::Warn title detail=AFTER_EXPIRY>{button}</Notice>
+            </div>
+        })
     })
 }
 

@@ -5,28 +5,21 @@ use leptos::prelude::*;
 
 use super::{Page, all_matching};
 use crate::app::browser::dom;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::live::live;
 use crate::logic::keys::export::keys_file;
 use crate::logic::words;
 
 /// The button, and what it has saved.
-pub(super) fn button(page: Page) -> AnyView {
+#[component]
+pub(super) fn ExportButton(page: Page) -> impl IntoView {
     let result = RwSignal::new(String::new());
-    let save = move |_| {
+    let on_click = move |_| {
         let query = page.query.get_untracked();
         leptos::task::spawn_local(async move {
             let text = match all_matching(&query).await {
-                Ok(KeyPage { keys, total, more, .. }) => {
-                    dom::save_file("latchkey-keys.csv", &keys_file(&keys, dom::iso));
-                    let rest = if more || total > keys.len() {
-                        " More keys match. Use filters to export them."
-                    } else {
-                        ""
-                    };
-                    format!("Exported {}.{rest}", words::keys(keys.len()))
-                }
+                Ok(list) => save(&list),
                 Err(failure) => {
-                    page.app.note(&failure);
+                    page.app.check_session(&failure);
                     failure.title()
                 }
             };
@@ -34,9 +27,18 @@ pub(super) fn button(page: Page) -> AnyView {
             let _is_gone = result.try_set(text);
         });
     };
+
     view! {
         <span class="faint" role="status" id="exported">{live(move || result.get())}</span>
-        <button type="button" on:click=save>"Export as CSV"</button>
+        <button type="button" on:click=on_click>"Export as CSV"</button>
     }
-    .into_any()
+}
+
+/// Saves the file, and returns the message about it.
+fn save(KeyPage { keys, total, more, .. }: &KeyPage) -> String {
+    dom::save_file("latchkey-keys.csv", &keys_file(keys, dom::iso));
+
+    let is_cut = *more || *total > keys.len();
+    let rest = if is_cut { " More keys match. Use filters to export them." } else { "" };
+    format!("Exported {}.{rest}", words::keys(keys.len()))
 }

@@ -6,8 +6,8 @@ use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause};
 use leptos::prelude::*;
 
 use super::Page;
-use crate::app::widgets::fields;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::fields::{Choice, SelectField};
+use crate::app::widgets::live::live;
 use crate::logic::filters::{given, listed, narrows};
 use crate::logic::{time, words};
 
@@ -24,112 +24,179 @@ const AGES: [(&str, &str); 5] = [
 const ANONYMOUS: &str = "(anonymous)";
 
 /// The form.
-pub(super) fn filter(it: Page) -> AnyView {
+#[component]
+pub(super) fn KeyFilters(page: Page) -> impl IntoView {
     let clear = move || {
-        it.query.with(narrows).then(|| {
-            view! { <button type="button" class="quiet" on:click=move |_| it.app.ask_else("")>"Clear filters"</button> }
+        page.query.with(narrows).then(|| {
+            view! {
+                <button type="button" class="quiet" on:click=move |_| page.app.set_query("")>
+                    "Clear filters"
+                </button>
+            }
         })
     };
     let is_open = RwSignal::new(false);
+
     view! {
-        <button type="button" class="small show-filters" aria-expanded=move || is_open.get().to_string()
-            on:click=move |_| is_open.update(|is_open| *is_open = !*is_open)>
-            {live(move || if it.query.with(narrows) { "Change filters" } else { "Filter keys" })}
+        <button
+            type="button"
+            class="small show-filters"
+            aria-expanded=move || is_open.get().to_string()
+            on:click=move |_| is_open.update(|is_open| *is_open = !*is_open)
+        >
+            {live(move || if page.query.with(narrows) { "Change filters" } else { "Filter keys" })}
         </button>
-        <form class="filters" role="search" aria-label="Filter keys" on:submit=|event| event.prevent_default()>
-            {fixed(it)}
-            {live(move || it.groups.with(|groups| grouped(it, groups)))}
+        <form
+            class="filters"
+            role="search"
+            aria-label="Filter keys"
+            on:submit=|event| event.prevent_default()
+        >
+            <StateFilter page />
+            <AgeFilter page />
+            {live(move || page.groups.with(|groups| group_filters(page, groups)))}
             {live(clear)}
         </form>
     }
-    .into_any()
 }
 
 /// Filters whose choices are always the same.
-fn fixed(it: Page) -> AnyView {
-    let query = it.query;
-    let choices = |all: &[(&str, &str)]| -> Vec<_> {
-        all.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
-    };
-    let mut states = choices(&[
-        ("", "Any"),
-        ("flight", "In flight"),
-        ("stuck", "Stuck"),
-        ("approval", APPROVAL_LABEL),
-        ("asking", ASKING_LABEL),
-        ("moving", "Not stuck"),
-    ]);
-    states.extend(listed().map(|state| (state.name().to_owned(), state.label().to_owned())));
-    let state = move || {
-        query.with(|it| match (it.state, it.stuck) {
-            _ if it.needs_approval == Some(true) => "approval".to_owned(),
-            _ if it.asking == Some(true) => "asking".to_owned(),
-            _ if it.in_flight == Some(true) => "flight".to_owned(),
-            (Some(state), _) => state.name().to_owned(),
-            (None, Some(stuck)) => if stuck { "stuck" } else { "moving" }.to_owned(),
-            (None, None) => String::new(),
-        })
-    };
-    let older = move || query.with(|it| it.age_min_s.map(|it| it.to_string()).unwrap_or_default());
-    view! {
-        {fields::choice("State", states, state, move |text| it.ask_else(|query| {
-            query.state = listed().find(|state| state.name() == text);
-            query.needs_approval = (text == "approval").then_some(true);
-            query.in_flight = (text == "flight").then_some(true);
-            query.asking = (text == "asking").then_some(true);
-            query.stuck = match text.as_str() { "stuck" => Some(true), "moving" => Some(false), _ => None };
-        }))}
-        {fields::choice("Older than", choices(&AGES), older, move |text| {
-            it.ask_else(|query| query.age_min_s = text.parse().ok());
-        })}
+#[component]
+fn StateFilter(page: Page) -> impl IntoView {
+    let mut options = vec![
+        Choice::new("", "Any"),
+        Choice::new("flight", "In flight"),
+        Choice::new("stuck", "Stuck"),
+        Choice::new("approval", APPROVAL_LABEL),
+        Choice::new("asking", ASKING_LABEL),
+        Choice::new("moving", "Not stuck"),
+    ];
+    options.extend(listed().map(|state| Choice::new(state.name(), state.label())));
+
+    let value = move || page.query.with(state_value);
+    let on_change = move |value: String| page.change_query(|query| set_state(query, &value));
+    view! { <SelectField label="State" options value on_change /> }
+}
+
+/// The option of [`StateFilter`] that stands for `query`.
+fn state_value(query: &KeyQuery) -> &'static str {
+    match (query.state, query.stuck) {
+        _ if query.needs_approval == Some(true) => "approval",
+        _ if query.asking == Some(true) => "asking",
+        _ if query.in_flight == Some(true) => "flight",
+        (Some(state), _) => state.name(),
+        (None, Some(true)) => "stuck",
+        (None, Some(false)) => "moving",
+        (None, None) => "",
     }
-    .into_any()
+}
+
+fn set_state(query: &mut KeyQuery, value: &str) {
+    query.state = listed().find(|state| state.name() == value);
+    query.needs_approval = (value == "approval").then_some(true);
+    query.in_flight = (value == "flight").then_some(true);
+    query.asking = (value == "asking").then_some(true);
+    query.stuck = match value {
+        "stuck" => Some(true),
+        "moving" => Some(false),
+        _ => None,
+    };
+}
+
+#[component]
+fn AgeFilter(page: Page) -> impl IntoView {
+    let options = AGES.map(|(seconds, text)| Choice::new(seconds, text)).into();
+    let value = move || page.query.get().age_min_s.map(|age| age.to_string()).unwrap_or_default();
+    let on_change =
+        move |value: String| page.change_query(|query| query.age_min_s = value.parse().ok());
+
+    view! { <SelectField label="Older than" options value on_change /> }
 }
 
 /// Filters by what the listed keys have in common.
-fn grouped(it: Page, groups: &Groups) -> AnyView {
-    let cause = |name: &str| {
-        let known = Cause::all().find(|cause| cause.name() == name);
-        known.map_or("", Cause::label).to_owned()
-    };
-    let name = |name: &str| words::client(name).to_owned();
+fn group_filters(page: Page, groups: &Groups) -> AnyView {
     view! {
-        {choice(it, "Cause", &groups.causes, cause, |query| {
-            query.cause.map(|cause| cause.name().to_owned())
-        }, |query, text| {
-            query.cause = Cause::all().find(|cause| Some(cause.name()) == text.as_deref());
-        })}
-        {choice(it, "Client", &groups.clients, name, |query| query.client.clone(), |query, text| query.client = text)}
-        {choice(it, "Rule", &groups.rules, name, |query| query.rule.clone(), |query, text| query.rule = text)}
-        {choice(it, "Gateway", &groups.gateways, name, |query| query.gateway.clone(), |query, text| query.gateway = text)}
+        <GroupFilter
+            page
+            label="Cause"
+            groups=groups.causes.clone()
+            text_of=cause_label
+            get=|query| query.cause.map(|cause| cause.name().to_owned())
+            set=|query, name| query.cause = name.as_deref().and_then(cause_named)
+        />
+        <GroupFilter
+            page
+            label="Client"
+            groups=groups.clients.clone()
+            get=|query| query.client.clone()
+            set=|query, name| query.client = name
+        />
+        <GroupFilter
+            page
+            label="Rule"
+            groups=groups.rules.clone()
+            get=|query| query.rule.clone()
+            set=|query, name| query.rule = name
+        />
+        <GroupFilter
+            page
+            label="Gateway"
+            groups=groups.gateways.clone()
+            get=|query| query.gateway.clone()
+            set=|query, name| query.gateway = name
+        />
     }
     .into_any()
 }
 
-fn choice(
-    it: Page,
+fn cause_named(name: &str) -> Option<Cause> {
+    Cause::all().find(|cause| cause.name() == name)
+}
+
+fn cause_label(name: &str) -> &str {
+    cause_named(name).map_or("", Cause::label)
+}
+
+#[component]
+fn GroupFilter(
+    page: Page,
     label: &'static str,
-    groups: &[Group],
-    text_of: impl Fn(&str) -> String,
-    now: fn(&KeyQuery) -> Option<String>,
-    change: fn(&mut KeyQuery, Option<String>),
-) -> AnyView {
-    // An empty value is no filter.
-    let value = |name: &str| if name.is_empty() { ANONYMOUS.to_owned() } else { name.to_owned() };
-    let mut choices = vec![(String::new(), "Any".to_owned())];
-    for Group { name, keys } in groups {
+    /// The options, each with its number of keys.
+    groups: Vec<Group>,
+    /// The text for a group's name.
+    #[prop(default = words::client)]
+    text_of: fn(&str) -> &str,
+    /// Reads this filter from a query.
+    get: fn(&KeyQuery) -> Option<String>,
+    /// Writes this filter into a query.
+    set: fn(&mut KeyQuery, Option<String>),
+) -> impl IntoView {
+    let mut options = vec![Choice::new("", "Any")];
+    for Group { name, keys } in &groups {
         let text = format!("{} ({})", text_of(name), time::count(*keys as u64));
-        choices.push((value(name), text));
+        options.push(Choice::new(option_value(name), &text));
     }
+
     // What is chosen stays in the list, also if it has no keys any more.
-    let chosen = it.query.with_untracked(now);
-    if let Some(name) = chosen.filter(|name| groups.iter().all(|group| group.name != *name)) {
-        choices.push((value(&name), format!("{} (0)", text_of(&name))));
+    if let Some(chosen) = page.query.with_untracked(get)
+        && groups.iter().all(|group| group.name != chosen)
+    {
+        options.push(Choice::new(option_value(&chosen), &format!("{} (0)", text_of(&chosen))));
     }
-    let current =
-        move || it.query.with(|query| now(query).map(|name| value(&name)).unwrap_or_default());
-    fields::choice(label, choices, current, move |text| {
-        let name = given(text).map(|name| if name == ANONYMOUS { String::new() } else { name });
-        it.ask_else(|query| change(query, name));
-    })
+
+    let value = move || match page.query.with(get) {
+        Some(name) => option_value(&name).to_owned(),
+        None => String::new(),
+    };
+    let on_change = move |value| {
+        let name = given(value).map(|name| if name == ANONYMOUS { String::new() } else { name });
+        page.change_query(|query| set(query, name));
+    };
+
+    view! { <SelectField label options value on_change /> }
+}
+
+/// An empty value means no filter, so an empty name needs another value.
+fn option_value(name: &str) -> &str {
+    if name.is_empty() { ANONYMOUS } else { name }
 }

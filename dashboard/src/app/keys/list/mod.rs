@@ -19,13 +19,18 @@ use leptos::prelude::*;
 use crate::app::App;
 use crate::app::browser::poll::{Poll, on_change, poll};
 use crate::app::browser::{dom, fetch};
-use crate::app::widgets::{parts, status};
+use crate::app::widgets::copy::ShellCommands;
+use crate::app::widgets::status::PageHeader;
 use crate::logic::actions::{barred, hindrance};
 use crate::logic::keys::commands;
 use crate::logic::keys::selection::Selection;
 use crate::logic::live_updates::Pause;
 use crate::logic::{filters, words};
+use bar::SelectionBar;
+use expiry::ExpiringKeys;
+use filter::KeyFilters;
 use rows::Rows;
+use table::KeyList;
 
 /// The polling interval without server events, in ms.
 const EVERY_MS: u64 = 2_000;
@@ -46,48 +51,51 @@ struct Page {
     current: RwSignal<Option<String>>,
 }
 
-/// What an answer says besides its keys.
+/// What a response says besides its keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Listed {
     query: KeyQuery,
     /// How many keys match, and how many of them are on this page.
     total: usize,
-    number: usize,
+    on_page: usize,
     /// Whether there are more open keys than the server looks at.
     more: bool,
 }
 
-/// The page.
-pub(crate) fn page(app: App) -> AnyView {
-    let it = Page {
+/// The page "Open keys".
+#[component]
+pub(crate) fn KeyListPage(app: App) -> impl IntoView {
+    let query = Memo::new(move |_| app.location.with(|location| filters::read(&location.query)));
+    let page = Page {
         app,
-        query: Memo::new(move |_| app.location.with(|location| filters::read(&location.query))),
+        query,
         listed: RwSignal::new(None),
         groups: RwSignal::new(Groups::default()),
         rows: Rows::new(),
         selection: RwSignal::new(Selection::default()),
         current: RwSignal::new(None),
     };
-    let query = it.query;
+
     let poll =
-        poll(app, EVERY_MS, move || ask(query.get_untracked()), move |answer| it.take(answer));
-    poll.pause_while(Pause::Selection, move || it.selection.with(|all| !all.is_empty()));
-    it.follow(poll);
-    keyboard::listen(it);
-    let cli = move || query.with(|it| commands::cli_list(&dom::root(), it));
+        poll(app, EVERY_MS, move || load(query.get_untracked()), move |list| page.show(list));
+    poll.pause_while(Pause::Selection, move || !page.selection.with(Selection::is_empty));
+    page.follow(poll);
+    keyboard::listen(page);
+
+    let cli = move || query.with(|query| commands::cli_list(&dom::root(), query));
     let curl = move || query.with(|query| commands::curl_list(&dom::root(), query));
+
     view! {
-        {status::top(app, poll, "Open keys")}
-        {expiry::warning(it)}
-        {filter::filter(it)}
-        {bar::bar(it)}
-        {table::content(it, poll)}
-        {parts::shell_lines(app, None, cli, curl)}
+        <PageHeader app poll title="Open keys" />
+        <ExpiringKeys page />
+        <KeyFilters page />
+        <SelectionBar page />
+        <KeyList page poll />
+        <ShellCommands app cli curl />
     }
-    .into_any()
 }
 
-async fn ask(query: KeyQuery) -> fetch::ApiResult<(KeyQuery, KeyPage)> {
+async fn load(query: KeyQuery) -> fetch::ApiResult<(KeyQuery, KeyPage)> {
     let page = fetch::get(&format!("/keys{}", filters::write(&query))).await?;
     Ok((query, page))
 }
@@ -101,33 +109,38 @@ async fn all_matching(query: &KeyQuery) -> fetch::ApiResult<KeyPage> {
 // === impl Page ===
 
 impl Page {
-    fn take(self, (query, page): (KeyQuery, KeyPage)) {
+    fn show(self, (query, page): (KeyQuery, KeyPage)) {
         // Ignore the response to an older query: the next one is on its way.
         if self.query.with_untracked(|now| *now != query) {
             return;
         }
-        self.app.heard(page.now_us);
+
+        self.app.sync_clock(page.now_us);
         let KeyPage { keys, total, groups, more, .. } = page;
-        let number = self.rows.take(keys);
-        let is_new =
-            self.listed.with_untracked(|it| it.as_ref().is_none_or(|it| it.query != query));
+        let on_page = self.rows.show(keys);
+
+        let is_new = self
+            .listed
+            .with_untracked(|listed| listed.as_ref().is_none_or(|listed| listed.query != query));
         if is_new {
-            self.app.say(format!("{} listed", words::keys(total)));
+            self.app.announce(format!("{} listed", words::keys(total)));
         }
         self.show_groups(groups, is_new);
-        let listed = Some(Listed { query, total, number, more });
+
+        let listed = Some(Listed { query, total, on_page, more });
         if self.listed.with_untracked(|before| *before != listed) {
             self.listed.set(listed);
         }
     }
 
     /// Shows new choices in the filters. They would close a list that is open, so they wait for the next
-    /// question while a filter has the focus.
+    /// query while a filter has the focus.
     fn show_groups(self, groups: Groups, is_new: bool) {
         let focused = dom::focused().filter(|element| element.tag_name() == "SELECT");
-        if (focused.is_some() && !is_new) || self.groups.with_untracked(|it| *it == groups) {
+        if (focused.is_some() && !is_new) || self.groups.with_untracked(|shown| *shown == groups) {
             return;
         }
+
         self.groups.set(groups);
         if let Some(id) = focused.map(|element| element.id()) {
             request_animation_frame(move || dom::focus(&id));
@@ -137,47 +150,54 @@ impl Page {
     /// Loads the page again when the address changes, or keys were changed.
     fn follow(self, poll: Poll) {
         // You act on what you see: other filters have another selection, other pages the same.
-        let filters = Memo::new(move |_| {
-            let (sort, reverse, page, limit) = (None, None, None, None);
-            KeyQuery { sort, reverse, page, limit, ..self.query.get() }
+        let filters = Memo::new(move |_| KeyQuery {
+            sort: None,
+            reverse: None,
+            page: None,
+            limit: None,
+            ..self.query.get()
         });
         on_change(move || filters.get(), move || self.selection.set(Selection::default()));
-        let asked_else = move || {
+
+        let on_new_query = move || {
             self.current.set(None);
-            poll.ask_now();
+            poll.refresh();
         };
-        on_change(move || self.query.get(), asked_else);
-        let done = move || {
+        on_change(move || self.query.get(), on_new_query);
+
+        let on_keys_changed = move || {
             self.selection.set(Selection::default());
-            poll.ask_now();
+            poll.refresh();
         };
-        on_change(move || self.app.acting.done.get(), done);
+        on_change(move || self.app.acting.done.get(), on_keys_changed);
     }
 
     /// Changes the query, and goes to the first page.
-    fn ask_else(self, change: impl FnOnce(&mut KeyQuery)) {
+    fn change_query(self, change: impl FnOnce(&mut KeyQuery)) {
         let mut query = self.query.get_untracked();
         query.page = None;
         change(&mut query);
-        self.app.ask_else(&filters::write(&query));
+        self.app.set_query(&filters::write(&query));
     }
 
     /// Selects all keys that match, on all pages.
     fn select_all(self) {
-        let (query, selection) = (self.query.get_untracked(), self.selection.get_untracked());
+        let query = self.query.get_untracked();
+        let selection = self.selection.get_untracked();
+
         leptos::task::spawn_local(async move {
-            let answer = all_matching(&query).await;
+            let response = all_matching(&query).await;
             // You may have left the page, or selected something else.
             let is_wanted = self.query.try_get_untracked().as_ref() == Some(&query)
                 && self.selection.with_untracked(|now| *now == selection);
-            match answer {
+            match response {
                 Ok(page) if is_wanted => {
                     self.selection.update(|selection| selection.add(&page.keys))
                 }
                 Ok(_) => {}
                 Err(failure) => {
-                    self.app.note(&failure);
-                    self.app.say(failure.title());
+                    self.app.check_session(&failure);
+                    self.app.announce(failure.title());
                 }
             }
         });
@@ -191,6 +211,7 @@ impl Page {
             let current = self.current.get_untracked();
             keys.extend(current.and_then(|current| self.rows.key(&current)));
         }
+
         let why = match keys.as_slice() {
             [] => Some("No keys selected".to_owned()),
             [key] if key.released && action == KeyAction::Release => {
@@ -200,7 +221,7 @@ impl Page {
             _ => barred(&me),
         };
         match why {
-            Some(why) => self.app.say(why),
+            Some(why) => self.app.announce(why),
             None => self.app.acting.ask(action, keys),
         }
     }

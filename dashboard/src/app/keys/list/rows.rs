@@ -27,29 +27,27 @@ impl Rows {
     }
 
     /// Shows `keys`, and returns how many there are.
-    pub(super) fn take(self, keys: Vec<KeySummary>) -> usize {
+    pub(super) fn show(self, keys: Vec<KeySummary>) -> usize {
         let before = self.list.get_untracked();
-        // Leases change all the time, and are not shown here.
-        let row = |key: KeySummary| {
-            // Each renewal moves the expiry too. Only that of stuck keys is shown.
-            let expires_at_us = if key.stuck { key.expires_at_us } else { 0 };
-            kept(&before, KeySummary { lease_left_us: None, expires_at_us, ..key })
-        };
-        let rows: Vec<Row> = keys.into_iter().map(row).collect();
-        let number = rows.len();
-        let same = before.len() == number
+        let rows: Vec<Row> =
+            keys.into_iter().map(|key| update_or_create(&before, without_lease(key))).collect();
+        let count = rows.len();
+
+        let has_same_keys = before.len() == count
             && before.iter().zip(&rows).all(|(before, now)| before.identity == now.identity);
-        if !same {
-            let has_focus = !dom::is_nothing_focused();
-            self.list.set(rows);
-            // A row that moves or disappears loses the focus.
-            request_animation_frame(move || {
-                if has_focus && dom::is_nothing_focused() {
-                    dom::focus_page();
-                }
-            });
+        if has_same_keys {
+            return count;
         }
-        number
+
+        let had_focus = !dom::is_nothing_focused();
+        self.list.set(rows);
+        // A row that moves or disappears loses the focus.
+        request_animation_frame(move || {
+            if had_focus && dom::is_nothing_focused() {
+                dom::focus_page();
+            }
+        });
+        count
     }
 
     /// A key, as it is shown.
@@ -75,7 +73,7 @@ impl Rows {
 }
 
 /// The row that the key had before, with what is new.
-fn kept(before: &[Row], key: KeySummary) -> Row {
+fn update_or_create(before: &[Row], key: KeySummary) -> Row {
     match before.iter().find(|row| row.identity == key.identity) {
         Some(row) => {
             if row.key.with_untracked(|before| *before != key) {
@@ -85,4 +83,11 @@ fn kept(before: &[Row], key: KeySummary) -> Row {
         }
         None => Row { identity: key.identity.clone(), key: ArcRwSignal::new(key) },
     }
+}
+
+/// Leases change all the time, and are not shown here.
+fn without_lease(key: KeySummary) -> KeySummary {
+    // Each renewal moves the expiry too. Only that of stuck keys is shown.
+    let expires_at_us = if key.stuck { key.expires_at_us } else { 0 };
+    KeySummary { lease_left_us: None, expires_at_us, ..key }
 }

@@ -6,56 +6,90 @@ use latchkey_api::keys::{KeyDetail, KeyState};
 use leptos::prelude::*;
 
 use super::Page;
-use crate::app::widgets::parts;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::badges::{HeadlineBadge, KeyBadge};
+use crate::app::widgets::live::live;
+use crate::app::widgets::times::Ago;
 use crate::logic::keys::headline;
 use crate::logic::{time, words};
 
 /// The headline, what it means, and its cause.
 pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
+
     // The cause below says that the gateway was lost.
     let is_only_lost = key.state == KeyState::Lost && !key.asking && key.proposed_by.is_none();
-    let badge =
-        if is_only_lost { parts::headline_badge(key.headline) } else { parts::key_badge(key) };
+    let badge = if is_only_lost {
+        view! { <HeadlineBadge headline=key.headline /> }.into_any()
+    } else {
+        view! { <KeyBadge key /> }.into_any()
+    };
     let next_step = headline::next_step(key, &detail.on_ambiguous)
         .map(|text| view! { " "<span id="next-step">{text}</span> });
-    let is_reopened = detail.tries.iter().any(|tried| tried.is_current && tried.is_reopened);
-    let why = match key.last_status {
-        _ if is_reopened => {
-            Some("Its payment has failed after its answer, so the order was reopened.".to_owned())
+
+    let cause = cause(detail).map(|cause| {
+        view! {
+            <p class="why">
+                {cause}" "<span class="faint"><Ago app=page.app at_us=key.changed_at_us /></span>
+            </p>
         }
+    });
+    let duplicate = key.suspected_duplicate.then(|| {
+        view! {
+            <p class="why">
+                <strong>"The request may have run twice: compare with the service."</strong>
+            </p>
+        }
+    });
+    let reused = (detail.mismatches > 0 && !key.is_order).then(|| {
+        view! {
+            <p class="why">
+                "The client also sent different requests with this key. They were rejected, and \
+                 did not run."
+            </p>
+        }
+    });
+
+    view! {
+        <div class="state-line">
+            <h2>"Was it paid?"</h2>
+            {badge}
+            <p>{key.headline_meaning()}{next_step}</p>
+        </div>
+        {cause}
+        {frees_itself(page, detail)}
+        {listening(page, detail)}
+        {duplicate}
+        {reused}
+    }
+    .into_any()
+}
+
+/// How the key got its headline.
+fn cause(detail: &KeyDetail) -> Option<String> {
+    let is_reopened = detail.tries.iter().any(|tried| tried.is_current && tried.is_reopened);
+    if is_reopened {
+        return Some(
+            "Its payment has failed after its answer, so the order was reopened.".to_owned(),
+        );
+    }
+
+    let key = &detail.summary;
+    match key.last_status {
         Some(status) if key.state == KeyState::Completed => {
             Some(format!("Its result has status {status}."))
         }
         _ => key.why(),
-    };
-    let why = why.map(|why| {
-        view! { <p class="why">{why}" "<span class="faint">{parts::ago(page.app, key.changed_at_us)}</span></p> }
-    });
-    let frees_itself = key.frees_itself_at_us.map(|at_us| {
-        let text = move || {
-            time::left(at_us, page.app.store_now()).map_or_else(
-                || "The session is free again.".to_owned(),
-                |left| format!("Frees itself in {left}."),
-            )
-        };
-        view! { <p id="frees-itself">{live(text)}</p> }
-    });
-    let reused = (detail.mismatches > 0 && !key.is_order).then(|| {
-        view! { <p class="why">"The client also sent different requests with this key. They were rejected, and did not run."</p> }
-    });
-    let duplicate = key.suspected_duplicate.then(|| {
-        view! { <p class="why"><strong>"The request may have run twice: compare with the service."</strong></p> }
-    });
-    view! {
-        <div class="state-line">
-            <h2>"Was it paid?"</h2>{badge}
-            <p>{key.headline_meaning()}{next_step}</p>
-        </div>
-        {why}{frees_itself}{listening(page, detail)}{duplicate}{reused}
     }
-    .into_any()
+}
+
+fn frees_itself(page: Page, detail: &KeyDetail) -> Option<AnyView> {
+    let at_us = detail.summary.frees_itself_at_us?;
+    let text = move || match time::left(at_us, page.app.store_now()) {
+        Some(left) => format!("Frees itself in {left}."),
+        None => "The session is free again.".to_owned(),
+    };
+
+    Some(view! { <p id="frees-itself">{live(text)}</p> }.into_any())
 }
 
 /// That a late answer may still decide the key.
@@ -65,13 +99,16 @@ fn listening(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     let text = move || {
         if is_doubt {
             // The doubt has the wait.
-            return "The gateway listens for the service's late answer, which decides the key without you.".to_owned();
+            return "The gateway listens for the service's late answer, which decides the key \
+                    without you."
+                .to_owned();
         }
         format!(
             "{STILL_LISTENING} {}",
             time::wait(until_us, page.app.store_now()).unwrap_or_default()
         )
     };
+
     Some(view! { <p id="listening">{live(text)}</p> }.into_any())
 }
 
@@ -81,8 +118,8 @@ pub(super) fn request(_: Page, detail: &KeyDetail) -> AnyView {
     view! {
         {detail.stopped_requests().map(|text| view! { <p id="stopped">{text}</p> })}
         <p class="request">
-            <strong>{key.request.clone()}</strong>" "
-            {words::client(&key.client).to_owned()}" \u{b7} "{key.rule.clone()}" \u{b7} "{key.gateway.clone()}
+            <strong>{key.request.clone()}</strong>" "{words::client(&key.client).to_owned()}
+            " \u{b7} "{key.rule.clone()}" \u{b7} "{key.gateway.clone()}
         </p>
     }
     .into_any()

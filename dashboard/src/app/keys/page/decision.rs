@@ -1,27 +1,48 @@
 //! The part of a key's page where an operator decides: how to check whether the request took effect, and the buttons
 //! that record its result, let a retry run, or delete the key.
 
-use latchkey_api::access::LinkTemplate;
-use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::actions::{Effect, KeyAction};
-use latchkey_api::keys::doubts::DoubtKind;
-use latchkey_api::keys::{Headline, KeyDetail, KeySummary};
+use latchkey_api::keys::doubts::{Doubt, DoubtKind};
+use latchkey_api::keys::{Headline, KeyDetail, KeySummary, MISSING_CONDITION};
 use leptos::prelude::*;
 
-use super::super::{actions, ask_again, doubts};
 use super::{Page, proposal};
-use crate::app::widgets::confirm::{Question, RequestBody};
-use crate::app::widgets::parts;
-use crate::app::widgets::parts::live;
-use crate::logic::actions::{barred, button, hindrance, is_offered, needs_decision};
+use crate::app::keys::actions::RemedyButtons;
+use crate::app::keys::ask_again::AskAgainButton;
+use crate::app::keys::doubts;
+use crate::app::widgets::confirm::{ConfirmButton, Question, RequestBody};
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::Notice;
+use crate::logic::actions::{button, hindrance, is_offered, needs_decision};
 use crate::logic::keys::remedies::remedies;
 use crate::logic::keys::{headline, tool_links};
 use crate::logic::words::Tone;
 
 /// How to find out, and what to do then.
-pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
+pub(super) fn decision(page: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
-    let question = if key.frees_itself_at_us.is_some() {
+    let proposal = detail.proposal.as_ref().map(|waiting| proposal::notice(page, detail, waiting));
+    let prompt = search_prompt(key).map(|text| view! { <p id="decision-title">{text}</p> });
+
+    view! {
+        {doubts_notice(page, detail)}
+        {proposal}
+        <div>{prompt}<p class="links">{search_terms(page, key)}{search_links(page, key)}</p></div>
+        <div class="actions" role="group" aria-label="Actions">
+            {action_button(page, KeyAction::Resolve, key)}
+            {action_button(page, KeyAction::Release, key)}
+            {ask_again_button(page, key)}
+            {reopen_button(page, detail)}
+        </div>
+        {not_asking_notice(detail)}
+        {missing_condition(detail)}
+    }
+    .into_any()
+}
+
+/// Where to look the request up. Nothing if its outcome needs no checking.
+fn search_prompt(key: &KeySummary) -> Option<&'static str> {
+    if key.frees_itself_at_us.is_some() {
         Some("To find out, search your service's log for this request:")
     } else if key.state.known().is_some_and(needs_decision) {
         Some("Did it go through? Search your provider for this key:")
@@ -29,77 +50,101 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         Some("To find out, search your provider for this key:")
     } else {
         None
-    };
-    let question = question.map(|text| view! { <p id="decision-title">{text}</p> });
-    let identity = key.identity.clone();
-    let ask = key.has_ask_address.then(|| {
-        let button = ask_again::button(it.app, it.asked, move || vec![identity.clone()]);
-        view! { <div class="action">{button}</div> }
-    });
-    let left_to_you = detail.not_asking_because.clone().map(|reason| {
-        let notice = parts::notice(Tone::Warn, "Left to a person".to_owned(), reason, None);
-        view! { <div id="not-asking">{notice}</div> }.into_any()
-    });
-    let missing_condition = detail.missing_condition.clone().map(|condition| {
-        view! { <div id="missing-condition"><p>{MISSING_CONDITION}</p><pre>{condition}</pre></div> }.into_any()
-    });
-    view! {
-        {doubts_notice(it, detail)}
-        {detail.proposal.as_ref().map(|waiting| proposal::notice(it, detail, waiting))}
-        <div>{question}{upstream(it, key)}</div>
-        <div class="actions" role="group" aria-label="Actions">
-            {action_button(it, KeyAction::Resolve, key)}{action_button(it, KeyAction::Release, key)}{ask}{reopen_button(it, detail)}
-        </div>
-        {left_to_you}
-        {missing_condition}
     }
-    .into_any()
+}
+
+/// Why the server does not ask the service about this key.
+fn not_asking_notice(detail: &KeyDetail) -> Option<AnyView> {
+    let reason = detail.not_asking_because.clone()?;
+    let notice = view! {
+        <div id="not-asking"><Notice tone=Tone::Warn title="Left to a person" detail=reason /></div>
+    };
+    Some(notice.into_any())
+}
+
+fn missing_condition(detail: &KeyDetail) -> Option<AnyView> {
+    let condition = detail.missing_condition.clone()?;
+    let hint = view! {
+        <div id="missing-condition"><p>{MISSING_CONDITION}</p><pre>{condition}</pre></div>
+    };
+    Some(hint.into_any())
 }
 
 /// What speaks against any decision.
-fn doubts_notice(it: Page, detail: &KeyDetail) -> Option<AnyView> {
+fn doubts_notice(page: Page, detail: &KeyDetail) -> Option<AnyView> {
+    let key = &detail.summary;
+    let shown = doubts_to_show(detail);
+    if shown.is_empty() {
+        return None;
+    }
+
+    let remedies = match key.state.known() {
+        Some(state) => remedies(&shown, state),
+        None => Vec::new(),
+    };
+    let on_choose = move |remedy| {
+        if let Some(detail) = page.detail.get_untracked() {
+            page.app.acting.take_remedy(remedy, &detail);
+        }
+    };
+    let facts = doubts::of_key(page.app, key, shown);
+
+    let notice = view! {
+        <div id="doubts">
+            <Notice tone=Tone::Warn title="Check this before you decide">
+                {facts}
+                <RemedyButtons app=page.app remedies on_choose />
+            </Notice>
+        </div>
+    };
+    Some(notice.into_any())
+}
+
+fn doubts_to_show(detail: &KeyDetail) -> Vec<&Doubt> {
     // A released key is decided. Only news about its order's other keys still matter.
-    let mut all = if detail.summary.released {
+    let mut doubts = if detail.summary.released {
         detail.doubts.release.iter().collect()
     } else {
         detail.doubts.all()
     };
+
     // Every paid order has this doubt, so only the dialog that deletes the order shows it.
-    all.retain(|doubt| doubt.kind != DoubtKind::OrderPaid);
-    if all.is_empty() {
-        return None;
-    }
-    let title = "Check this before you decide".to_owned();
-    let take = move |remedy| {
-        if let Some(detail) = it.detail.get_untracked() {
-            it.app.acting.take_remedy(remedy, &detail);
-        }
-    };
-    let remedies = detail.summary.state.known().map(|state| remedies(&all, state));
-    let remedies = actions::remedy_buttons(it.app, remedies.unwrap_or_default(), take);
-    let facts = view! { {doubts::of_key(it.app, &detail.summary, all)}{remedies} }.into_any();
-    let notice = parts::notice(Tone::Warn, title, String::new(), Some(facts));
-    Some(view! { <div id="doubts">{notice}</div> }.into_any())
+    doubts.retain(|doubt| doubt.kind != DoubtKind::OrderPaid);
+    doubts
 }
 
-/// The key that the service knows, and links to where it can be searched.
-fn upstream(it: Page, key: &KeySummary) -> AnyView {
-    let links = it.app.me().map(|me| me.links).unwrap_or_default();
-    let of_rule = |link: &&LinkTemplate| link.rule.as_ref().is_none_or(|rule| *rule == key.rule);
-    let links = links.iter().filter(of_rule).map(|link| {
-        let address = tool_links::address(link, key);
-        view! { <a class="button small" href=address target="_blank" rel="noreferrer noopener">{link.name.clone()}</a> }
-    });
-    let sent =
-        key.sent_keys.iter().map(|sent| (sent.header.clone(), "the upstream key", &sent.value));
-    let request = key
-        .sent_keys
-        .is_empty()
-        .then(|| ("Request ID".to_owned(), "the request ID", &key.request_id));
-    let names = sent
-        .chain(request)
-        .map(|(name, what, value)| view! { {name}" "{super::copied(it, what, value)} });
-    view! { <p class="links">{names.collect_view()}{links.collect_view()}</p> }.into_any()
+/// The keys that the service knows, or else the request's ID.
+fn search_terms(page: Page, key: &KeySummary) -> Vec<AnyView> {
+    let term = |name: &str, what: &'static str, value: &str| {
+        view! { {name.to_owned()}" "{super::copyable(page, what, value)} }.into_any()
+    };
+
+    if key.sent_keys.is_empty() {
+        return vec![term("Request ID", "the request ID", &key.request_id)];
+    }
+    key.sent_keys.iter().map(|sent| term(&sent.header, "the upstream key", &sent.value)).collect()
+}
+
+/// Links to the tools in which the key can be searched.
+fn search_links(page: Page, key: &KeySummary) -> Vec<AnyView> {
+    let templates = page.app.me().map(|me| me.links).unwrap_or_default();
+
+    let mut links = Vec::new();
+    for template in templates {
+        let is_for_other_rule = template.rule.as_ref().is_some_and(|rule| *rule != key.rule);
+        if is_for_other_rule {
+            continue;
+        }
+
+        let address = tool_links::address(&template, key);
+        let link = view! {
+            <a class="button small" href=address target="_blank" rel="noreferrer noopener">
+                {template.name}
+            </a>
+        };
+        links.push(link.into_any());
+    }
+    links
 }
 
 /// Deleting can make a payment run twice, so its button is among the details.
@@ -107,60 +152,90 @@ pub(super) fn delete_button(page: Page, detail: &KeyDetail) -> AnyView {
     action_button(page, KeyAction::Delete, &detail.summary)
 }
 
-fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
+/// The button for `action`, with what it does or why you cannot use it.
+fn action_button(page: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     if key.frees_itself_at_us.is_some() || !is_offered(action, key) {
         return ().into_any();
     }
+
     let state = key.state;
-    let why = Memo::new(move |_| it.app.me().and_then(|me| hindrance(action, state, &me)));
-    let id = format!("why-{}", action.name());
-    let described = id.clone();
-    let says = move || match (why.get(), action.effect(state)) {
-        (Some(why), _) => why,
-        (None, Effect::Does(text) | Effect::DoesByForce(text) | Effect::Impossible(text)) => {
-            text.to_owned()
-        }
+    let why_disabled = Memo::new(move |_| hindrance(action, state, &page.app.me()?));
+    let explanation = move || {
+        let (Effect::Does(effect) | Effect::DoesByForce(effect) | Effect::Impossible(effect)) =
+            action.effect(state);
+        why_disabled.get().unwrap_or_else(|| effect.to_owned())
     };
+    let explanation_id = format!("why-{}", action.name());
+    let described_by = explanation_id.clone();
+
     view! {
         <div class="action">
-            <button type="button" data-act=action.name() aria-describedby=described
-                disabled=move || why.get().is_some() on:click=move |_| ask(it, action)>
+            <button
+                type="button"
+                data-act=action.name()
+                aria-describedby=described_by
+                disabled=move || why_disabled.get().is_some()
+                on:click=move |_| open_dialog(page, action)
+            >
                 {state.text(|state| button(action, state))}
             </button>
-            <p class="faint" id=id>{live(says)}</p>
+            <p class="faint" id=explanation_id>{live(explanation)}</p>
         </div>
     }
     .into_any()
 }
 
+fn ask_again_button(page: Page, key: &KeySummary) -> Option<AnyView> {
+    if !key.has_ask_address {
+        return None;
+    }
+
+    let identity = key.identity.clone();
+    let identities = move || vec![identity.clone()];
+    let button = view! {
+        <div class="action"><AskAgainButton app=page.app result=page.asked identities /></div>
+    };
+    Some(button.into_any())
+}
+
 /// Reopens an order whose payment has failed. It must not look like the next step.
-fn reopen_button(it: Page, detail: &KeyDetail) -> Option<AnyView> {
-    let failed = headline::paying_try(&detail.tries).filter(|_| detail.proposal.is_none())?.clone();
+fn reopen_button(page: Page, detail: &KeyDetail) -> Option<AnyView> {
+    let failed = headline::paying_try(&detail.tries)?.clone();
+    if detail.proposal.is_some() || !page.app.may_change() {
+        return None;
+    }
+
     let question = Question {
         action: "Reopen",
         title: format!("Reopen order {}", detail.summary.name()),
-        consequence: "The payment then counts as declined, and a request with a new key can pay the order.",
+        consequence: "The payment then counts as declined, and a request with a new key can pay \
+                      the order.",
         path: "/orders/reopen".to_owned(),
         body: RequestBody::Reopen { identity: detail.summary.identity.clone(), failed },
     };
-    it.app.me().filter(|me| barred(me).is_none())?;
+
     let button = view! {
         <div class="action" id="reopen">
-            {it.confirming.button("small quiet", question)}
-            <p class="faint">"Only if the payment has failed after its answer. The customer can then pay again."</p>
+            <ConfirmButton confirming=page.confirming class="small quiet" question />
+            <p class="faint">
+                "Only if the payment has failed after its answer. The customer can then pay again."
+            </p>
         </div>
     };
     Some(button.into_any())
 }
 
 /// Opens the dialog, or says why you can't do it.
-pub(super) fn ask(it: Page, action: KeyAction) {
-    let (Some(detail), Some(me)) = (it.detail.get_untracked(), untrack(|| it.app.me())) else {
-        return;
-    };
-    match hindrance(action, detail.summary.state, &me) {
-        Some(why) => it.app.say(why),
-        None if !is_offered(action, &detail.summary) => it.app.say("This key is released already."),
-        None => it.app.acting.ask_about(action, &detail),
+pub(super) fn open_dialog(page: Page, action: KeyAction) {
+    let app = page.app;
+    let Some(detail) = page.detail.get_untracked() else { return };
+    let Some(me) = untrack(|| app.me()) else { return };
+
+    if let Some(why) = hindrance(action, detail.summary.state, &me) {
+        app.announce(why);
+    } else if !is_offered(action, &detail.summary) {
+        app.announce("This key is released already.");
+    } else {
+        app.acting.ask_about(action, &detail);
     }
 }

@@ -1,61 +1,78 @@
 //! The rarely needed details on a key's page, such as its client, gateway, attempts and expiry.
 
-use latchkey_api::keys::{KeyDetail, KeyState};
+use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
 use leptos::prelude::*;
 
-use super::{Page, copied, expiry};
-use crate::app::widgets::parts;
+use super::expiry::KeepButton;
+use super::{Page, copyable};
+use crate::app::widgets::times::{Ago, date_and_time};
 use crate::logic::{time, words};
 
 /// The details.
-pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
-    let (app, key) = (it.app, &detail.summary);
-    let attempts = format!("{} of {}", key.sent, key.attempts_max);
-    let lease = key.lease_left_us.filter(|_| key.state == KeyState::InProgress).map(|ends| {
-        let left = move || match time::left(ends, app.store_now()) {
-            Some(left) => format!("{left} left"),
-            None => "expired".to_owned(),
-        };
-        fact(
-            "Until its gateway counts as lost",
-            view! { <span class="lease">{left}</span> }.into_any(),
-        )
-    });
+pub(super) fn facts(page: Page, detail: &KeyDetail) -> AnyView {
+    let app = page.app;
+    let key = &detail.summary;
+
+    let label =
+        (!key.label.is_empty()).then(|| fact("Label", copyable(page, "the label", &key.label)));
+    let client_key = (!key.key.is_empty())
+        .then(|| fact("Client's key", copyable(page, "the client's key", &key.key)));
     let status = key.last_status.map(|status| fact("Last status", text(&status.to_string())));
-    let ends = detail.summary.expires_at_us;
-    let expires = move || match time::left(ends, app.store_now()) {
-        Some(left) => format!("in {left} ({})", parts::date_and_time(ends)),
-        None => "now".to_owned(),
-    };
-    let keep = if key.stuck { expiry::keep_button(it, "small") } else { None };
-    let unknown = match detail.on_ambiguous.as_str() {
+    let on_unknown = match detail.on_ambiguous.as_str() {
         "hold" => "hold for an operator",
         "ask" => "ask the service",
         "reexecute" => "run again on retry",
         other => other,
     };
+
     view! {
         <dl class="facts">
-            {(!key.label.is_empty()).then(|| fact("Label", copied(it, "the label", &key.label)))}
-            {(!key.key.is_empty()).then(|| fact("Client's key", copied(it, "the client's key", &key.key)))}
-            {fact("Request ID", copied(it, "the request ID", &key.request_id))}
+            {label}
+            {client_key}
+            {fact("Request ID", copyable(page, "the request ID", &key.request_id))}
             {fact("Client", text(words::client(&key.client)))}
             {fact("Rule", text(&key.rule))}
             {fact("Gateway", text(&key.gateway))}
-            {fact("Attempts", text(&attempts))}
+            {fact("Attempts", text(&format!("{} of {}", key.sent, key.attempts_max)))}
             {status}
-            {lease}
-            {fact("First seen", parts::ago(app, key.created_at_us))}
-            {fact("Last change", parts::ago(app, key.changed_at_us))}
-            {fact("Expires", view! { <span>{expires}</span>{keep} }.into_any())}
-            {fact("If the outcome is unknown", text(unknown))}
+            {lease(page, key).map(|lease| fact("Until its gateway counts as lost", lease))}
+            {fact("First seen", view! { <Ago app at_us=key.created_at_us /> }.into_any())}
+            {fact("Last change", view! { <Ago app at_us=key.changed_at_us /> }.into_any())}
+            {fact("Expires", expiry(page, key))}
+            {fact("If the outcome is unknown", text(on_unknown))}
             {fact("Namespace", text(&key.namespace))}
-            {fact("Identity", copied(it, "the identity", &key.identity))}
+            {fact("Identity", copyable(page, "the identity", &key.identity))}
             {fact("Fingerprint", text(&format!("{}\u{2026}", detail.fingerprint_prefix)))}
             {fact("Fence, revision", text(&format!("{}, {}", key.fence, key.revision)))}
         </dl>
     }
     .into_any()
+}
+
+/// How long the lease of a running key lasts.
+fn lease(page: Page, key: &KeySummary) -> Option<AnyView> {
+    if key.state != KeyState::InProgress {
+        return None;
+    }
+
+    // `Page::show` has replaced the time left with the lease's end.
+    let ends_at_us = key.lease_left_us?;
+    let left = move || match time::left(ends_at_us, page.app.store_now()) {
+        Some(left) => format!("{left} left"),
+        None => "expired".to_owned(),
+    };
+    Some(view! { <span class="lease">{left}</span> }.into_any())
+}
+
+fn expiry(page: Page, key: &KeySummary) -> AnyView {
+    let at_us = key.expires_at_us;
+    let expires = move || match time::left(at_us, page.app.store_now()) {
+        Some(left) => format!("in {left} ({})", date_and_time(at_us)),
+        None => "now".to_owned(),
+    };
+    let keep = key.stuck.then(|| view! { <KeepButton page class="small" /> });
+
+    view! { <span>{expires}</span>{keep} }.into_any()
 }
 
 fn fact(name: &'static str, value: AnyView) -> AnyView {

@@ -20,14 +20,22 @@ use crate::app::App;
 use crate::app::browser::location::href;
 use crate::app::browser::poll::poll;
 use crate::app::browser::{dom, fetch};
-use crate::app::widgets::confirm::Confirming;
-use crate::app::widgets::parts::live;
-use crate::app::widgets::{icons, page, parts, status};
+use crate::app::widgets::confirm::{ConfirmDialog, Confirming};
+use crate::app::widgets::copy::{CopyButton, ShellCommands};
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::{Empty, FailureAlert};
+use crate::app::widgets::page::PageContent;
+use crate::app::widgets::status::PollStatus;
+use crate::app::widgets::{help, icons};
 use crate::logic::actions::label;
 use crate::logic::failure::Failure;
 use crate::logic::keys::commands;
 use crate::logic::keys::headline::second_line;
 use crate::logic::route::{Route, start};
+use expiry::ExpiryWarning;
+use response::ResponseCard;
+use timeline::CodesButton;
+use tries::Tries;
 
 /// The polling interval without server events, in ms.
 const EVERY_MS: u64 = 2_000;
@@ -45,68 +53,85 @@ struct Page {
     asked: RwSignal<String>,
 }
 
-/// The page.
-pub(crate) fn page(app: App, identity: String) -> AnyView {
-    let (detail, shows_codes) = (RwSignal::new(None), RwSignal::new(false));
-    let it = Page {
+/// The page of one key or order.
+#[component]
+pub(crate) fn KeyPage(
+    app: App,
+    /// The key's identity, from the address.
+    identity: String,
+) -> impl IntoView {
+    let page = Page {
         app,
-        detail,
+        detail: RwSignal::new(None),
         confirming: Confirming::new(app),
-        shows_codes,
+        shows_codes: RwSignal::new(false),
         asked: RwSignal::default(),
     };
+
     let path = format!("/keys/{identity}");
-    let ask = move || {
+    let load = move || {
         let path = path.clone();
         async move { fetch::get::<KeyDetail>(&path).await }
     };
-    let poll = poll(app, EVERY_MS, ask, move |data| it.take(data));
-    let done = app.acting.done;
-    poll.ask_on_change(move || done.get());
+    let poll = poll(app, EVERY_MS, load, move |detail| page.show(detail));
+    poll.refresh_on_change(move || app.acting.done.get());
+
     let keyboard = window_event_listener(leptos::ev::keydown, move |event| {
-        if crate::app::widgets::help::pressed(&event).as_deref() == Some("r") {
+        if help::pressed(&event).as_deref() == Some("r") {
             event.prevent_default();
-            decision::ask(it, KeyAction::Release);
+            decision::open_dialog(page, KeyAction::Release);
         }
     });
-    app.label.set(String::new());
     on_cleanup(move || keyboard.remove());
-    let titled = identity.clone();
+
+    app.label.set(String::new());
+    let heading = {
+        let identity = identity.clone();
+        move || in_reading_order(&name(page, &identity))
+    };
+
     view! {
         <div class="page-top">
-            <h1 id="heading" tabindex="-1">{live(move || in_reading_order(&name(it, &titled)))}</h1>
-            {status::status(app, poll)}
+            <h1 id="heading" tabindex="-1">{live(heading)}</h1>
+            <PollStatus app poll />
         </div>
-        {page::content(poll, unknown, move || known(it, &identity))}
-        {it.confirming.dialog(poll)}
+        <PageContent poll failure_view=not_found_or_alert>
+            <Content page identity=identity.clone() />
+        </PageContent>
+        <ConfirmDialog confirming=page.confirming poll />
     }
-    .into_any()
 }
 
 // === impl Page ===
 
 impl Page {
-    fn take(self, mut data: KeyDetail) {
-        self.app.heard(data.now_us);
+    /// Shows a response, unless only the time has changed.
+    fn show(self, mut detail: KeyDetail) {
+        self.app.sync_clock(detail.now_us);
+
         // When it ends, rather than how long it has left: that changes all the time.
-        if let Some(left) = data.summary.lease_left_us.as_mut() {
-            *left = left.saturating_add(data.now_us) / LEASE_STEP_US * LEASE_STEP_US;
+        if let Some(left) = detail.summary.lease_left_us.as_mut() {
+            *left = left.saturating_add(detail.now_us) / LEASE_STEP_US * LEASE_STEP_US;
         }
-        data.now_us = 0;
-        let data = Some(data);
-        if self.detail.with_untracked(|before| *before != data) {
-            let lines = |detail: &KeyDetail| {
-                (detail.summary.headline_label(), second_line(&detail.summary))
-            };
-            let before = self.detail.with_untracked(|before| before.as_ref().map(lines));
-            let now = data.as_ref().map(lines);
-            if let Some((headline, second)) = now.filter(|_| before.is_some() && before != now) {
-                self.app.say(format!("{headline}. {}", second.unwrap_or_default()));
-            }
-            self.app
-                .label
-                .set(data.as_ref().map(|it| it.summary.label.clone()).unwrap_or_default());
-            self.detail.set(data);
+        detail.now_us = 0;
+        if self.detail.with_untracked(|before| before.as_ref() == Some(&detail)) {
+            return;
+        }
+
+        self.announce_new_headline(&detail);
+        self.app.label.set(detail.summary.label.clone());
+        self.detail.set(Some(detail));
+    }
+
+    /// Tells screen readers if `detail` changes the headline or its second line.
+    fn announce_new_headline(self, detail: &KeyDetail) {
+        let lines = |key: &KeyDetail| (key.summary.headline_label(), second_line(&key.summary));
+        let before = self.detail.with_untracked(|before| before.as_ref().map(lines));
+        let now = lines(detail);
+
+        if before.is_some_and(|before| before != now) {
+            let (headline, second) = now;
+            self.app.announce(format!("{headline}. {}", second.unwrap_or_default()));
         }
     }
 }
@@ -115,98 +140,136 @@ impl Page {
 const LEASE_STEP_US: u64 = 500_000;
 
 /// The key's name, or the beginning of the identity while that is loading.
-fn name(it: Page, identity: &str) -> String {
-    let (found, found_by) = it.app.found_by.get();
-    it.detail.with(|detail| match detail {
-        // A completed key no longer stores its name.
-        Some(KeyDetail { summary, .. })
-            if found == identity
-                && identity.starts_with(summary.name())
-                && !identity.starts_with(&found_by) =>
-        {
-            found_by
+fn name(page: Page, identity: &str) -> String {
+    let hit = page.app.found_by.get();
+    page.detail.with(|detail| {
+        let Some(KeyDetail { summary: key, .. }) = detail else {
+            return format!("Key {}", start(identity));
+        };
+
+        // A completed key no longer stores its name, so use the name that the search found it by.
+        let has_no_name = identity.starts_with(key.name());
+        let was_found_by_name = hit.identity == identity && !identity.starts_with(&hit.text);
+        if has_no_name && was_found_by_name {
+            hit.text
+        } else if key.is_order {
+            format!("Order {}", key.name())
+        } else {
+            key.name().to_owned()
         }
-        Some(detail) if detail.summary.is_order => format!("Order {}", detail.summary.name()),
-        Some(detail) => detail.summary.name().to_owned(),
-        None => format!("Key {}", start(identity)),
     })
 }
 
-fn unknown(failure: &Failure) -> AnyView {
+fn not_found_or_alert(failure: Failure) -> AnyView {
     if !failure.is_not_found() {
-        return parts::failed(failure);
+        return view! { <FailureAlert failure /> }.into_any();
     }
-    let detail = "It was never used, has expired, or was deleted.";
-    let more = view! { <a href=href(&Route::Audit, "")>"Open the audit log"</a> };
-    parts::empty(icons::SEARCH, "Key not found", detail, Some(more.into_any()))
-}
 
-fn known(it: Page, identity: &str) -> AnyView {
-    let part = |draw: fn(Page, &KeyDetail) -> AnyView| {
-        live(move || it.detail.with(|detail| detail.as_ref().map(|detail| draw(it, detail))))
-    };
-    // Renewed leases must not redraw a button that has the focus.
-    let steady = Memo::new(move |_| {
-        let mut detail = it.detail.get()?;
-        (detail.summary.lease_left_us, detail.summary.expires_at_us) = (None, 0);
-        (detail.rejected_retries, detail.last_rejected_at_us) = (0, None);
-        detail.mismatches = detail.mismatches.min(1);
-        detail.timeline.clear();
-        detail.questions = None;
-        Some(detail)
-    });
-    let steady = |draw: fn(Page, &KeyDetail) -> AnyView| {
-        live(move || steady.with(|detail| detail.as_ref().map(|detail| draw(it, detail))))
-    };
+    let detail = "It was never used, has expired, or was deleted.";
     view! {
-        <section class="card decision" aria-labelledby="heading">
-            {steady(answer::answer)}{steady(decision::decision)}{expiry::warning(it)}{part(answer::request)}
-        </section>
-        {tries::tries(it)}
-        {part(questions::answers)}
-        <section class="card" aria-labelledby="timeline-title">
-            <h2 id="timeline-title">"Timeline"</h2>{part(timeline::timeline)}{timeline::unfold_button(it)}
-        </section>
-        <details class="card" id="details">
-            <summary>"Details"</summary>{part(facts::facts)}{steady(decision::delete_button)}
-        </details>
-        {response::response(it, identity.to_owned())}
-        {shell_lines(it, identity.to_owned())}
+        <Empty icon=icons::SEARCH title="Key not found" detail>
+            <a href=href(&Route::Audit, "")>"Open the audit log"</a>
+        </Empty>
     }
     .into_any()
 }
 
+#[component]
+fn Content(page: Page, identity: String) -> impl IntoView {
+    // Redrawn whenever the key changes.
+    let part = |draw: fn(Page, &KeyDetail) -> AnyView| {
+        live(move || page.detail.with(|detail| detail.as_ref().map(|detail| draw(page, detail))))
+    };
+
+    // Renewed leases must not redraw a button that has the focus.
+    let stable = Memo::new(move |_| page.detail.get().map(without_frequent_changes));
+    let stable_part = |draw: fn(Page, &KeyDetail) -> AnyView| {
+        live(move || stable.with(|detail| detail.as_ref().map(|detail| draw(page, detail))))
+    };
+
+    view! {
+        <section class="card decision" aria-labelledby="heading">
+            {stable_part(answer::answer)}
+            {stable_part(decision::decision)}
+            <ExpiryWarning page />
+            {part(answer::request)}
+        </section>
+        <Tries page />
+        {part(questions::answers)}
+        <section class="card" aria-labelledby="timeline-title">
+            <h2 id="timeline-title">"Timeline"</h2>
+            {part(timeline::timeline)}
+            <CodesButton page />
+        </section>
+        <details class="card" id="details">
+            <summary>"Details"</summary>
+            {part(facts::facts)}
+            {stable_part(decision::delete_button)}
+        </details>
+        <ResponseCard page identity=identity.clone() />
+        <Commands page identity />
+    }
+}
+
+/// `detail` without what renewed leases, rejected retries and questions change.
+fn without_frequent_changes(mut detail: KeyDetail) -> KeyDetail {
+    detail.summary.lease_left_us = None;
+    detail.summary.expires_at_us = 0;
+    detail.rejected_retries = 0;
+    detail.last_rejected_at_us = None;
+    detail.mismatches = detail.mismatches.min(1);
+    detail.timeline.clear();
+    detail.questions = None;
+    detail
+}
+
 /// The same on the command line.
-fn shell_lines(it: Page, identity: String) -> AnyView {
-    let act = RwSignal::new(None::<KeyAction>);
-    let choice = move |which: Option<KeyAction>, text: &'static str| {
+#[component]
+fn Commands(page: Page, identity: String) -> impl IntoView {
+    // `None` is the command that shows the key.
+    let chosen = RwSignal::new(None::<KeyAction>);
+    let button = move |action: Option<KeyAction>, text: &'static str| {
         view! {
-            <button type="button" class="small" aria-pressed=move || (act.get() == which).to_string()
-                on:click=move |_| act.set(which)>{text}</button>
+            <button
+                type="button"
+                class="small"
+                aria-pressed=move || (chosen.get() == action).to_string()
+                on:click=move |_| chosen.set(action)
+            >
+                {text}
+            </button>
         }
     };
-    let named = identity.clone();
-    let cli = move || commands::cli(&dom::root(), act.get(), &named);
+
+    let cli = {
+        let identity = identity.clone();
+        move || commands::cli(&dom::root(), chosen.get(), &identity)
+    };
     let curl = move || {
-        let seen = it.detail.with(|it| it.as_ref().map(|it| SeenKey::of(&it.summary)));
-        seen.map(|seen| commands::curl(&dom::root(), act.get(), &identity, seen))
-            .unwrap_or_default()
+        let seen = page.detail.with(|detail| Some(SeenKey::of(&detail.as_ref()?.summary)));
+        let Some(seen) = seen else { return String::new() };
+        commands::curl(&dom::root(), chosen.get(), &identity, seen)
     };
-    let choices = view! {
-        <div class="buttons start" role="group" aria-label="Command">
-            {choice(None, "Show")}
-            {KeyAction::ALL.map(|action| choice(Some(action), label(action))).collect_view()}
-        </div>
-    };
-    parts::shell_lines(it.app, Some(choices.into_any()), cli, curl)
+
+    view! {
+        <ShellCommands app=page.app cli curl>
+            <div class="buttons start" role="group" aria-label="Command">
+                {button(None, "Show")}
+                {KeyAction::ALL.map(|action| button(Some(action), label(action))).collect_view()}
+            </div>
+        </ShellCommands>
+    }
 }
 
 /// A value with a button that copies it.
-fn copied(it: Page, what: &'static str, value: &str) -> AnyView {
+fn copyable(page: Page, what: &'static str, value: &str) -> AnyView {
     if value.is_empty() {
         return view! { <span class="faint">"none"</span> }.into_any();
     }
-    let (shown, value) = (value.to_owned(), value.to_owned());
-    view! { <code class="whole">{shown}</code>{parts::copy_button(it.app, "Copy", what, move || value.clone())} }
-        .into_any()
+
+    view! {
+        <code class="whole">{value.to_owned()}</code>
+        <CopyButton app=page.app label="Copy" what text=value.to_owned() />
+    }
+    .into_any()
 }

@@ -4,32 +4,42 @@ use latchkey_api::keys::KeyDetail;
 use leptos::prelude::*;
 
 use super::Page;
-use crate::app::widgets::icons::icon;
-use crate::app::widgets::{icons, parts};
+use crate::app::widgets::icons;
+use crate::app::widgets::icons::Icon;
+use crate::app::widgets::times::Ago;
 use crate::logic::keys::questions::tone;
 
 /// The answers, oldest first. Nothing if no server has asked.
-pub(super) fn answers(it: Page, detail: &KeyDetail) -> AnyView {
+pub(super) fn answers(page: Page, detail: &KeyDetail) -> AnyView {
     let mut rows = Vec::new();
     for question in detail.questions.iter().flat_map(|questions| &questions.answers) {
         let tone = tone(question);
         let row = view! {
             <li class=tone.class()>
-                {icon(icons::of_tone(tone))}
+                <Icon paths=icons::of_tone(tone) />
                 <div>
-                    <p><strong>{question.title()}</strong>" "{parts::ago(it.app, question.at_us)}</p>
+                    <p>
+                        <strong>{question.title()}</strong>" "
+                        <Ago app=page.app at_us=question.at_us />
+                    </p>
                     <p>{question.detail.clone()}</p>
-                    <p class="faint">{format!("Attempt {}. {}", question.attempt, question.result)}</p>
+                    <p class="faint">
+                        {format!("Attempt {}. {}", question.attempt, question.result)}
+                    </p>
                 </div>
             </li>
         };
         rows.push(row.into_any());
     }
+
     if rows.is_empty() {
         return ().into_any();
     }
     view! {
-        <section class="card" id="questions"><h2>"Questions to the service"</h2><ol class="timeline">{rows}</ol></section>
+        <section class="card" id="questions">
+            <h2>"Questions to the service"</h2>
+            <ol class="timeline">{rows}</ol>
+        </section>
     }
     .into_any()
 }

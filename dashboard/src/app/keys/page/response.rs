@@ -7,8 +7,8 @@ use leptos::prelude::*;
 use super::Page;
 use crate::app::App;
 use crate::app::browser::fetch;
-use crate::app::widgets::parts;
-use crate::app::widgets::parts::live;
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::{FailureAlert, Loading};
 use crate::logic::failure::Failure;
 use crate::logic::time;
 
@@ -22,43 +22,48 @@ enum Content {
 }
 
 /// The response, if there is one.
-pub(super) fn response(it: Page, identity: String) -> AnyView {
+#[component]
+pub(super) fn ResponseCard(page: Page, identity: String) -> impl IntoView {
     // With the fence, an order's next try closes the response of the try before.
     let stored = Memo::new(move |_| {
-        it.detail.with(|detail| {
+        page.detail.with(|detail| {
             let detail = detail.as_ref()?;
             Some((detail.response.clone()?, detail.summary.is_order, detail.summary.fence))
         })
     });
-    let was_asked = move || {
-        it.detail
-            .with_untracked(|detail| detail.as_ref().is_some_and(|key| key.questions.is_some()))
-    };
-    let drawn = move || {
-        stored.get().map(|(stored, is_order, _)| {
-            filled(&stored, was_asked(), content(it.app, identity.clone(), !is_order))
+
+    live(move || {
+        let (stored, is_order, _fence) = stored.get()?;
+        let origin = origin(page, &stored);
+        Some(view! {
+            <section id="response" class="card" aria-labelledby="response-title">
+                <h2 id="response-title">"Stored response"</h2>
+                <p><strong class="response-status">{stored.status}</strong>" "{origin}</p>
+                <ResponseContent app=page.app identity=identity.clone() needs_key=!is_order />
+            </section>
         })
-    };
-    live(drawn)
+    })
 }
 
-fn filled(stored: &StoredResponse, was_asked: bool, content: AnyView) -> AnyView {
-    let from = match (stored.by_operator, was_asked) {
+fn origin(page: Page, stored: &StoredResponse) -> &'static str {
+    let was_asked = page
+        .detail
+        .with_untracked(|detail| detail.as_ref().is_some_and(|key| key.questions.is_some()));
+    match (stored.by_operator, was_asked) {
         (true, true) => "from the service's answer or an operator. The timeline says which.",
         (true, false) => "entered by an operator.",
         (false, _) => "from the service.",
-    };
-    view! {
-        <section id="response" class="card" aria-labelledby="response-title">
-            <h2 id="response-title">"Stored response"</h2>
-            <p><strong class="response-status">{stored.status}</strong>" "{from}</p>
-            {content}
-        </section>
     }
-    .into_any()
 }
 
-fn content(app: App, identity: String, needs_key: bool) -> AnyView {
+/// The form that opens the response, and then its headers and body.
+#[component]
+fn ResponseContent(
+    app: App,
+    identity: String,
+    /// Whether you have to enter the client's key.
+    needs_key: bool,
+) -> impl IntoView {
     let shown = RwSignal::new(Content::Closed);
     let open = Callback::new(move |key: String| {
         let path = format!("/keys/{identity}/response");
@@ -68,34 +73,41 @@ fn content(app: App, identity: String, needs_key: bool) -> AnyView {
             shown.set(match opened {
                 Ok(opened) => Content::Open(opened),
                 Err(failure) => {
-                    app.note(&failure);
+                    app.check_session(&failure);
                     Content::Failed(failure)
                 }
             });
         });
     });
-    let drawn = move || match shown.get() {
-        Content::Closed => form(app, open, needs_key),
-        Content::Opening => parts::waiting(),
+
+    live(move || match shown.get() {
+        Content::Closed => view! { <OpenForm app open needs_key /> }.into_any(),
+        Content::Opening => view! { <Loading /> }.into_any(),
         Content::Open(opened) => opened_response(&opened),
         Content::Failed(failure) => {
-            view! { {parts::failed(&failure)} {form(app, open, needs_key)} }.into_any()
+            view! { <FailureAlert failure /><OpenForm app open needs_key /> }.into_any()
         }
-    };
-    live(drawn)
+    })
 }
 
-fn form(app: App, open: Callback<String>, needs_key: bool) -> AnyView {
+#[component]
+fn OpenForm(
+    app: App,
+    /// Gets the client's key.
+    open: Callback<String>,
+    needs_key: bool,
+) -> impl IntoView {
     let key = RwSignal::new(String::new());
-    let may = move || app.me().is_some_and(|me| me.may_see_bodies);
-    let why = move || match (may(), needs_key) {
+    let may_view = move || app.me().is_some_and(|me| me.may_see_bodies);
+    let why = move || match (may_view(), needs_key) {
         (true, true) => {
             "It is encrypted with the client's key. The audit log records that you viewed it."
         }
         (true, false) => "The audit log records that you viewed it.",
         (false, _) => "You don't have access to stored responses.",
     };
-    let submit = move |event: web_sys::SubmitEvent| {
+
+    let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         open.run(key.get_untracked().trim().to_owned());
     };
@@ -103,22 +115,31 @@ fn form(app: App, open: Callback<String>, needs_key: bool) -> AnyView {
         view! {
             <label class="field wide">
                 <span>"The client's key"</span>
-                <input type="text" name="client-key" autocomplete="off" spellcheck="false"
-                    aria-describedby="why-key" disabled=move || !may() bind:value=key />
+                <input
+                    type="text"
+                    name="client-key"
+                    autocomplete="off"
+                    spellcheck="false"
+                    aria-describedby="why-key"
+                    disabled=move || !may_view()
+                    bind:value=key
+                />
             </label>
         }
     });
+
     view! {
-        <form class="action" on:submit=submit>
+        <form class="action" on:submit=on_submit>
             {field}
-            <button type="submit"
-                disabled=move || !may() || (needs_key && key.with(|key| key.trim().is_empty()))>
+            <button
+                type="submit"
+                disabled=move || !may_view() || (needs_key && key.with(|key| key.trim().is_empty()))
+            >
                 "Show response"
             </button>
             <p class="faint" id="why-key">{live(why)}</p>
         </form>
     }
-    .into_any()
 }
 
 fn opened_response(opened: &OpenedResponse) -> AnyView {
@@ -137,7 +158,12 @@ fn opened_response(opened: &OpenedResponse) -> AnyView {
 
 fn headers(lines: &[HeaderLine]) -> AnyView {
     let rows = lines.iter().map(|line| {
-        view! { <tr><th scope="row"><code>{line.name.clone()}</code></th><td><code>{line.value.clone()}</code></td></tr> }
+        view! {
+            <tr>
+                <th scope="row"><code>{line.name.clone()}</code></th>
+                <td><code>{line.value.clone()}</code></td>
+            </tr>
+        }
     });
     let rows = rows.collect_view();
     view! {

@@ -4,50 +4,77 @@ use latchkey_api::keys::{ASKING_LABEL, Happening, KeyDetail, KeySummary, What};
 use leptos::prelude::*;
 
 use super::Page;
-use crate::app::widgets::icons::icon;
-use crate::app::widgets::{icons, parts};
+use crate::app::widgets::icons;
+use crate::app::widgets::icons::Icon;
+use crate::app::widgets::times::{Ago, with_local_times};
 use crate::logic::time::count;
-use crate::logic::words::{self, Tone};
+use crate::logic::words;
+use crate::logic::words::Tone;
 
 /// The events, oldest first.
-pub(super) fn timeline(it: Page, detail: &KeyDetail) -> AnyView {
-    let earlier =
-        detail.timeline.partition_point(|it| Some(it.at_us) <= detail.last_rejected_at_us);
-    let rows = |part: &[Happening]| {
-        part.iter().map(|happening| row(it, happening, &detail.summary)).collect_view()
+pub(super) fn timeline(page: Page, detail: &KeyDetail) -> AnyView {
+    // The last rejected request is no event, so put its row among the events by its time.
+    let events = &detail.timeline;
+    let index = events.partition_point(|event| Some(event.at_us) <= detail.last_rejected_at_us);
+    let (before, after) = events.split_at(index);
+    let rows = |events: &[Happening]| {
+        events.iter().map(|event| row(page, event, &detail.summary)).collect_view()
     };
-    let (before, after) = detail.timeline.split_at(earlier);
-    let rejected = detail.last_rejected_at_us.map(|at_us| {
-        let text = format!("Retries: {}. Different requests with this key: {}. None of them ran.", count(detail.rejected_retries), count(detail.mismatches));
-        // An order has its number of stopped requests below its headline.
-        let text = Some(text).filter(|_| !detail.summary.is_order);
-        view! {
-            <li class="calm" data-what="rejected">
-                {icon(icons::CONFLICT)}
-                <div><p><strong>"Last rejected request"</strong>" "{parts::ago(it.app, at_us)}</p><p>{text}</p></div>
-            </li>
-        }
-    });
+
     view! {
-        <ol class="timeline" class:unfolded=move || it.shows_codes.get()>{rows(before)}{rejected}{rows(after)}</ol>
+        <ol class="timeline" class:unfolded=move || page.shows_codes.get()>
+            {rows(before)}
+            {rejected_row(page, detail)}
+            {rows(after)}
+        </ol>
     }
     .into_any()
+}
+
+fn rejected_row(page: Page, detail: &KeyDetail) -> Option<AnyView> {
+    let at_us = detail.last_rejected_at_us?;
+
+    // An order has its number of stopped requests below its headline.
+    let text = (!detail.summary.is_order).then(|| {
+        format!(
+            "Retries: {}. Different requests with this key: {}. None of them ran.",
+            count(detail.rejected_retries),
+            count(detail.mismatches)
+        )
+    });
+
+    let row = view! {
+        <li class="calm" data-what="rejected">
+            <Icon paths=icons::CONFLICT />
+            <div>
+                <p><strong>"Last rejected request"</strong>" "<Ago app=page.app at_us /></p>
+                <p>{text}</p>
+            </div>
+        </li>
+    };
+    Some(row.into_any())
 }
 
 /// Shows or hides the codes. Updates of the timeline do not redraw this button, so it keeps the focus.
-pub(super) fn unfold_button(page: Page) -> AnyView {
+#[component]
+pub(super) fn CodesButton(page: Page) -> impl IntoView {
     let shows_codes = page.shows_codes;
     view! {
         <div class="buttons start">
-            <button type="button" class="small quiet" id="timeline-codes"
+            <button
+                type="button"
+                class="small quiet"
+                id="timeline-codes"
                 aria-expanded=move || shows_codes.get().to_string()
-                on:click=move |_| shows_codes.update(|shows| *shows = !*shows)>"Show codes"</button>
+                on:click=move |_| shows_codes.update(|shows| *shows = !*shows)
+            >
+                "Show codes"
+            </button>
         </div>
     }
-    .into_any()
 }
 
-fn row(it: Page, happening: &Happening, key: &KeySummary) -> AnyView {
+fn row(page: Page, happening: &Happening, key: &KeySummary) -> AnyView {
     let Happening { at_us, what, execution, fence, actor, detail, sentence } = happening;
     let (name, tone) = if key.asking && *what == What::Held {
         (ASKING_LABEL, Tone::Busy)
@@ -60,18 +87,20 @@ fn row(it: Page, happening: &Happening, key: &KeySummary) -> AnyView {
         Some(actor) => actor.clone(),
         None => name.to_owned(),
     };
+
     let execution = execution.as_ref().map(|id| {
         let short = id.get(..8).unwrap_or(id).to_owned();
         view! { <span title=id.clone()>"attempt "<code>{short}</code></span> }
     });
     let fence = fence.map(|fence| view! { <span>"fence "{fence}</span> });
     let codes = sentence.is_some().then(|| view! { <code>{detail.clone()}</code> });
+
     view! {
         <li class=tone.class() data-what=what.name()>
-            {icon(shape)}
+            <Icon paths=shape />
             <div>
-                <p><strong>{title}</strong>" "{parts::ago(it.app, *at_us)}</p>
-                <p>{parts::with_local_times(happening.text())}</p>
+                <p><strong>{title}</strong>" "<Ago app=page.app at_us=*at_us /></p>
+                <p>{with_local_times(happening.text())}</p>
                 <p class="faint codes">{codes}" "{execution}" "{fence}</p>
             </div>
         </li>

@@ -5,9 +5,8 @@ mod recent;
 
 use latchkey_api::statistics::{By, StatisticsQuery};
 use leptos::prelude::*;
-pub(crate) use recent::Recent;
 
-use super::parts::live;
+use super::live::live;
 use crate::app::App;
 use crate::app::browser::dom;
 use crate::app::browser::location::href;
@@ -15,6 +14,8 @@ use crate::logic::chart::{Chart, ChartQuery, DAY, Unit, WINDOWS, table};
 use crate::logic::filters::{read, write};
 use crate::logic::route::{Link, Route};
 use crate::logic::{time, words};
+use drawing::Drawing;
+pub(crate) use recent::Recent;
 
 /// What the address asks for.
 pub(crate) fn query(app: App) -> ChartQuery {
@@ -27,10 +28,15 @@ pub(crate) fn minutes(app: App) -> u64 {
 }
 
 /// What to ask the server for: sums of the rule and client in the address.
-pub(crate) fn question(app: App) -> StatisticsQuery {
+pub(crate) fn statistics_query(app: App) -> StatisticsQuery {
     let ChartQuery { rule, client, .. } = query(app);
-    let (minutes, by) = (Some(minutes(app)), Some(By::Total));
-    StatisticsQuery { minutes, by, rule, client, ..StatisticsQuery::default() }
+    StatisticsQuery {
+        minutes: Some(minutes(app)),
+        by: Some(By::Total),
+        rule,
+        client,
+        ..StatisticsQuery::default()
+    }
 }
 
 /// The address of `link`.
@@ -45,7 +51,12 @@ pub(crate) fn address(app: App, link: &Link) -> String {
 }
 
 /// Links to the windows, and what the charts show, unless it is everything.
-pub(crate) fn choices(app: App, route: &Route) -> AnyView {
+#[component]
+pub(crate) fn WindowChoices(
+    app: App,
+    /// The page that the links lead to.
+    route: Route,
+) -> impl IntoView {
     let links = WINDOWS.map(|(number, text)| {
         let route = route.clone();
         let window =
@@ -54,40 +65,56 @@ pub(crate) fn choices(app: App, route: &Route) -> AnyView {
         let current = move || (minutes(app) == number).then_some("true");
         view! { <a class="button small" href=address aria-current=current>{text}</a> }
     });
-    let route = route.clone();
-    let chosen = move || {
-        let is_gone = query(app).is_gone(app.store_now() / 1_000_000);
-        let ChartQuery { minutes, rule, client, from, to } = query(app);
-        let has_days = self::minutes(app) > DAY;
-        let clock = |at_s| {
-            let local_s = dom::to_local(at_s);
-            let clock = time::clock(local_s);
-            if has_days { format!("{} {clock}", time::day(local_s)) } else { clock }
-        };
-        let time = from.zip(to).map(|(from, to)| format!("{} to {}", clock(from), clock(to)));
-        let time = if is_gone { Some("no data (older than 30 days)".to_owned()) } else { time };
-        let client = client.map(|client| words::client(&client).to_owned());
-        let name = [rule, client, time].into_iter().flatten().collect::<Vec<_>>().join(", ");
-        let all = href(&route, &write(&ChartQuery { minutes, ..ChartQuery::default() }));
-        (!name.is_empty()).then(|| {
-            view! { <p>"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }
-        })
-    };
+
     view! {
         <div class="ranges" role="group" aria-label="Window">{links.collect_view()}</div>
-        {live(chosen)}
+        {live(move || active_filters(app, &route))}
     }
-    .into_any()
+}
+
+/// The rule, client and time that the charts are limited to, and a link that shows everything.
+fn active_filters(app: App, route: &Route) -> Option<AnyView> {
+    let is_gone = query(app).is_gone(app.store_now() / 1_000_000);
+    let ChartQuery { minutes, rule, client, from, to } = query(app);
+    let with_day = self::minutes(app) > DAY;
+
+    let time = match (from, to) {
+        _ if is_gone => Some("no data (older than 30 days)".to_owned()),
+        (Some(from), Some(to)) => {
+            Some(format!("{} to {}", local_time(from, with_day), local_time(to, with_day)))
+        }
+        _ => None,
+    };
+    let client = client.map(|client| words::client(&client).to_owned());
+    let name = [rule, client, time].into_iter().flatten().collect::<Vec<_>>().join(", ");
+    if name.is_empty() {
+        return None;
+    }
+
+    let all = href(route, &write(&ChartQuery { minutes, ..ChartQuery::default() }));
+    Some(
+        view! { <p>"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }.into_any(),
+    )
+}
+
+fn local_time(at_s: u64, with_day: bool) -> String {
+    let local_s = dom::to_local(at_s);
+    let clock = time::clock(local_s);
+    if with_day { format!("{} {clock}", time::day(local_s)) } else { clock }
 }
 
 /// A chart, which is drawn again when its data changes.
-pub(crate) fn chart(
+#[component]
+pub(crate) fn ChartCard(
     app: App,
+    /// The id of the `figure` element.
     id: &'static str,
     title: &'static str,
-    what: &'static str,
+    /// The line below the title, which says what the chart shows.
+    caption: &'static str,
+    /// `None` until the first response.
     data: Memo<Option<Chart>>,
-) -> AnyView {
+) -> impl IntoView {
     let open = RwSignal::new(false);
     let rows = move || {
         open.get().then(|| {
@@ -106,14 +133,15 @@ pub(crate) fn chart(
             Some(format!(", per {}", time::span(counts.step_s * 1_000_000)))
         })
     };
+
     view! {
         <figure class="chart card" id=id>
-            <figcaption><h2>{title}</h2><p class="faint">{what}{live(per_point)}</p></figcaption>
-            {drawing::drawing(app, id, title, data)}
+            <figcaption><h2>{title}</h2><p class="faint">{caption}{live(per_point)}</p></figcaption>
+            <Drawing app id title data />
             <details on:toggle=move |_| open.update(|open| *open = !*open)>
-                <summary>"Show as a table"</summary>{rows}
+                <summary>"Show as a table"</summary>
+                {rows}
             </details>
         </figure>
     }
-    .into_any()
 }

@@ -34,12 +34,14 @@ impl Recent {
     ) -> ApiResult<T> {
         let before = self.0.try_update_value(Option::take).flatten();
         let before = before.filter(|(asked, _)| *asked == query).map(|(_, before)| before);
+
         let new =
             StatisticsQuery { spans_from_s: before.as_ref().map(new_from_s), ..query.clone() };
         let mut now = fetch::get::<T>(&format!("{path}{}", write(&new))).await?;
         if let Some(before) = before {
             add_earlier(statistics_of(&mut now), before);
         }
+
         // The page may be closed by now.
         self.0.try_set_value(Some((query, statistics_of(&mut now).clone())));
         Ok(now)

@@ -1,0 +1,112 @@
+//! The form of the dialog that changes keys: the preview, the fields, and the button that sends it.
+
+use latchkey_api::keys::KeySummary;
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::operations::Proposal;
+use leptos::prelude::*;
+
+use super::overrides::OverrideFields;
+use super::preview::ForceCheckbox;
+use super::supplied::ResultFields;
+use super::{keep, preview, send};
+use crate::app::App;
+use crate::app::widgets::fields;
+use crate::app::widgets::fields::ReasonField;
+use crate::app::widgets::live::live;
+use crate::app::widgets::notices::ChangeFailureAlert;
+use crate::logic::actions::{Task, may_run_twice};
+use crate::logic::words;
+
+/// The form for the keys that the dialog was opened for.
+#[component]
+pub(super) fn ActionForm(
+    app: App,
+    /// What to do to the keys. A remedy can change it, which draws a new form.
+    task: Task,
+) -> impl IntoView {
+    let acting = app.acting;
+    let keys = acting.keys.get_untracked();
+
+    let (fields, suggestions) = match task {
+        Task::Decide(action) => (decision_fields(app, action, &keys), &fields::REASONS[..]),
+        Task::Keep => (keep::fields(&keys, acting.days), &["Waiting for the provider"][..]),
+    };
+    let running = preview::running(&keys);
+    let force = match task {
+        Task::Decide(action @ (KeyAction::Release | KeyAction::Resolve)) if running > 0 => {
+            Some(view! { <ForceCheckbox action running force=acting.force /> })
+        }
+        Task::Decide(_) | Task::Keep => None,
+    };
+
+    let is_risky = is_risky(task, &keys);
+    let button_class = move || {
+        let has_doubts = acting.overrides.with(|all| !all.against(acting.status()).is_empty());
+        if is_risky || has_doubts { "danger" } else { "primary" }
+    };
+    let button_text = move || match keys.len() {
+        _ if acting.busy.get() => "Working\u{2026}".to_owned(),
+        1 => task.phrase(None),
+        count => task.phrase(Some(&words::keys(count))),
+    };
+
+    let is_disabled = move || acting.busy.get() || !acting.is_complete();
+    let on_submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if !untrack(is_disabled) {
+            send::submit(app);
+        }
+    };
+
+    let alert =
+        move || acting.failure.get().map(|failure| view! { <ChangeFailureAlert failure /> });
+
+    view! {
+        <form on:submit=on_submit>
+            {fields}
+            <ReasonField reason=acting.reason list_id="reasons" suggestions />
+            {force}
+            {live(alert)}
+            <div class="buttons">
+                <button
+                    type="button"
+                    disabled=move || acting.busy.get()
+                    on:click=move |_| acting.open.set(false)
+                >
+                    "Cancel"
+                </button>
+                <button type="submit" class=button_class disabled=is_disabled>
+                    {live(button_text)}
+                </button>
+            </div>
+        </form>
+    }
+}
+
+/// Whether `task` may record an unpaid request as paid, or let a request run twice.
+fn is_risky(task: Task, keys: &[KeySummary]) -> bool {
+    let Task::Decide(action) = task else { return false };
+
+    let mut states = keys.iter().filter_map(|key| key.state.known());
+    states.any(|state| action.may_record_unpaid(state)) || may_run_twice(action, keys)
+}
+
+/// What `action` will do, its result, and what speaks against it.
+fn decision_fields(app: App, action: KeyAction, keys: &[KeySummary]) -> AnyView {
+    let acting = app.acting;
+    let result = if let Some(proposal) = acting.proposal.get_untracked() {
+        let response = proposed_response(&proposal);
+        Some(view! { <p class="why">{proposal.sentence()}</p>{response} }.into_any())
+    } else if action == KeyAction::Resolve {
+        Some(view! { <ResultFields supplied=acting.supplied title="Result" /> }.into_any())
+    } else {
+        None
+    };
+
+    view! { {preview::preview(action, keys)}{result}<OverrideFields app /> }.into_any()
+}
+
+/// The response that another operator has proposed, if there is one.
+pub(crate) fn proposed_response(proposal: &Proposal) -> Option<AnyView> {
+    proposal.response_text().map(|text| view! { <pre tabindex="0">{text}</pre> }.into_any())
+}
