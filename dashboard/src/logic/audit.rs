@@ -26,17 +26,19 @@ pub enum End {
 /// The acts of a page, the latest first.
 #[must_use]
 pub fn acts(entries: &[AuditEntry], query: &AuditQuery) -> Vec<Act> {
-    let ended = |number| entries.iter().any(|it| it.intent == Some(number));
-    let act = |entry: &AuditEntry| {
+    let has_outcome = |number| entries.iter().any(|entry| entry.intent == Some(number));
+
+    let mut acts = Vec::new();
+    for entry in entries {
         let end = match entry.phase {
             Phase::Outcome => End::Known,
-            Phase::Intent if ended(entry.number) => return None,
+            Phase::Intent if has_outcome(entry.number) => continue,
             Phase::Intent if query.before.is_some() => End::Elsewhere,
             Phase::Intent => End::Unknown,
         };
-        Some(Act { entry: entry.clone(), end })
-    };
-    entries.iter().filter_map(act).collect()
+        acts.push(Act { entry: entry.clone(), end });
+    }
+    acts
 }
 
 #[cfg(test)]

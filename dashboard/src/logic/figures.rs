@@ -36,16 +36,19 @@ pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
 fn in_flight(open: &Open) -> Figure {
     let more = if open.more { "+" } else { "" };
     let mut parts = vec![format!("{} running", count(open.in_progress))];
-    if let stuck @ 1.. = open.lost + open.exhausted + open.held {
+    let stuck = open.lost + open.exhausted + open.held;
+    if stuck > 0 {
         parts.push(format!("{} stuck", count(stuck)));
     }
     if open.asking > 0 {
         parts.push(format!("asking the service about {}", count(open.asking)));
     }
+
     let mut note = parts.join(", ");
     if open.retryable > 0 {
         note += &format!(". Also {} waiting for retry", count(open.retryable));
     }
+
     Figure {
         name: "in_flight",
         label: "In flight",
@@ -75,7 +78,8 @@ fn conflict_rate(sums: &Sums) -> Figure {
 }
 
 fn retry_budgets(budgets: &BudgetList, sums: &Sums) -> Figure {
-    let (allowed, rejected) = (count(sums.re_executions), count(sums.over_budget));
+    let allowed = count(sums.re_executions);
+    let rejected = count(sums.over_budget);
     let retries = format!("Retries: {allowed} allowed, {rejected} rejected");
     let (value, note) = match (budgets.total, budgets.rejecting) {
         (0, _) => ("None".to_owned(), "No budget is in use".to_owned()),
@@ -83,6 +87,7 @@ fn retry_budgets(budgets: &BudgetList, sums: &Sums) -> Figure {
         (_, 0) => ("OK".to_owned(), retries),
         (all, rejecting) => (format!("{rejecting} of {all}"), format!("used up. {retries}")),
     };
+
     Figure {
         name: "budgets",
         label: "Retry budgets",

@@ -32,7 +32,7 @@ pub enum Pause {
 /// How things stand.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// The first answer is still to come.
+    /// The first response is still to come.
     Waiting,
     /// The page is up to date.
     Live,
@@ -81,21 +81,24 @@ impl Connection {
 
     /// A request begins. What changes from now on needs another one.
     pub fn asked(&mut self) {
-        (self.wanted_now, self.has_news) = (false, false);
+        self.wanted_now = false;
+        self.has_news = false;
     }
 
-    /// An answer has come.
+    /// A request has succeeded.
     pub fn answered(&mut self, now: u64) {
-        (self.answered_at, self.ended_at, self.failed) = (Some(now), Some(now), None);
+        self.answered_at = Some(now);
+        self.ended_at = Some(now);
+        self.failed = None;
     }
 
-    /// Whether there was any answer yet.
+    /// Whether any request has succeeded yet.
     #[must_use]
     pub const fn has_answer(&self) -> bool {
         self.answered_at.is_some()
     }
 
-    /// None has.
+    /// A request has failed.
     pub fn failed(&mut self, now: u64, failure: Failure) {
         let before = self.failed.as_ref().map_or(0, |(_, times)| *times);
         self.failed = Some((failure, before.saturating_add(1)));
@@ -104,11 +107,11 @@ impl Connection {
 
     /// Adds or removes a reason to pause.
     pub fn pause(&mut self, why: Pause, on: bool) {
-        self.pauses.retain(|it| *it != why);
+        self.pauses.retain(|pause| *pause != why);
         if on {
             // The page shows the first one.
-            let at = self.pauses.partition_point(|before| *before < why);
-            self.pauses.insert(at, why);
+            let index = self.pauses.partition_point(|before| *before < why);
+            self.pauses.insert(index, why);
         }
     }
 

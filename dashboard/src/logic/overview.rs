@@ -12,7 +12,13 @@ pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
         finding.kind == FindingKind::DataLoss
             || (finding.kind == FindingKind::ObservedDuplicates && only_observes(overview))
     };
-    overview.status.findings.iter().filter(|it| !is_shown_otherwise(it)).cloned().collect()
+    overview
+        .status
+        .findings
+        .iter()
+        .filter(|finding| !is_shown_otherwise(finding))
+        .cloned()
+        .collect()
 }
 
 /// The notes that stand next to "No problem seen", and the others. The rules' modes are in their rows.

@@ -13,27 +13,36 @@ pub fn reason(event: &RefusedEvent) -> String {
 /// What happened and what to do, for each rule and reason, the latest first.
 #[must_use]
 pub fn summary(events: &[RefusedEvent]) -> Vec<(String, &'static str)> {
-    let mut kinds = Vec::<(&RefusedEvent, u64)>::new();
+    // The first event of each rule and reason, and the deliveries of all of them.
+    let mut groups = Vec::<(&RefusedEvent, u64)>::new();
     for event in events {
-        match kinds.iter_mut().find(|(it, _)| it.rule == event.rule && it.reason == event.reason) {
+        let group = groups
+            .iter_mut()
+            .find(|(first, _)| first.rule == event.rule && first.reason == event.reason);
+        match group {
             Some((_, requests)) => *requests += event.deliveries,
-            None => kinds.push((event, event.deliveries)),
+            None => groups.push((event, event.deliveries)),
         }
     }
-    let line = |(it, requests): (&RefusedEvent, u64)| {
-        (format!("{}: {}, {}", it.rule, reason(it), many(requests, "request")), advice(&it.reason))
-    };
-    kinds.into_iter().map(line).collect()
+
+    let mut lines = Vec::new();
+    for (first, requests) in groups {
+        let what = format!("{}: {}, {}", first.rule, reason(first), many(requests, "request"));
+        lines.push((what, advice(&first.reason)));
+    }
+    lines
 }
 
 fn advice(reason: &str) -> &'static str {
     match reason {
         "payload_too_large" => "Raise the rule's request_body_max_bytes, and Envoy's buffer limit.",
         "key_missing" => {
-            "The ID or another part of the key is missing. Compare the rule with the sender's request."
+            "The ID or another part of the key is missing. Compare the rule with the sender's \
+             request."
         }
         "key_invalid" => {
-            "The ID is repeated, too long or a placeholder, or the body is unreadable. Check the sender's request."
+            "The ID is repeated, too long or a placeholder, or the body is unreadable. Check the \
+             sender's request."
         }
         "client_unknown" => {
             "The sender has no name. Check its authentication, or set client.fixed."

@@ -129,7 +129,7 @@ impl Route {
             Some(identity) if is_identity(identity) => Self::Key(identity.to_owned()),
             _ => Self::all()
                 .chain([Self::Clients])
-                .find(|it| it.names().0 == below)
+                .find(|route| route.names().0 == below)
                 .unwrap_or(Self::Unknown),
         }
     }

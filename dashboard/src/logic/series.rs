@@ -51,29 +51,35 @@ pub fn add_earlier(now: &mut Statistics, before: Statistics) {
 pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -> Points {
     let Statistics { from_s: first_s, to_s, .. } = *statistics;
     let width_s = statistics.width_s.max(1);
+
+    // The first point begins with a span, and each point has a whole number of spans.
     let from_s = shown.start.min(to_s).max(first_s);
     let from_s = from_s - (from_s - first_s) % width_s;
     let length_s = shown.end.min(to_s).saturating_sub(from_s);
-    let step_s = width_s * length_s.div_ceil(width_s).div_ceil(POINTS_MAX).max(1);
-    let number = length_s.div_ceil(step_s);
-    let mut sums = vec![Sums::default(); usize::try_from(number.min(POINTS_MAX)).unwrap_or(0)];
+    let spans_per_point = length_s.div_ceil(width_s).div_ceil(POINTS_MAX).max(1);
+    let step_s = width_s * spans_per_point;
+    let count = length_s.div_ceil(step_s).min(POINTS_MAX);
+
     // A recent span without results only waits for its gateway's report.
     let first_results_s = statistics
         .spans
         .iter()
         .find(|span| !span.sums.results.is_empty())
         .map_or(to_s, |span| span.start_s);
+
+    let mut sums = vec![Sums::default(); usize::try_from(count).unwrap_or(0)];
     for span in statistics.spans.iter().filter(|span| rule.is_none_or(|rule| span.rule == rule)) {
-        let at = span.start_s.checked_sub(from_s).map(|after| after / step_s);
-        let at = at.and_then(|at| usize::try_from(at).ok());
-        if let Some(point) = at.and_then(|at| sums.get_mut(at)) {
-            let mut sums = span.sums.clone();
-            if span.start_s + width_s + 30 <= first_results_s {
-                sums.derive_missing_results();
-            }
-            point.join(&sums);
+        let Some(offset_s) = span.start_s.checked_sub(from_s) else { continue };
+        let Ok(index) = usize::try_from(offset_s / step_s) else { continue };
+        let Some(point) = sums.get_mut(index) else { continue };
+
+        let mut span_sums = span.sums.clone();
+        if span.start_s + width_s + 30 <= first_results_s {
+            span_sums.derive_missing_results();
         }
+        point.join(&span_sums);
     }
+
     Points { from_s, step_s, sums }
 }
 
@@ -81,8 +87,11 @@ pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -
 #[must_use]
 pub fn total(statistics: &Statistics, rule: Option<&str>) -> Sums {
     let mut total = Sums::default();
-    let of = |whole: &&Whole| rule.is_none_or(|rule| whole.rule == rule);
-    statistics.wholes.iter().filter(of).for_each(|whole| total.join(&whole.sums));
+    for Whole { rule: name, sums, .. } in &statistics.wholes {
+        if rule.is_none_or(|rule| name == rule) {
+            total.join(sums);
+        }
+    }
     total
 }
 
@@ -92,8 +101,8 @@ pub fn total(statistics: &Statistics, rule: Option<&str>) -> Sums {
 pub fn most_first<T>(items: Vec<T>, number: impl Fn(&T) -> u64) -> Vec<T> {
     let mut sorted = Vec::with_capacity(items.len());
     for item in items {
-        let at = sorted.partition_point(|before| number(before) >= number(&item));
-        sorted.insert(at, item);
+        let index = sorted.partition_point(|before| number(before) >= number(&item));
+        sorted.insert(index, item);
     }
     sorted
 }
@@ -121,9 +130,13 @@ pub fn share(number: u64, requests: u64) -> String {
 #[must_use]
 pub fn trend(numbers: &[u64]) -> String {
     let most = numbers.iter().copied().max().unwrap_or(0).max(1);
-    let bar =
-        |(at, n): (usize, &u64)| format!("M{} 24v-{}", 4 * at + 2, (24 * n).div_ceil(most).max(1));
-    format!(r#"<path d="{}"/>"#, numbers.iter().enumerate().map(bar).collect::<String>())
+
+    let mut path = String::new();
+    for (index, number) in numbers.iter().enumerate() {
+        let height = (24 * number).div_ceil(most).max(1);
+        path += &format!("M{} 24v-{height}", 4 * index + 2);
+    }
+    format!(r#"<path d="{path}"/>"#)
 }
 
 /// `thousandths` as a percentage.

@@ -54,7 +54,7 @@ pub const MEANINGS: [&str; 4] = [UNDECIDED, PAID, UNPAID, IGNORED];
 pub fn meaning(choices: &SettleChoices, value: &str) -> &'static str {
     let lists = [(&choices.paid, PAID), (&choices.unpaid, UNPAID), (&choices.ignore, IGNORED)];
     for (values, meaning) in lists {
-        if values.iter().any(|it| it == value) {
+        if values.iter().any(|listed| listed == value) {
             return meaning;
         }
     }
@@ -65,8 +65,10 @@ pub fn meaning(choices: &SettleChoices, value: &str) -> &'static str {
 pub fn decide(choices: &mut SettleChoices, value: &str, meaning: &str) {
     let SettleChoices { paid, unpaid, ignore, .. } = choices;
     for (values, name) in [(paid, PAID), (unpaid, UNPAID), (ignore, IGNORED)] {
-        values.retain(|it| it != value);
-        values.extend((meaning == name).then(|| value.to_owned()));
+        values.retain(|listed| listed != value);
+        if meaning == name {
+            values.push(value.to_owned());
+        }
     }
 }
 
@@ -82,8 +84,11 @@ pub fn set_result_column(choices: &mut SettleChoices, column: String) {
 pub fn set_selected(choices: &mut SettleChoices, column: &str, value: &str, is_selected: bool) {
     let earlier = choices.only.take().filter(|only| only.column == column);
     let mut values = earlier.map(|only| only.values).unwrap_or_default();
-    values.retain(|it| it != value);
-    values.extend(is_selected.then(|| value.to_owned()));
+    values.retain(|listed| listed != value);
+    if is_selected {
+        values.push(value.to_owned());
+    }
+
     choices.only = Some(LineSelection { column: column.to_owned(), values });
 }
 
@@ -128,8 +133,8 @@ pub const fn advice(missing: MissingChoice) -> &'static str {
              payment that is still pending."
         }
         MissingChoice::ClientOrRule => {
-            "Several clients or rules use the same order numbers. Enter the client or rule that this \
-             file is about."
+            "Several clients or rules use the same order numbers. Enter the client or rule that \
+             this file is about."
         }
     }
 }
@@ -155,11 +160,13 @@ pub fn action_words(action: Open<RowAction>) -> ActionWords {
             consequence: "This action is new. Reload the page.",
         };
     };
+
     let (id, tone, consequence) = match action {
         RowAction::PaidTwice => (
             "paid_twice",
             Tone::Bad,
-            "The file has several payments for one order. Check whether you owe a refund. Nothing changes.",
+            "The file has several payments for one order. Check whether you owe a refund. Nothing \
+             changes.",
         ),
         RowAction::Check => {
             ("check", Tone::Warn, "Something speaks against a change, so nothing changes.")

@@ -26,11 +26,13 @@ pub fn clock(at_s: u64) -> String {
 pub fn day(at_s: u64) -> String {
     const MONTHS: [&str; 12] =
         ["Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Jan", "Feb"];
+
     // Howard Hinnant's `civil_from_days`. Its years begin in March, so that a leap day comes last.
     let day_of_era = (at_s / 86_400 + 719_468) % 146_097;
     let year = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
     let month = (5 * day_of_year + 2) / 153;
+
     let name = usize::try_from(month).ok().and_then(|month| MONTHS.get(month)).unwrap_or(&"");
     format!("{name} {}", day_of_year - (153 * month + 2) / 5 + 1)
 }
@@ -39,7 +41,9 @@ pub fn day(at_s: u64) -> String {
 #[must_use]
 pub fn zone(at_s: u64, to_local: fn(u64) -> u64) -> String {
     let local_s = to_local(at_s);
-    let (sign, minutes) = (if local_s < at_s { '-' } else { '+' }, local_s.abs_diff(at_s) / 60);
+    let sign = if local_s < at_s { '-' } else { '+' };
+    let minutes = local_s.abs_diff(at_s) / 60;
+
     match (minutes / 60, minutes % 60) {
         (0, 0) => "UTC".to_owned(),
         (hours, 0) => format!("UTC{sign}{hours}"),
@@ -62,20 +66,30 @@ const TIME_FORMS: [&str; 2] = ["0000-00-00 00:00:00 UTC", "0000-00-00T00:00:00Z"
 /// The audit log keeps the sentences of doubts for a year, so their times cannot come in a field of their own.
 #[must_use]
 pub fn replace_times(text: &str, write: impl Fn(&str) -> Option<String>) -> String {
-    let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();
-    let time_at_start = |text: &str, form: &str| {
-        let time =
-            text.get(..form.len()).filter(|time| time.bytes().zip(form.bytes()).all(fits))?;
-        Some((write(&time.replace(" UTC", "Z").replace(' ', "T"))?, form.len()))
-    };
-    let (mut replaced, mut rest) = (String::new(), text);
+    let mut replaced = String::new();
+    let mut rest = text;
     while let Some(first) = rest.chars().next() {
-        let time = TIME_FORMS.into_iter().find_map(|form| time_at_start(rest, form));
-        let (part, length) = time.unwrap_or_else(|| (first.to_string(), first.len_utf8()));
-        replaced += &part;
+        let length = if let Some(time) = time_at_start(rest)
+            && let Some(written) = write(&time.replace(" UTC", "Z").replace(' ', "T"))
+        {
+            replaced += &written;
+            time.len()
+        } else {
+            replaced.push(first);
+            first.len_utf8()
+        };
         rest = rest.get(length..).unwrap_or_default();
     }
     replaced
+}
+
+/// The start of `text`, if it has one of [`TIME_FORMS`].
+fn time_at_start(text: &str) -> Option<&str> {
+    let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();
+    TIME_FORMS.into_iter().find_map(|form| {
+        let start = text.get(..form.len())?;
+        start.bytes().zip(form.bytes()).all(fits).then_some(start)
+    })
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use latchkey_api::observations::{ObservedAs, ObservedRequest};
 pub use latchkey_api::text::many;
 
 /// Why it matters that a stuck key expires.
-pub const AFTER_EXPIRY: &str = "After that, a retry runs as a new request, and the customer may pay \
-                                twice. Decide before then, or keep the key longer.";
+pub const AFTER_EXPIRY: &str = "After that, a retry runs as a new request, and the customer may \
+                                pay twice. Decide before then, or keep the key longer.";
 
 /// How good something is. A word and a shape always say the same as the colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +49,7 @@ pub fn observed_as(request: &ObservedRequest) -> String {
     let Some(observed_as) = request.observed_as.known() else {
         return request.observed_as.name().to_owned();
     };
+
     let text = match observed_as {
         ObservedAs::Prevented if request.resent => {
             "sent it at most once: Envoy retried it".to_owned()
@@ -61,6 +62,7 @@ pub fn observed_as(request: &ObservedRequest) -> String {
         ObservedAs::KeyReused => "rejected it: the key was used for another request".to_owned(),
         ObservedAs::Rejected => format!("rejected it: {}", request.rejected.replace('_', " ")),
     };
+
     if request.code.is_empty() || !request.rejected.is_empty() {
         text
     } else {
@@ -120,6 +122,7 @@ pub fn sentence(results: &[Operated]) -> String {
     if let [one] = results {
         return format!("{}.", result(one).0);
     }
+
     let mut counts: Vec<(&str, usize)> = Vec::new();
     for one in results {
         let (name, _) = result(one);
@@ -128,6 +131,7 @@ pub fn sentence(results: &[Operated]) -> String {
             None => counts.push((name, 1)),
         }
     }
+
     let part = |(name, number): &(&str, usize)| format!("{number} {}", name.to_ascii_lowercase());
     format!("{}.", counts.iter().map(part).collect::<Vec<_>>().join(", "))
 }
@@ -184,6 +188,7 @@ pub fn happened(what: Open<What>) -> (&'static str, Tone) {
         What::Renewed | What::Retryable | What::Completed | What::Operator => Tone::Calm,
         What::Suspected | What::Contradicted | What::Held => Tone::Warn,
     };
+
     // Scripts read the protocol's words in the command's output.
     let label = if what == What::Claimed {
         "Started"

@@ -56,15 +56,10 @@ pub(super) struct Plot {
 impl Plot {
     /// The plot in a drawing of this width.
     pub(super) fn new(chart: &Chart, width: u32) -> Self {
-        let points = chart.layers.first().map_or(0, |layer| layer.values.len());
-        let highest = |at: usize| {
-            let values = chart.layers.iter().filter_map(|layer| layer.values.get(at)?.as_ref());
-            match chart.shape {
-                Shape::Stacked => values.sum(),
-                Shape::Lines => values.max().copied().unwrap_or(0),
-            }
-        };
-        let highest = (0..points).map(highest).max().unwrap_or(0).max(LINES_MAX);
+        let points = chart.point_count();
+        let highest = (0..points).map(|index| height_at(chart, index)).max().unwrap_or(0);
+        let highest = highest.max(LINES_MAX);
+
         let step = step(highest);
         let top = highest.div_ceil(step).saturating_mul(step);
         Self { width: width.max(WIDTH_MIN).into(), points: points as u64, step, top }
@@ -74,8 +69,10 @@ impl Plot {
         self.width - RIGHT_MARGIN
     }
 
-    pub(super) const fn x(self, at: u64) -> u64 {
-        LEFT + (self.right() - LEFT) * at / if self.points == 0 { 1 } else { self.points }
+    /// The left edge of a point.
+    pub(super) const fn x(self, index: u64) -> u64 {
+        let points = if self.points == 0 { 1 } else { self.points };
+        LEFT + (self.right() - LEFT) * index / points
     }
 
     /// To the nearest pixel.
@@ -85,27 +82,31 @@ impl Plot {
 
     /// Lines at round numbers.
     pub(super) fn scale(self, svg: &mut String, chart: &Chart) {
+        let right = self.right();
+        let label_x = LEFT - 8;
+
         for line in 0..=self.top / self.step {
-            let (at, text) = (self.y(line * self.step), chart.unit.text(line * self.step));
-            let (right, x, y) = (self.right(), LEFT - 8, at + 4);
-            let _ = write!(
-                svg,
-                r#"<path class="grid" d="M{LEFT} {at}H{right}"/><text class="y" x="{x}" y="{y}">{text}</text>"#
-            );
+            let value = line * self.step;
+            let text = chart.unit.text(value);
+            let y = self.y(value);
+            let label_y = y + 4;
+            let _ = write!(svg, r#"<path class="grid" d="M{LEFT} {y}H{right}"/>"#);
+            let _ = write!(svg, r#"<text class="y" x="{label_x}" y="{label_y}">{text}</text>"#);
         }
     }
 
     /// Round times or days below the plot, as far apart as they need to be.
     pub(super) fn times(self, svg: &mut String, chart: &Chart, to_local: ToLocal) {
-        let (length_s, width) = (chart.step_s * self.points, self.right() - LEFT);
+        let length_s = chart.step_s * self.points;
+        let width = self.right() - LEFT;
         let fits = |apart_s: &u64| width * apart_s >= TIME_WIDTH * length_s;
         let apart_s = TIMES_S.into_iter().find(fits).unwrap_or(10 * DAY_S);
-        let (zone, below) = (LEFT - 28, BOTTOM + 18);
-        let _ = write!(
-            svg,
-            r#"<text class="y" x="{zone}" y="{below}">{}</text>"#,
-            chart.zone(to_local)
-        );
+
+        let zone = chart.zone(to_local);
+        let zone_x = LEFT - 28;
+        let y = BOTTOM + 18;
+        let _ = write!(svg, r#"<text class="y" x="{zone_x}" y="{y}">{zone}</text>"#);
+
         // If clocks change within the chart, round times shift. Zones differ by quarters of an hour.
         let every_s = if apart_s >= 3_600 { 900 } else { apart_s.min(60) };
         let first_s = chart.from_s.next_multiple_of(every_s);
@@ -113,15 +114,34 @@ impl Plot {
         for at_s in (first_s..chart.from_s + length_s).step_by(every_s) {
             let local_s = to_local(at_s);
             if local_s.is_multiple_of(apart_s) {
-                let (x, clock) =
-                    (LEFT + width * (at_s - chart.from_s) / length_s, time::clock(local_s));
-                let text = if apart_s < 60 { &clock } else { clock.get(..5).unwrap_or_default() };
-                let is_day = chart.has_days() && local_s.is_multiple_of(DAY_S);
-                let text = if is_day { &time::day(local_s) } else { text };
-                let _ = write!(svg, r#"<text class="x" x="{x}" y="{below}">{text}</text>"#);
+                let x = LEFT + width * (at_s - chart.from_s) / length_s;
+                let text = time_label(chart, local_s, apart_s);
+                let _ = write!(svg, r#"<text class="x" x="{x}" y="{y}">{text}</text>"#);
             }
         }
     }
+}
+
+/// The highest value that the chart draws for a point.
+fn height_at(chart: &Chart, index: usize) -> u64 {
+    let values = chart.layers.iter().filter_map(|layer| layer.values.get(index)?.as_ref());
+    match chart.shape {
+        Shape::Stacked => values.sum(),
+        Shape::Lines => values.max().copied().unwrap_or(0),
+    }
+}
+
+/// The day at midnight of a long chart. Otherwise the time, with seconds only if labels need them.
+fn time_label(chart: &Chart, local_s: u64, apart_s: u64) -> String {
+    if chart.has_days() && local_s.is_multiple_of(DAY_S) {
+        return time::day(local_s);
+    }
+
+    let mut clock = time::clock(local_s);
+    if apart_s >= 60 {
+        clock.truncate("00:00".len());
+    }
+    clock
 }
 
 /// The smallest of 1, 2, 5, 10, … that reaches `highest` in a few steps.
@@ -134,15 +154,18 @@ fn step(highest: u64) -> u64 {
     steps.into_iter().find(|step| step.saturating_mul(LINES_MAX) >= highest).unwrap_or(u64::MAX)
 }
 
-/// The time of the points between two places in a drawing of this width, in s since the Unix epoch.
+/// The time of the points between two x positions in a drawing of this width, in s since the Unix epoch.
 #[must_use]
 pub fn between(chart: &Chart, width: u32, (from, to): (u32, u32)) -> Range<u64> {
     let plot = Plot::new(chart, width);
-    let place = |x: u32| u64::from(x).clamp(LEFT, plot.right()) - LEFT;
-    let (from, to) = (place(from.min(to)) * plot.points, place(from.max(to)) * plot.points);
-    let width = plot.right() - LEFT;
-    let at_s = |point| chart.from_s + chart.step_s * point;
-    at_s(from / width)..at_s(to.div_ceil(width))
+    let plot_width = plot.right() - LEFT;
+    let offset = |x: u32| u64::from(x).clamp(LEFT, plot.right()) - LEFT;
+
+    let first_point = offset(from.min(to)) * plot.points / plot_width;
+    let end_point = (offset(from.max(to)) * plot.points).div_ceil(plot_width);
+
+    let start_s = |point| chart.from_s + chart.step_s * point;
+    start_s(first_point)..start_s(end_point)
 }
 
 #[cfg(test)]

@@ -13,28 +13,31 @@ const DASHES: [&str; 7] = ["", "6 3", "7 4", "", "2 3", "1 4", ""];
 #[must_use]
 pub fn drawing(chart: &Chart, to_local: ToLocal, id: &str, title: &str, width: u32) -> String {
     let plot = Plot::new(chart, width);
-    let mut svg = String::new();
-    let sink = &mut svg;
+    let mut markup = legend(chart);
+    let svg = &mut markup;
+
     // Writing to a string does not fail.
     let _ = write!(
-        sink,
-        r#"<svg viewBox="0 0 {} {HEIGHT}" role="img" aria-labelledby="{id}-name"><title id="{id}-name">{title}. {}</title>"#,
-        plot.width,
-        summary(chart)
+        svg,
+        r#"<svg viewBox="0 0 {} {HEIGHT}" role="img" aria-labelledby="{id}-name">"#,
+        plot.width
     );
-    plot.scale(sink, chart);
-    plot.times(sink, chart, to_local);
+    let _ = write!(svg, r#"<title id="{id}-name">{title}. {}</title>"#, summary(chart));
+
+    plot.scale(svg, chart);
+    plot.times(svg, chart, to_local);
     match chart.shape {
-        Shape::Stacked => bars(sink, chart, plot),
-        Shape::Lines => chart.layers.iter().for_each(|layer| line(sink, layer, plot)),
+        Shape::Stacked => bars(svg, chart, plot),
+        Shape::Lines => chart.layers.iter().for_each(|layer| line(svg, layer, plot)),
     }
-    tooltips(sink, chart, to_local, plot);
-    sink.push_str("</svg>");
-    format!("{}{svg}", legend(chart))
+    tooltips(svg, chart, to_local, plot);
+
+    markup + "</svg>"
 }
 
-fn of(texts: &[&'static str; 7], number: u8) -> &'static str {
-    texts.get(usize::from(number.saturating_sub(1))).copied().unwrap_or_default()
+/// The dash pattern of the series with this number.
+fn dashes(number: u8) -> &'static str {
+    DASHES.get(usize::from(number.saturating_sub(1))).copied().unwrap_or_default()
 }
 
 /// The legend. Screen readers use the table.
@@ -42,6 +45,7 @@ fn legend(chart: &Chart) -> String {
     if chart.layers.len() < 2 {
         return String::new();
     }
+
     let mut legend = r#"<ul class="legend" aria-hidden="true">"#.to_owned();
     let has_values = |layer: &&Layer| layer.values.iter().flatten().any(|value| *value > 0);
     for Layer { name, number, .. } in chart.layers.iter().filter(has_values) {
@@ -53,7 +57,7 @@ fn legend(chart: &Chart) -> String {
             }
             Shape::Lines => format!(
                 r#"<path class="line s{number}" d="M0 7H14" stroke-dasharray="{}"/>"#,
-                of(&DASHES, *number)
+                dashes(*number)
             ),
         };
         let _ = write!(legend, r#"<li><svg viewBox="0 0 14 14">{sample}</svg>{name}</li>"#);
@@ -63,7 +67,7 @@ fn legend(chart: &Chart) -> String {
 
 /// The sum or the highest of each series, in words.
 fn summary(chart: &Chart) -> String {
-    let one = |layer: &Layer| {
+    let describe = |layer: &Layer| {
         let values = layer.values.iter().flatten().copied();
         let (word, value) = match chart.shape {
             Shape::Stacked => ("", values.sum::<u64>()),
@@ -71,54 +75,62 @@ fn summary(chart: &Chart) -> String {
         };
         format!("{}: {word}{}", layer.name, chart.unit.text(value))
     };
-    chart.layers.iter().map(one).collect::<Vec<_>>().join(", ")
+    chart.layers.iter().map(describe).collect::<Vec<_>>().join(", ")
 }
 
 /// An invisible area over each point, whose title has its values.
-fn tooltips(sink: &mut String, chart: &Chart, to_local: ToLocal, plot: Plot) {
-    for (at, text) in (0..plot.points).filter_map(|at| Some((at, chart.point(at, to_local)?))) {
-        let (x, height) = (plot.x(at), BOTTOM - TOP);
-        let width = plot.x(at + 1) - x;
-        let _ = write!(
-            sink,
-            r#"<rect class="point" x="{x}" y="{TOP}" width="{width}" height="{height}"><title>{text}</title></rect>"#
-        );
+fn tooltips(svg: &mut String, chart: &Chart, to_local: ToLocal, plot: Plot) {
+    let height = BOTTOM - TOP;
+    for index in 0..plot.points {
+        let Some(text) = chart.point(index, to_local) else { continue };
+
+        let x = plot.x(index);
+        let width = plot.x(index + 1) - x;
+        let _ = write!(svg, r#"<rect class="point" x="{x}" y="{TOP}" width="{width}" "#);
+        let _ = write!(svg, r#"height="{height}"><title>{text}</title></rect>"#);
     }
 }
 
-fn bars(sink: &mut String, chart: &Chart, plot: Plot) {
-    let mut below = vec![BOTTOM; chart.layers.first().map_or(0, |layer| layer.values.len())];
+fn bars(svg: &mut String, chart: &Chart, plot: Plot) {
+    // The top of each point's stack so far.
+    let mut tops = vec![BOTTOM; chart.point_count()];
+
     for layer in &chart.layers {
         let mut path = String::new();
-        for ((at, value), below) in (0..).zip(&layer.values).zip(&mut below) {
+        for ((index, value), top) in (0..).zip(&layer.values).zip(&mut tops) {
             let Some(value) = value.filter(|value| *value > 0) else { continue };
+
             // Every value above zero gets at least one pixel.
             let height = (BOTTOM - plot.y(value)).max(1);
-            let (from, x) = (*below, plot.x(at));
-            let width = (plot.x(at + 1) - x).saturating_sub(1).max(1);
-            *below = from.saturating_sub(height);
-            let _ = write!(path, "M{x} {from}V{below}h{width}V{from}z");
+            let x = plot.x(index);
+            let width = (plot.x(index + 1) - x).saturating_sub(1).max(1);
+
+            let base = *top;
+            *top = base.saturating_sub(height);
+            let _ = write!(path, "M{x} {base}V{top}h{width}V{base}z");
         }
-        let _ = write!(sink, r#"<path d="{path}" class="s{}" fill="currentcolor"/>"#, layer.number);
+        let _ = write!(svg, r#"<path d="{path}" class="s{}" fill="currentcolor"/>"#, layer.number);
     }
 }
 
 /// A line with gaps for missing values. A single value is a dash as wide as its point.
-fn line(sink: &mut String, layer: &Layer, plot: Plot) {
-    let (mut path, mut drawing) = (String::new(), false);
-    for (at, value) in (0..).zip(&layer.values) {
+fn line(svg: &mut String, layer: &Layer, plot: Plot) {
+    let mut path = String::new();
+    let mut is_drawing = false;
+    for (index, value) in (0..).zip(&layer.values) {
         let Some(value) = value else {
-            drawing = false;
+            is_drawing = false;
             continue;
         };
-        let command = if drawing { "L" } else { "M" };
-        let (x, y) = (plot.x(at), plot.y(*value));
-        let _ = write!(path, "{command}{x} {y}H{}", plot.x(at + 1));
-        drawing = true;
+
+        let command = if is_drawing { "L" } else { "M" };
+        let _ = write!(path, "{command}{} {}H{}", plot.x(index), plot.y(*value), plot.x(index + 1));
+        is_drawing = true;
     }
-    let n = layer.number;
-    let dashes = of(&DASHES, n);
-    let _ = write!(sink, r#"<path class="line s{n}" d="{path}" stroke-dasharray="{dashes}"/>"#);
+
+    let number = layer.number;
+    let dashes = dashes(number);
+    let _ = write!(svg, r#"<path class="line s{number}" d="{path}" stroke-dasharray="{dashes}"/>"#);
 }
 
 #[cfg(test)]

@@ -7,15 +7,15 @@ use super::{Chart, Layer, Shape, Unit};
 use crate::logic::series::{Points, most_first, quantile_ms, rate};
 
 /// A series by its name, number and the value of each point.
-type Wanted = (&'static str, u8, fn(&Sums) -> Option<u64>);
+type Series = (&'static str, u8, fn(&Sums) -> Option<u64>);
 
-fn chart(points: &Points, shape: Shape, unit: Unit, wanted: &[Wanted]) -> Chart {
-    let layer = |(name, number, value): &Wanted| Layer {
+fn chart(points: &Points, shape: Shape, unit: Unit, series: &[Series]) -> Chart {
+    let layer = |(name, number, value): &Series| Layer {
         name,
         number: *number,
         values: points.sums.iter().map(value).collect(),
     };
-    let layers = wanted.iter().map(layer).collect();
+    let layers = series.iter().map(layer).collect();
     Chart { from_s: points.from_s, step_s: points.step_s, shape, unit, layers }
 }
 
@@ -23,7 +23,7 @@ fn chart(points: &Points, shape: Shape, unit: Unit, wanted: &[Wanted]) -> Chart 
 #[must_use]
 pub fn outcomes(points: &Points) -> Chart {
     let [succeeded, declined, failed, unknown, stopped, other] = Outcomes::LABELS;
-    let wanted: [Wanted; 6] = [
+    let series: [Series; 6] = [
         (failed, 7, |sums| Some(sums.outcomes().failed - sums.outcomes().unknown)),
         (unknown, 5, |sums| Some(sums.outcomes().unknown)),
         (declined, 3, |sums| Some(sums.outcomes().declined)),
@@ -31,27 +31,27 @@ pub fn outcomes(points: &Points) -> Chart {
         (stopped, 2, |sums| Some(sums.outcomes().duplicates_stopped)),
         (other, 6, |sums| Some(sums.outcomes().unclear)),
     ];
-    chart(points, Shape::Stacked, Unit::Count, &wanted)
+    chart(points, Shape::Stacked, Unit::Count, &series)
 }
 
 /// The share of requests that arrived while the same key was still running.
 #[must_use]
 pub fn conflict_rate(points: &Points) -> Chart {
-    let wanted: [Wanted; 1] = [("Conflict rate", 4, |sums| {
+    let series: [Series; 1] = [("Conflict rate", 4, |sums| {
         let all = sums.outcomes().total();
         (all > 0).then(|| rate(sums.all_conflicts(), all))
     })];
-    chart(points, Shape::Lines, Unit::Part, &wanted)
+    chart(points, Shape::Lines, Unit::Part, &series)
 }
 
 /// How long the store took for claims.
 #[must_use]
 pub fn claim_latency(points: &Points) -> Chart {
-    let wanted: [Wanted; 2] = [
+    let series: [Series; 2] = [
         ("p50", 1, |sums| quantile_ms(&sums.claim_ms, 50)),
         ("p99", 3, |sums| quantile_ms(&sums.claim_ms, 99)),
     ];
-    chart(points, Shape::Lines, Unit::Ms, &wanted)
+    chart(points, Shape::Lines, Unit::Ms, &series)
 }
 
 /// The series of the most frequent codes, in this order.
@@ -66,11 +66,13 @@ pub fn errors(points: &Points) -> Chart {
         RequestResult::ALL.into_iter().filter(|result| result.is_error() && total(result) > 0);
     let mut codes = most_first(codes.collect(), total);
     codes.truncate(CODE_SERIES.len());
+
     let mut layers = Vec::new();
     for (code, number) in codes.iter().zip(CODE_SERIES) {
         let values = points.sums.iter().map(|sums| Some(sums.count_of(*code))).collect();
         layers.push(Layer { name: label(code.name()), number, values });
     }
+
     let others = |sums: &Sums| {
         Some(sums.count_results(|result| result.is_error() && !codes.contains(&result)))
     };
@@ -79,13 +81,14 @@ pub fn errors(points: &Points) -> Chart {
         number: 6,
         values: points.sums.iter().map(others).collect(),
     });
+
     Chart { layers, ..chart(points, Shape::Stacked, Unit::Count, &[]) }
 }
 
 /// Requests that rules only observed.
 #[must_use]
 pub fn observed(points: &Points) -> Chart {
-    let wanted: [Wanted; 3] =
+    let series: [Series; 3] =
         [
             ("Ran twice", 7, |sums| Some(sums.observed.ran_twice())),
             ("Would reject or block", 3, |sums| {
@@ -97,17 +100,17 @@ pub fn observed(points: &Points) -> Chart {
                 ))
             }),
         ];
-    chart(points, Shape::Stacked, Unit::Count, &wanted)
+    chart(points, Shape::Stacked, Unit::Count, &series)
 }
 
 /// Retries that budgets allowed and rejected.
 #[must_use]
 pub fn retries(points: &Points) -> Chart {
-    let wanted: [Wanted; 2] = [
+    let series: [Series; 2] = [
         ("Allowed", 3, |sums| Some(sums.re_executions)),
         ("Rejected by a budget", 5, |sums| Some(sums.over_budget)),
     ];
-    chart(points, Shape::Stacked, Unit::Count, &wanted)
+    chart(points, Shape::Stacked, Unit::Count, &series)
 }
 
 #[cfg(test)]

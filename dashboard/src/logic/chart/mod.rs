@@ -89,36 +89,46 @@ impl Unit {
 // === impl Chart ===
 
 impl Chart {
+    fn point_count(&self) -> usize {
+        self.layers.first().map_or(0, |layer| layer.values.len())
+    }
+
     /// The name of the time zone.
     fn zone(&self, to_local: ToLocal) -> &'static str {
-        let points = self.layers.first().map_or(0, |layer| layer.values.len());
+        let points = self.point_count();
         let ends = [self.from_s, self.from_s + self.step_s * points as u64];
         if ends.map(to_local) == ends { "UTC" } else { "local" }
     }
 
     /// Whether it is so long that a time of day does not name a point.
     fn has_days(&self) -> bool {
-        let points = self.layers.first().map_or(0, |layer| layer.values.len());
+        let points = self.point_count();
         self.step_s >= 3_600 || self.step_s * points as u64 > 2 * DAY * 60
     }
 
     /// When a point begins.
-    fn clock(&self, at: u64, to_local: ToLocal) -> String {
-        let local_s = to_local(self.from_s + self.step_s * at);
+    fn clock(&self, index: u64, to_local: ToLocal) -> String {
+        let local_s = to_local(self.from_s + self.step_s * index);
         let clock = time::clock(local_s);
         if self.has_days() { format!("{} {clock}", time::day(local_s)) } else { clock }
     }
 
     /// The values of a point, in words.
-    fn point(&self, at: u64, to_local: ToLocal) -> Option<String> {
-        let index = usize::try_from(at).ok()?;
-        let value = |layer: &Layer| {
-            let value = layer.values.get(index).copied().flatten().filter(|value| *value > 0)?;
-            Some(format!("{}: {}", layer.name, self.unit.text(value)))
-        };
-        let values: Vec<_> = self.layers.iter().filter_map(value).collect();
-        let (clock, zone) = (self.clock(at, to_local), self.zone(to_local));
-        (!values.is_empty()).then(|| format!("{clock} {zone}\n{}", values.join("\n")))
+    fn point(&self, index: u64, to_local: ToLocal) -> Option<String> {
+        let position = usize::try_from(index).ok()?;
+        let mut lines = Vec::new();
+        for layer in &self.layers {
+            if let Some(&Some(value @ 1..)) = layer.values.get(position) {
+                lines.push(format!("{}: {}", layer.name, self.unit.text(value)));
+            }
+        }
+        if lines.is_empty() {
+            return None;
+        }
+
+        let clock = self.clock(index, to_local);
+        let zone = self.zone(to_local);
+        Some(format!("{clock} {zone}\n{}", lines.join("\n")))
     }
 }
 

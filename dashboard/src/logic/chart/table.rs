@@ -13,20 +13,23 @@ pub fn table(chart: &Chart, to_local: ToLocal) -> String {
         let _ = write!(table, r#"<th scope="col" class="number">{}</th>"#, layer.name);
     }
     table.push_str("</tr></thead><tbody>");
-    let number = chart.layers.first().map_or(0, |layer| layer.values.len());
-    for at in (0..number).rev() {
+
+    for index in (0..chart.point_count()).rev() {
         let values: Vec<_> =
-            chart.layers.iter().map(|layer| layer.values.get(at).copied().flatten()).collect();
+            chart.layers.iter().map(|layer| layer.values.get(index).copied().flatten()).collect();
         if values.iter().all(|value| value.is_none_or(|value| value == 0)) {
             continue;
         }
-        let _ = write!(table, r#"<tr><th scope="row">{}</th>"#, chart.clock(at as u64, to_local));
+
+        let clock = chart.clock(index as u64, to_local);
+        let _ = write!(table, r#"<tr><th scope="row">{clock}</th>"#);
         for value in values {
             let text = value.map_or_else(|| "\u{2013}".to_owned(), |value| chart.unit.text(value));
             let _ = write!(table, r#"<td class="number">{text}</td>"#);
         }
         table.push_str("</tr>");
     }
+
     table + "</tbody>"
 }
 

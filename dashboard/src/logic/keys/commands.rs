@@ -24,6 +24,7 @@ pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -
     let key = quoted(&format!("{root}{PREFIX}/keys/{identity}"));
     let who = "-H \"Authorization: Bearer $LATCHKEY_ADMIN_TOKEN\"";
     let Some(act) = act else { return format!("curl {who} {key}") };
+
     let SeenKey { fence, revision } = seen;
     let status = if act == KeyAction::Resolve { r#","status":200"# } else { "" };
     let body =
@@ -36,7 +37,13 @@ pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -
 #[must_use]
 pub fn cli_list(root: &str, query: &KeyQuery) -> String {
     let filters: Vec<(String, String)> = filters::read(&filters::write(query));
-    let option = |(name, value): &(String, String)| match (name.as_str(), value.as_str()) {
+    let options: String = filters.iter().map(|(name, value)| cli_option(name, value)).collect();
+    format!("latchkey keys list{options} --server {}", quoted(root))
+}
+
+/// The option for one filter, after a space. Empty if the command has no such option.
+fn cli_option(name: &str, value: &str) -> String {
+    match (name, value) {
         ("stuck" | "asking" | "reverse", "true") => format!(" --{name}"),
         ("needs_approval", "true") => " --needs-approval".to_owned(),
         ("stuck" | "asking" | "reverse" | "needs_approval" | "attempt_min" | "in_flight", _) => {
@@ -44,12 +51,7 @@ pub fn cli_list(root: &str, query: &KeyQuery) -> String {
         }
         ("age_min_s", age) => format!(" --older-than {age}s"),
         (name, value) => format!(" --{name} {}", quoted(value)),
-    };
-    format!(
-        "latchkey keys list{} --server {}",
-        filters.iter().map(option).collect::<String>(),
-        quoted(root)
-    )
+    }
 }
 
 /// The same with curl.

@@ -41,8 +41,8 @@ pub fn second_line(key: &KeySummary) -> Option<&'static str> {
 pub fn next_step(key: &KeySummary, on_ambiguous: &str) -> Option<&'static str> {
     match key.state.known()? {
         _ if key.asking => Some(
-            "Latchkey asks the service, and tells retries to come back. You do not have to do anything, \
-             but you can still decide the key.",
+            "Latchkey asks the service, and tells retries to come back. You do not have to do \
+             anything, but you can still decide the key.",
         ),
         KeyState::Retryable => Some("The client's next retry will run."),
         KeyState::Lost if on_ambiguous == "reexecute" => Some("The client's next retry will run."),
@@ -57,7 +57,12 @@ pub fn paying_try(tries: &[OrderTry]) -> Option<&OrderTry> {
     let mut paying = tries
         .iter()
         .filter(|tried| matches!(known(tried.headline), Headline::Succeeded | Headline::Pending));
-    paying.next().filter(|_| paying.next().is_none())
+
+    let first = paying.next()?;
+    if paying.next().is_some() {
+        return None;
+    }
+    Some(first)
 }
 
 #[cfg(test)]

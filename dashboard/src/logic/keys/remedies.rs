@@ -47,6 +47,7 @@ impl Remedy {
 #[must_use]
 pub fn remedies(doubts: &[&Doubt], state: KeyState) -> Vec<Remedy> {
     let is_said_done = doubts.iter().any(|doubt| doubt.kind == DoubtKind::ServiceSaidDone);
+
     let mut remedies = Vec::new();
     for doubt in doubts {
         let Some(kind) = doubt.kind.known() else { continue };
@@ -59,6 +60,7 @@ pub fn remedies(doubts: &[&Doubt], state: KeyState) -> Vec<Remedy> {
             // The dialog's "Cancel" keeps the order, and a settlement's page asks for what its file lacks.
             DoubtKind::OrderPaid | DoubtKind::LineFitsOtherKey | DoubtKind::OldEvidence => continue,
         };
+
         let is_possible = remedy.status().is_none() || state != KeyState::Completed;
         if is_possible && !remedies.contains(&remedy) {
             remedies.push(remedy);

@@ -9,12 +9,13 @@ use latchkey_api::keys::operations::{Operated, OperationOutcome};
 pub fn groups(results: &[Operated]) -> Vec<Vec<&Operated>> {
     let (in_doubt, others): (Vec<_>, Vec<_>) =
         results.iter().partition(|result| !result.doubts.is_empty());
+
     let mut groups: Vec<Vec<&Operated>> = Vec::new();
     for result in in_doubt.into_iter().chain(others) {
-        match groups
+        let equal_group = groups
             .iter_mut()
-            .find(|group| group.first().is_some_and(|first| are_equal(first, result)))
-        {
+            .find(|group| group.first().is_some_and(|first| are_equal(first, result)));
+        match equal_group {
             Some(group) => group.push(result),
             None => groups.push(vec![result]),
         }
@@ -27,7 +28,11 @@ pub fn groups(results: &[Operated]) -> Vec<Vec<&Operated>> {
 pub fn doubt_ends_at_us(result: &Operated) -> Option<u64> {
     let only_waits = !result.doubts.is_empty()
         && result.doubts.iter().all(|doubt| doubt.kind == DoubtKind::StillWorking);
-    result.key.as_ref()?.may_run_until_us.filter(|_| only_waits)
+    if !only_waits {
+        return None;
+    }
+
+    result.key.as_ref()?.may_run_until_us
 }
 
 /// Times do not count: those of doubts that end by themselves, and those at which resolved and kept keys expire.
@@ -35,6 +40,7 @@ fn are_equal(one: &Operated, other: &Operated) -> bool {
     if doubt_ends_at_us(one).is_some() && doubt_ends_at_us(other).is_some() {
         return true;
     }
+
     let names_expiry =
         one.outcome == OperationOutcome::Resolved || one.outcome == OperationOutcome::Kept;
     one.outcome == other.outcome
