@@ -1,5 +1,6 @@
-//! The page where operators check for double payments. It lists requests that may have run twice, and retries that ran
-//! after an operator had released (unblocked) their key. Filters are in the URL.
+//! The page where operators check for double payments. It lists requests that may have run twice,
+//! and retries that ran after an operator had released (unblocked) their key. Filters are in the
+//! URL.
 
 use latchkey_api::PREFIX;
 use latchkey_api::duplicates::{DuplicateEntry, DuplicatePage, DuplicateQuery};

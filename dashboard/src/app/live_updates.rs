@@ -1,10 +1,11 @@
 //! Server-sent events.
 //!
-//! Each event has the present state, and makes the open page load what it shows (`logic::live_updates`).
-//! Pages work without a stream, but load on a schedule.
+//! Each event has the present state, and makes the open page load what it shows
+//! (`logic::live_updates`). Pages work without a stream, but load on a schedule.
 //!
-//! Browsers open only six connections to a server. So the tab that was shown last has the only stream,
-//! and passes its events to the others. If it is closed or hidden, a tab that is visible takes over.
+//! Browsers open only six connections to a server. So the tab that was shown last has the only
+//! stream, and passes its events to the others. If it is closed or hidden, a tab that is visible
+//! takes over.
 
 use std::time::Duration;
 

@@ -6,8 +6,8 @@
 //! Pages and widgets are components. Helpers that draw borrowed data, such as a table's row, are
 //! plain functions: unlike a component, they subscribe their caller to the signals that they read.
 //!
-//! `browser` wraps the browser, and `widgets` has what several pages show. Pages use both, and have the
-//! names of the admin API. `shell` chooses the page, and no page knows it.
+//! `browser` wraps the browser, and `widgets` has what several pages show. Pages use both, and have
+//! the names of the admin API. `shell` chooses the page, and no page knows it.
 
 #![expect(unreachable_pub, reason = "`#[component]` generates a `pub` function")]
 #![expect(clippy::needless_pass_by_value, reason = "components own their properties")]

@@ -57,7 +57,8 @@ fn OutageCards(app: App, data: page::Data<OutageList>, raising: Raising) -> impl
     })
 }
 
-/// Numbers change every few seconds, and must not redraw the links and the button, which may have the focus.
+/// Numbers change every few seconds, and must not redraw the links and the button, which may have
+/// the focus.
 #[component]
 fn OutageCard(app: App, outage: Memo<Outage>, raising: Raising) -> impl IntoView {
     let actions = Memo::new(move |_| outage.with(Actions::of));

@@ -1,4 +1,5 @@
-//! The card that lists webhook events which a gateway has rejected for good, so that they did not reach the service.
+//! The card that lists webhook events which a gateway has rejected for good, so that they did not
+//! reach the service.
 
 use latchkey_api::refused_events::RefusedEvent;
 use leptos::prelude::*;

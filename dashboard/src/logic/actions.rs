@@ -1,4 +1,5 @@
-//! The texts of the buttons that change keys, and the reasons why an operator can't use such a button.
+//! The texts of the buttons that change keys, and the reasons why an operator can't use such a
+//! button.
 
 use latchkey_api::Open;
 use latchkey_api::access::{Me, Role};

@@ -1,5 +1,5 @@
-//! The audit log has an entry before an action (its intent) and one after it (its outcome). This merges each pair into
-//! one row for the page: an `Act`.
+//! The audit log has an entry before an action (its intent) and one after it (its outcome). This
+//! merges each pair into one row for the page: an `Act`.
 
 use latchkey_api::audit::{AuditEntry, AuditQuery, Phase};
 

@@ -1,11 +1,12 @@
-//! Chooses what the overview page shows: which of the server's findings (problems that need a person) and notes
-//! (information only) get a line, and what appears besides them.
+//! Chooses what the overview page shows: which of the server's findings (problems that need a
+//! person) and notes (information only) get a line, and what appears besides them.
 
 use latchkey_api::budgets::BudgetView;
 use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::{Finding, FindingKind};
 
-/// The findings that get a line. Lost data has a banner on every page, and observe mode can have its card.
+/// The findings that get a line. Lost data has a banner on every page, and observe mode can have
+/// its card.
 #[must_use]
 pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
     let is_shown_otherwise = |finding: &Finding| {
@@ -21,7 +22,8 @@ pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
         .collect()
 }
 
-/// The notes that stand next to "No problem seen", and the others. The rules' modes are in their rows.
+/// The notes that stand next to "No problem seen", and the others. The rules' modes are in their
+/// rows.
 #[must_use]
 pub fn notes(overview: &Overview) -> (Vec<Finding>, Vec<Finding>) {
     let notes = overview.status.notes.iter().filter(|note| note.kind != FindingKind::Observing);
@@ -34,7 +36,8 @@ pub fn any_rule_observes(overview: &Overview) -> bool {
     overview.gateways.rules.iter().any(|rule| rule.observes)
 }
 
-/// Whether all rules only observe, and no key is in flight. The usual figures have nothing but zeros then.
+/// Whether all rules only observe, and no key is in flight. The usual figures have nothing but
+/// zeros then.
 #[must_use]
 pub fn only_observes(overview: &Overview) -> bool {
     any_rule_observes(overview)
@@ -42,7 +45,8 @@ pub fn only_observes(overview: &Overview) -> bool {
         && overview.statistics.open.in_flight() == 0
 }
 
-/// Whether it has rejected a retry in the last minute, which is what the status and the overview count.
+/// Whether it has rejected a retry in the last minute, which is what the status and the overview
+/// count.
 #[must_use]
 pub const fn is_spent(budget: &BudgetView) -> bool {
     budget.shed_in_a_minute > 0

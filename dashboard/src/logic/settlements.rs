@@ -1,4 +1,5 @@
-//! The view logic and texts of the page that settles (decides) many stuck keys from a payment provider's export.
+//! The view logic and texts of the page that settles (decides) many stuck keys from a payment
+//! provider's export.
 
 use latchkey_api::Open;
 use latchkey_api::settlements::{

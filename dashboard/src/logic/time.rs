@@ -51,7 +51,8 @@ pub fn zone(at_s: u64, to_local: fn(u64) -> u64) -> String {
     }
 }
 
-/// How long to wait from `now_us` until `at_us`, if that is in the future. It rounds up, so nobody acts too early.
+/// How long to wait from `now_us` until `at_us`, if that is in the future. It rounds up, so nobody
+/// acts too early.
 #[must_use]
 pub fn wait(at_us: u64, now_us: u64) -> Option<String> {
     let minutes = at_us.saturating_sub(now_us).div_ceil(60_000_000);
@@ -63,7 +64,8 @@ const TIME_FORMS: [&str; 2] = ["0000-00-00 00:00:00 UTC", "0000-00-00T00:00:00Z"
 
 /// `text` with each time as `write` has it. `write` gets a time such as `2026-12-30T00:47:39Z`.
 ///
-/// The audit log keeps the sentences of doubts for a year, so their times cannot come in a field of their own.
+/// The audit log keeps the sentences of doubts for a year, so their times cannot come in a field of
+/// their own.
 #[must_use]
 pub fn replace_times(text: &str, write: impl Fn(&str) -> Option<String>) -> String {
     let mut replaced = String::new();

@@ -1,5 +1,5 @@
-//! The "Access" page lists operators' tokens, their sessions, and shared links to clients' reports. Tokens can't be
-//! created here, so a hijacked browser can't create any.
+//! The "Access" page lists operators' tokens, their sessions, and shared links to clients' reports.
+//! Tokens can't be created here, so a hijacked browser can't create any.
 
 pub(crate) mod sign_in;
 

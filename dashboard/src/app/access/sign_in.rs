@@ -16,8 +16,8 @@ use crate::logic::words::Tone;
 /// The sign-in page.
 #[component]
 pub(crate) fn SignInPage(app: App) -> impl IntoView {
-    // The sample's Pay page passes the one-time link on, as `#once=CODE#find=KEY`. The server takes that link from no
-    // other site, so it needs a click here.
+    // The sample's Pay page passes the one-time link on, as `#once=CODE#find=KEY`. The server takes
+    // that link from no other site, so it needs a click here.
     let form = match location().hash().unwrap_or_default().strip_prefix("#once=") {
         Some(rest) => {
             let address = format!("{}/login?once={rest}", dom::base());

@@ -1,4 +1,5 @@
-//! The page of retry budgets, which limit the retries that reach a service: what is used and rejected.
+//! The page of retry budgets, which limit the retries that reach a service: what is used and
+//! rejected.
 
 mod raise;
 

@@ -1,4 +1,5 @@
-//! The table of active links that share a client's error report with its developer. Operators revoke links here.
+//! The table of active links that share a client's error report with its developer. Operators
+//! revoke links here.
 
 use latchkey_api::client_reports::{ReportLinkInfo, ReportLinkList};
 use leptos::prelude::*;

@@ -1,4 +1,5 @@
-//! The tables of the "Rejections" page: conflicts and errors by client, and the keys with the most rejections.
+//! The tables of the "Rejections" page: conflicts and errors by client, and the keys with the most
+//! rejections.
 
 use latchkey_api::results::{ErrorRow, label};
 use latchkey_api::statistics::{ConflictList, KeyConflicts, Whole, conflicting};

@@ -1,4 +1,5 @@
-//! The "Ask again" button: the server asks the upstream service right now whether these keys' requests took effect.
+//! The "Ask again" button: the server asks the upstream service right now whether these keys'
+//! requests took effect.
 
 use latchkey_api::questions::{ASK_AGAIN_MAX, AskAgain, AskedKeys};
 use leptos::prelude::*;

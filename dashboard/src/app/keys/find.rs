@@ -1,4 +1,5 @@
-//! The search dialog. It finds a key by any of its names, such as the client's key or an order number.
+//! The search dialog. It finds a key by any of its names, such as the client's key or an order
+//! number.
 
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::list::{FindKeys, FoundKeys};

@@ -1,5 +1,6 @@
-//! Form helpers for step 2 of "Settle from file", where an operator explains the columns of a payment provider's
-//! export: the options of a column dropdown, and the warning for a missing choice.
+//! Form helpers for step 2 of "Settle from file", where an operator explains the columns of a
+//! payment provider's export: the options of a column dropdown, and the warning for a missing
+//! choice.
 
 use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;

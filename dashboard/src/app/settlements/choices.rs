@@ -1,5 +1,5 @@
-//! Step 2 of deciding stuck keys from a payment provider's export: the operator says what the file's columns and values
-//! mean. Each change asks the server for a new preview.
+//! Step 2 of deciding stuck keys from a payment provider's export: the operator says what the
+//! file's columns and values mean. Each change asks the server for a new preview.
 
 use latchkey_api::settlements::{LineSelection, MatchBy, MissingChoice, SettleChoices, TypeColumn};
 use leptos::prelude::*;

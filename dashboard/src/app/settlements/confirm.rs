@@ -1,4 +1,5 @@
-//! Step 3 of deciding stuck keys from a payment provider's export: the operator checks the changes, and confirms them.
+//! Step 3 of deciding stuck keys from a payment provider's export: the operator checks the changes,
+//! and confirms them.
 
 use latchkey_api::settlements::{RowAction, SettlementPreview};
 use leptos::prelude::*;

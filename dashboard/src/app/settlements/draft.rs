@@ -1,5 +1,5 @@
-//! The state of the form that decides stuck keys from a payment provider's export: the chosen file, the operator's
-//! choices, and the API requests that preview and start the changes.
+//! The state of the form that decides stuck keys from a payment provider's export: the chosen file,
+//! the operator's choices, and the API requests that preview and start the changes.
 
 use latchkey_api::settlements::{
     FILE_BYTES_MAX, PreviewSettlement, SettleChoices, Settlement, SettlementPreview,
@@ -151,7 +151,8 @@ impl Draft {
         self.request_preview(false);
     }
 
-    /// Saves the whole table as a file. The page shows the same preview, so you confirm what you saved.
+    /// Saves the whole table as a file. The page shows the same preview, so you confirm what you
+    /// saved.
     pub(super) fn download_table(self) {
         self.request_preview(true);
     }

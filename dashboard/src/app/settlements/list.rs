@@ -1,5 +1,5 @@
-//! Lists the server's settlements with their progress. A settlement is a background job that changes many stuck keys,
-//! from a payment provider's export or from an operator's selection.
+//! Lists the server's settlements with their progress. A settlement is a background job that
+//! changes many stuck keys, from a payment provider's export or from an operator's selection.
 
 use latchkey_api::PREFIX;
 use latchkey_api::settlements::{Settlement, SettlementList, SettlementState};

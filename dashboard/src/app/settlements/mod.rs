@@ -1,5 +1,5 @@
-//! The "Settle from file" page: in three steps, an operator decides many stuck keys from a payment provider's export,
-//! which says what was paid. The server reads the file and writes the preview.
+//! The "Settle from file" page: in three steps, an operator decides many stuck keys from a payment
+//! provider's export, which says what was paid. The server reads the file and writes the preview.
 
 mod choice_parts;
 mod choices;

@@ -1,4 +1,5 @@
-//! Previews what an uploaded export of a payment provider will do to stuck keys: each line next to its key.
+//! Previews what an uploaded export of a payment provider will do to stuck keys: each line next to
+//! its key.
 
 use latchkey_api::Open;
 use latchkey_api::settlements::{ActionCount, RowAction, SettlementPreview, SettlementRow};

@@ -1,5 +1,5 @@
-//! The fields in which an operator says how recent a payment provider's export is. An old line that says "failed" must
-//! not unblock a key whose later attempt may have paid.
+//! The fields in which an operator says how recent a payment provider's export is. An old line that
+//! says "failed" must not unblock a key whose later attempt may have paid.
 
 use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;

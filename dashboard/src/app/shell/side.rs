@@ -1,4 +1,5 @@
-//! Draws the sidebar: navigation, environment and user. `logic/route.rs` has the pages' order and titles.
+//! Draws the sidebar: navigation, environment and user. `logic/route.rs` has the pages' order and
+//! titles.
 
 use latchkey_api::Named as _;
 use leptos::prelude::*;

@@ -1,4 +1,5 @@
-//! The page of error responses that are stored as a key's result, so that clients get them again on each retry.
+//! The page of error responses that are stored as a key's result, so that clients get them again on
+//! each retry.
 
 mod rerun;
 

@@ -1,5 +1,5 @@
-//! The dialog that deletes keys whose stored result is an error, so that their next retry runs instead of getting that
-//! error again. It shows a preview first, and then makes the change.
+//! The dialog that deletes keys whose stored result is an error, so that their next retry runs
+//! instead of getting that error again. It shows a preview first, and then makes the change.
 
 use latchkey_api::keys::stored_errors::{
     ReplayedError, Rerun, RerunPreview, RerunResult, StoredErrors, WARNING,

@@ -1,4 +1,5 @@
-//! What happened to requests: the numbers of each rule and client, latency, and the findings of observe mode.
+//! What happened to requests: the numbers of each rule and client, latency, and the findings of
+//! observe mode.
 
 mod clients;
 pub(crate) mod missed;

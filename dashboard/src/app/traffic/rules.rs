@@ -1,4 +1,5 @@
-//! The buttons that choose a time window and a rule on the "Requests" page, and the table of requests by rule.
+//! The buttons that choose a time window and a rule on the "Requests" page, and the table of
+//! requests by rule.
 
 use latchkey_api::overview::rules::RuleRow;
 use latchkey_api::statistics::Outcomes;

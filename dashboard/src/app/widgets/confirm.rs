@@ -145,7 +145,8 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
         </form>
     }
 }
-/// A customer who has only left the bank's page can come back. A reopened order would then be paid twice.
+/// A customer who has only left the bank's page can come back. A reopened order would then be paid
+/// twice.
 #[component]
 fn CanStillSucceed(
     /// `None` until you choose.
@@ -196,7 +197,8 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
     }
 }
 
-/// An operation that has changed nothing keeps the dialog open, with its reason. A proposal is on the key's page.
+/// An operation that has changed nothing keeps the dialog open, with its reason. A proposal is on
+/// the key's page.
 fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult<Ended> {
     let status = outcome.or_unknown().status();
     if status == 200 || outcome == OperationOutcome::NeedsApproval {

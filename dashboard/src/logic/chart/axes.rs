@@ -107,7 +107,8 @@ impl Plot {
         let y = BOTTOM + 18;
         let _ = write!(svg, r#"<text class="y" x="{zone_x}" y="{y}">{zone}</text>"#);
 
-        // If clocks change within the chart, round times shift. Zones differ by quarters of an hour.
+        // If clocks change within the chart, round times shift. Zones differ by quarters of an
+        // hour.
         let every_s = if apart_s >= 3_600 { 900 } else { apart_s.min(60) };
         let first_s = chart.from_s.next_multiple_of(every_s);
         let every_s = usize::try_from(every_s).unwrap_or(60);
@@ -154,7 +155,8 @@ fn step(highest: u64) -> u64 {
     steps.into_iter().find(|step| step.saturating_mul(LINES_MAX) >= highest).unwrap_or(u64::MAX)
 }
 
-/// The time of the points between two x positions in a drawing of this width, in s since the Unix epoch.
+/// The time of the points between two x positions in a drawing of this width, in s since the Unix
+/// epoch.
 #[must_use]
 pub fn between(chart: &Chart, width: u32, (from, to): (u32, u32)) -> Range<u64> {
     let plot = Plot::new(chart, width);

@@ -1,4 +1,5 @@
-//! Defines each chart of the dashboard: its series, and how their values come from the request statistics.
+//! Defines each chart of the dashboard: its series, and how their values come from the request
+//! statistics.
 
 use latchkey_api::results::{RequestResult, label};
 use latchkey_api::statistics::{Outcomes, Sums};

@@ -1,10 +1,10 @@
 //! Charts: what is in them, as drawings and as tables.
 //!
-//! Both are markup that contains only numbers and fixed names. The table is for people who can't see the drawing, or
-//! tell its colours apart.
+//! Both are markup that contains only numbers and fixed names. The table is for people who can't
+//! see the drawing, or tell its colours apart.
 //!
-//! A chart crate such as `leptos-chartistry` would replace only the drawing. We would still need the accessible
-//! tables.
+//! A chart crate such as `leptos-chartistry` would replace only the drawing. We would still need
+//! the accessible tables.
 
 mod axes;
 mod draw;

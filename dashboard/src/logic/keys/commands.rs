@@ -1,4 +1,5 @@
-//! Builds `latchkey` and curl commands for operators to copy. They list, show or change keys as the page does.
+//! Builds `latchkey` and curl commands for operators to copy. They list, show or change keys as the
+//! page does.
 
 use latchkey_api::PREFIX;
 use latchkey_api::keys::actions::KeyAction;
@@ -9,7 +10,8 @@ use crate::logic::filters;
 
 pub use latchkey_api::text::quoted;
 
-/// The `latchkey` command that shows or changes a key at the server of this page; `root` is its origin and base path.
+/// The `latchkey` command that shows or changes a key at the server of this page; `root` is its
+/// origin and base path.
 #[must_use]
 pub fn cli(root: &str, act: Option<KeyAction>, identity: &str) -> String {
     let server = quoted(root);

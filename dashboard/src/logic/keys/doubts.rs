@@ -1,16 +1,17 @@
-//! Tracks which doubts an operator has ticked in the dialog that changes one key. A doubt is the server's warning that
-//! the change may be unsafe, for example because the service may still be working.
+//! Tracks which doubts an operator has ticked in the dialog that changes one key. A doubt is the
+//! server's warning that the change may be unsafe, for example because the service may still be
+//! working.
 //!
-//! The API overrides doubts by their kind, but a person overrides each fact. So a decision is only sent
-//! when every doubt against it is ticked.
+//! The API overrides doubts by their kind, but a person overrides each fact. So a decision is only
+//! sent when every doubt against it is ticked.
 
 use latchkey_api::keys::doubts;
 use latchkey_api::keys::doubts::{Doubt, DoubtKind, KeyDoubts};
 
 /// What speaks against decisions about one key, and what you accept.
 ///
-/// In all methods, `status` is the status that you are about to record. Without one, the decision is a
-/// release or a delete.
+/// In all methods, `status` is the status that you are about to record. Without one, the decision
+/// is a release or a delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
     /// The doubts that the key had when it was loaded.

@@ -1,4 +1,5 @@
-//! What pages say about a key: the word that answers "Was it paid?" (its headline), then the cause or the next step.
+//! What pages say about a key: the word that answers "Was it paid?" (its headline), then the cause
+//! or the next step.
 
 use latchkey_api::Open;
 use latchkey_api::keys::orders::OrderTry;
@@ -51,7 +52,8 @@ pub fn next_step(key: &KeySummary, on_ambiguous: &str) -> Option<&'static str> {
     }
 }
 
-/// The try that has paid an order, or may pay it. With several, to reopen one would not free the order.
+/// The try that has paid an order, or may pay it. With several, to reopen one would not free the
+/// order.
 #[must_use]
 pub fn paying_try(tries: &[OrderTry]) -> Option<&OrderTry> {
     let mut paying = tries

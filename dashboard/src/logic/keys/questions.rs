@@ -4,7 +4,8 @@ use latchkey_api::questions::{Answer, AnsweredQuestion};
 
 use crate::logic::words::Tone;
 
-/// How good an answer is. An answer in trial mode has changed nothing, so it never looks like a success.
+/// How good an answer is. An answer in trial mode has changed nothing, so it never looks like a
+/// success.
 #[must_use]
 pub fn tone(question: &AnsweredQuestion) -> Tone {
     let Some(answer) = question.answer.known() else { return Tone::Calm };

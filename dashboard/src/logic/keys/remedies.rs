@@ -1,13 +1,15 @@
-//! Suggests what an operator can do about each doubt: the server's warning that a decision about a key may be unsafe.
+//! Suggests what an operator can do about each doubt: the server's warning that a decision about a
+//! key may be unsafe.
 //!
-//! The page's "Did it go through?" can mislead: the true answer "No" lets a retry run, which pays twice if another key
-//! with the same label (such as an order number) has paid. So each doubt offers the action that is safe.
+//! The page's "Did it go through?" can mislead: the true answer "No" lets a retry run, which pays
+//! twice if another key with the same label (such as an order number) has paid. So each doubt
+//! offers the action that is safe.
 
 use latchkey_api::keys::KeyState;
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 
-/// What is recorded for a request that must never run. Its client hears that the outcome is unknown if another
-/// key has paid, so it does not pay with yet another key.
+/// What is recorded for a request that must never run. Its client hears that the outcome is unknown
+/// if another key has paid, so it does not pay with yet another key.
 const NEVER_RUN_STATUS: u16 = 409;
 
 /// An action that a doubt suggests.
@@ -57,7 +59,8 @@ pub fn remedies(doubts: &[&Doubt], state: KeyState) -> Vec<Remedy> {
             DoubtKind::OtherKeySucceeded | DoubtKind::OtherKeyOpen if is_said_done => continue,
             DoubtKind::OtherKeySucceeded | DoubtKind::OtherKeyOpen => Remedy::NeverRun,
             DoubtKind::StillWorking | DoubtKind::CannotCheck => Remedy::CheckAgain,
-            // The dialog's "Cancel" keeps the order, and a settlement's page asks for what its file lacks.
+            // The dialog's "Cancel" keeps the order, and a settlement's page asks for what its file
+            // lacks.
             DoubtKind::OrderPaid | DoubtKind::LineFitsOtherKey | DoubtKind::OldEvidence => continue,
         };
 

@@ -1,10 +1,11 @@
-//! Groups the results of an operator's change to many keys, so that equal results share one line. Keys that were
-//! skipped because of a doubt (the server's safety warning) come first.
+//! Groups the results of an operator's change to many keys, so that equal results share one line.
+//! Keys that were skipped because of a doubt (the server's safety warning) come first.
 
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
 
-/// Groups of equal results. Among 200 keys, nobody would find those that still need a person, so they come first.
+/// Groups of equal results. Among 200 keys, nobody would find those that still need a person, so
+/// they come first.
 #[must_use]
 pub fn groups(results: &[Operated]) -> Vec<Vec<&Operated>> {
     let (in_doubt, others): (Vec<_>, Vec<_>) =
@@ -23,7 +24,8 @@ pub fn groups(results: &[Operated]) -> Vec<Vec<&Operated>> {
     groups
 }
 
-/// When the doubt about this key ends by itself. `None` if the key has no doubt, or any other doubt.
+/// When the doubt about this key ends by itself. `None` if the key has no doubt, or any other
+/// doubt.
 #[must_use]
 pub fn doubt_ends_at_us(result: &Operated) -> Option<u64> {
     let only_waits = !result.doubts.is_empty()
@@ -35,7 +37,8 @@ pub fn doubt_ends_at_us(result: &Operated) -> Option<u64> {
     result.key.as_ref()?.may_run_until_us
 }
 
-/// Times do not count: those of doubts that end by themselves, and those at which resolved and kept keys expire.
+/// Times do not count: those of doubts that end by themselves, and those at which resolved and kept
+/// keys expire.
 fn are_equal(one: &Operated, other: &Operated) -> bool {
     if doubt_ends_at_us(one).is_some() && doubt_ends_at_us(other).is_some() {
         return true;

@@ -1,5 +1,5 @@
-//! The last view of the dialog that changes keys: what happened to each key, and which keys were skipped because of a
-//! doubt (the server's warning that the change may be unsafe).
+//! The last view of the dialog that changes keys: what happened to each key, and which keys were
+//! skipped because of a doubt (the server's warning that the change may be unsafe).
 
 use latchkey_api::keys::operations::Operated;
 use leptos::prelude::*;

@@ -1,8 +1,9 @@
-//! The dialog that releases keys (lets a retry run), resolves them (records a result), deletes or keeps them longer.
+//! The dialog that releases keys (lets a retry run), resolves them (records a result), deletes or
+//! keeps them longer.
 //!
-//! It shows what will happen to each key, and sends the version (fence and revision) that was on the screen: the server
-//! skips keys that have changed since. Nothing happens without a reason, or against a doubt (a safety warning) that you
-//! have not ticked.
+//! It shows what will happen to each key, and sends the version (fence and revision) that was on
+//! the screen: the server skips keys that have changed since. Nothing happens without a reason, or
+//! against a doubt (a safety warning) that you have not ticked.
 
 mod ended;
 mod form;

@@ -1,5 +1,5 @@
-//! Checkboxes in the dialog that changes one key. Each shows a doubt: the server's warning that the change may be
-//! unsafe. The operator must tick each doubt to override it.
+//! Checkboxes in the dialog that changes one key. Each shows a doubt: the server's warning that the
+//! change may be unsafe. The operator must tick each doubt to override it.
 
 use latchkey_api::keys::doubts::Doubt;
 use leptos::prelude::*;

@@ -1,4 +1,5 @@
-//! Shows what a release, resolve or delete will do to the selected keys, before the operator confirms the dialog.
+//! Shows what a release, resolve or delete will do to the selected keys, before the operator
+//! confirms the dialog.
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};

@@ -1,5 +1,5 @@
-//! Submits the dialog that changes keys to the admin API: either one key with the safety warnings (doubts) that the
-//! operator overrides, or a selection of keys.
+//! Submits the dialog that changes keys to the admin API: either one key with the safety warnings
+//! (doubts) that the operator overrides, or a selection of keys.
 //!
 //! Each is a single request, so closing the tab never leaves a selection half done.
 
@@ -105,7 +105,8 @@ async fn send(acting: Acting) -> fetch::ApiResult<Vec<Operated>> {
     change.send_several(&keys).await
 }
 
-/// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows that doubt.
+/// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows
+/// that doubt.
 async fn decide_one_key(
     acting: Acting,
     change: &Change,
@@ -113,13 +114,15 @@ async fn decide_one_key(
     key: &Selected,
 ) -> fetch::ApiResult<Option<Operated>> {
     let status = untrack(|| acting.status());
-    // Each doubt has a checkbox. This is `None` while one is not ticked, and empty if there is no doubt.
+    // Each doubt has a checkbox. This is `None` while one is not ticked, and empty if there is no
+    // doubt.
     let kinds_if_all_ticked = || acting.overrides.with_untracked(|boxes| boxes.despite(status));
     let show = |doubts: &[Doubt]| acting.overrides.update(|boxes| boxes.add_late(status, doubts));
 
     if kinds_if_all_ticked().is_some_and(|kinds| !kinds.is_empty()) {
-        // The request overrides doubts by their kind, so a tick for one payment would also cover a second payment
-        // that you have not seen. Read the doubts again: a new doubt gets an empty checkbox, and stops the request.
+        // The request overrides doubts by their kind, so a tick for one payment would also cover a
+        // second payment that you have not seen. Read the doubts again: a new doubt gets an empty
+        // checkbox, and stops the request.
         let detail: KeyDetail = fetch::get(&format!("/keys/{}", key.identity)).await?;
         show(detail.doubts.against(status));
     }

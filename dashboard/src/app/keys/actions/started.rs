@@ -1,4 +1,5 @@
-//! The dialog's progress bar for a change to many selected keys, which the server makes in the background.
+//! The dialog's progress bar for a change to many selected keys, which the server makes in the
+//! background.
 
 use latchkey_api::PREFIX;
 use latchkey_api::settlements::{Settlement, SettlementList, SettlementState};

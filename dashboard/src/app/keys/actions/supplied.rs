@@ -1,4 +1,5 @@
-//! Form fields for resolving a key by hand: the HTTP status, and optionally the response that retries will get.
+//! Form fields for resolving a key by hand: the HTTP status, and optionally the response that
+//! retries will get.
 
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::actions::KeyAction;

@@ -1,4 +1,5 @@
-//! The toolbar of the list of keys: how many keys are selected, and the buttons that change them all.
+//! The toolbar of the list of keys: how many keys are selected, and the buttons that change them
+//! all.
 
 use latchkey_api::keys::actions::KeyAction;
 use leptos::prelude::*;

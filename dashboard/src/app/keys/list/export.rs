@@ -1,4 +1,5 @@
-//! The "Export as CSV" button of the list of keys. It saves the keys that match the filters, from all pages.
+//! The "Export as CSV" button of the list of keys. It saves the keys that match the filters, from
+//! all pages.
 
 use latchkey_api::keys::list::KeyPage;
 use leptos::prelude::*;

@@ -133,8 +133,8 @@ impl Page {
         }
     }
 
-    /// Shows new choices in the filters. They would close a list that is open, so they wait for the next
-    /// query while a filter has the focus.
+    /// Shows new choices in the filters. They would close a list that is open, so they wait for the
+    /// next query while a filter has the focus.
     fn show_groups(self, groups: Groups, is_new: bool) {
         let focused = dom::focused().filter(|element| element.tag_name() == "SELECT");
         if (focused.is_some() && !is_new) || self.groups.with_untracked(|shown| *shown == groups) {

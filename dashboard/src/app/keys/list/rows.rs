@@ -1,4 +1,5 @@
-//! The reactive state behind the list of keys. Each row has its own signal, so it updates separately.
+//! The reactive state behind the list of keys. Each row has its own signal, so it updates
+//! separately.
 
 use latchkey_api::keys::KeySummary;
 use leptos::prelude::*;

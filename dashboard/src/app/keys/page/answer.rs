@@ -1,4 +1,5 @@
-//! The top of a key's page: one word (the headline) that answers "Was it paid?", and how the key got there.
+//! The top of a key's page: one word (the headline) that answers "Was it paid?", and how the key
+//! got there.
 
 use latchkey_api::keys::actions::STILL_LISTENING;
 use latchkey_api::keys::doubts::DoubtKind;

@@ -1,5 +1,5 @@
-//! The part of a key's page where an operator decides: how to check whether the request took effect, and the buttons
-//! that record its result, let a retry run, or delete the key.
+//! The part of a key's page where an operator decides: how to check whether the request took
+//! effect, and the buttons that record its result, let a retry run, or delete the key.
 
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};

@@ -1,4 +1,5 @@
-//! The notice on a key's page about a proposal: one operator's change that waits for a second operator's approval.
+//! The notice on a key's page about a proposal: one operator's change that waits for a second
+//! operator's approval.
 
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::OrderTry;

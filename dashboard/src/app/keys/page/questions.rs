@@ -1,4 +1,5 @@
-//! The card on a key's page with the upstream service's answers to Latchkey's question "Did this request take effect?".
+//! The card on a key's page with the upstream service's answers to Latchkey's question "Did this
+//! request take effect?".
 
 use latchkey_api::keys::KeyDetail;
 use leptos::prelude::*;

@@ -1,5 +1,5 @@
-//! The stored response. It is encrypted with the client's key, so people have to enter that, except for an
-//! order. Each view is in the audit log.
+//! The stored response. It is encrypted with the client's key, so people have to enter that, except
+//! for an order. Each view is in the audit log.
 
 use latchkey_api::keys::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
 use leptos::prelude::*;

@@ -55,7 +55,8 @@ fn rejected_row(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     Some(row.into_any())
 }
 
-/// Shows or hides the codes. Updates of the timeline do not redraw this button, so it keeps the focus.
+/// Shows or hides the codes. Updates of the timeline do not redraw this button, so it keeps the
+/// focus.
 #[component]
 pub(super) fn CodesButton(page: Page) -> impl IntoView {
     let shows_codes = page.shows_codes;

@@ -1,5 +1,5 @@
-//! The table of tries on an order's page. Under `once_per`, all keys for one customer's order share a record, and each
-//! key is a try: for example a declined card, and then the card that pays.
+//! The table of tries on an order's page. Under `once_per`, all keys for one customer's order share
+//! a record, and each key is a try: for example a declined card, and then the card that pays.
 
 use latchkey_api::keys::orders;
 use latchkey_api::keys::orders::OrderTry;
@@ -13,7 +13,8 @@ use crate::app::widgets::times::date_and_time;
 /// How many tries are shown until you ask for all.
 const FOLDED_MAX: usize = 10;
 
-/// The tries, the latest first. Nothing if there is only one, because the rest of the page is about that try.
+/// The tries, the latest first. Nothing if there is only one, because the rest of the page is about
+/// that try.
 #[component]
 pub(super) fn Tries(page: Page) -> impl IntoView {
     let tries = Memo::new(move |_| {

@@ -25,7 +25,8 @@ impl Recent {
         self.within("/statistics", query, |statistics| statistics).await
     }
 
-    /// Fetches a larger response that contains statistics, such as `/overview`. `statistics_of` finds them in it.
+    /// Fetches a larger response that contains statistics, such as `/overview`. `statistics_of`
+    /// finds them in it.
     pub(crate) async fn within<T: DeserializeOwned>(
         self,
         path: &'static str,
