@@ -164,6 +164,7 @@ impl Findings {
 
     /// 1 if there are errors, or warnings in `strict` mode.
     pub fn exit_code(&self, strict: bool) -> u8 {
+        // `Severity` sorts the worst first, so `<=` means "at least as serious".
         let limit = if strict { Severity::Warning } else { Severity::Error };
         u8::from(self.all.iter().any(|finding| finding.severity() <= limit))
     }

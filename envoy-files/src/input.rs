@@ -180,6 +180,8 @@ impl InputError {
         Self { others: placed.collect(), ..first }
     }
 
+    /// Places one error. `at` is empty if the configuration has its own file, and the error's path
+    /// is "." if it concerns the whole configuration.
     fn field(document: &Document, yaml: Option<&Yaml>, at: &str, error: &ConfigError) -> Self {
         let field = Some(error.path.clone()).filter(|path| path != ".");
         if document.name == Document::COMMAND_LINE {
@@ -215,6 +217,8 @@ fn line_of_comment(text: &str) -> Option<u64> {
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         match (character, is_in_string) {
+            // A JSON string has no line breaks, so this is another mistake, which the parser
+            // reports.
             ('\n', true) => return None,
             ('\n', false) => line += 1,
             ('"', _) => is_in_string = !is_in_string,

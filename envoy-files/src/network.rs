@@ -14,6 +14,8 @@ use crate::read::{Case, has_tls};
 /// Envoy's default.
 const CONNECT_TIMEOUT_MS: u64 = 5_000;
 
+const BYTES_PER_MS_AT_ONE_MBIT: u64 = 125;
+
 /// The way from gateway to store. The default takes no time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Network {
@@ -25,9 +27,10 @@ pub struct Network {
 
 impl Network {
     fn bytes_per_ms(self) -> Option<u64> {
-        self.mbit_per_s.map(|speed| u64::from(speed.get()) * 125)
+        self.mbit_per_s.map(|speed| u64::from(speed.get()) * BYTES_PER_MS_AT_ONE_MBIT)
     }
 
+    /// How long the rule's largest stored response takes to send. 0 if the speed is unknown.
     fn transfer_ms(self, rule: &Rule) -> u64 {
         let bytes = u64::from(rule.store.response_body_max_bytes);
         self.bytes_per_ms().map_or(0, |speed| bytes.div_ceil(speed))

@@ -211,6 +211,7 @@ impl<'a> Node<'a> {
 
 /// Whether a template still has to fill in a part of this text, as in `${HOST}` or `$HOST`.
 pub(crate) fn has_placeholder(text: &str) -> bool {
+    // After `$`, a variable begins with two capitals or underscores. So `$1` is not a variable.
     let is_variable = |rest: &str| {
         let name = rest.as_bytes().first_chunk::<2>();
         name.is_some_and(|start| {

@@ -84,6 +84,7 @@ impl RouteList {
     /// Takes back that routes are guarded or observed, because the running Envoy does not do what
     /// it should.
     pub(crate) fn doubt(&mut self) {
+        // The variants before `Unguarded` are those with a rule.
         for route in self.routes.iter_mut().filter(|route| route.coverage < Coverage::Unguarded) {
             route.coverage = Coverage::NotJudged;
         }

@@ -118,6 +118,8 @@ impl Yaml {
     }
 }
 
+/// Converts `tree` into a value, and records the position of each path in it. `named_on` is the
+/// line of the field's name, if the value has one.
 fn placed(
     text: &str,
     tree: Spanned<Tree>,

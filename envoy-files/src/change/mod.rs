@@ -73,11 +73,13 @@ pub(crate) fn compare(
         _ => filter.map(Version::of_file).into_iter().collect::<Result<_, _>>()?,
     };
 
-    let unseen = [
+    // These gateways may have a filter that the document does not show, as when it comes from
+    // `config_discovery`.
+    let incomplete_gateways = [
         old_gateway.as_ref().filter(|gateway| olds.is_empty() || !gateway.discovered().is_empty()),
         gateway.as_ref().filter(|gateway| !gateway.discovered().is_empty()),
     ];
-    for gateway in unseen.into_iter().flatten() {
+    for gateway in incomplete_gateways.into_iter().flatten() {
         let what = "a Latchkey filter to compare is missing in this document";
         let instead =
             "pass the filter's JSON, or the address of a running Envoy that has the filter";
@@ -132,5 +134,6 @@ fn as_envoy(document: &Document) -> Result<Option<Source>, InputError> {
     // A document without a filter is no error here. The finding `change-not-judged` reports it.
     let source =
         Source::new(document, &[]).or_else(|error| Source::whole(document).or(Err(error)))?;
+    // With one of these fields, the document is a filter's configuration, although an invalid one.
     Ok(FILTER_FIELDS.iter().all(|field| source.yaml.value.get(field).is_none()).then_some(source))
 }

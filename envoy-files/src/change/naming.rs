@@ -64,6 +64,8 @@ pub(super) fn before(config: &Config, moved: &Move) -> Vec<Previous> {
 /// fingerprint `recipe`. Running again is worse than being rejected. `None` if all retries are
 /// still recognised.
 pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
+    // Sample keys for each way in which `key.syntax` or `key.length_max` can make a difference:
+    // bare, in quotes, with an unclosed quote, and of the greatest length.
     let longest = "k".repeat(old.key.length_max);
     let quoted = format!("\"{longest}\"");
     let values = ["k", "\"k\"", "\"k", &longest, &quoted];
@@ -74,6 +76,7 @@ pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<
     let retries = headers.flat_map(|header| values.map(|value| Retry { old, header, value }));
     retries
         .filter_map(|retry| retry.loss(recipe, new))
+        // `false` sorts first, so a retry that runs again wins.
         .min_by_key(|loss| loss.lint != Lint::KeysForgotten)
 }
 
@@ -104,6 +107,8 @@ impl Retry<'_> {
             .map_or(has_same_source(&self.old.key, rule), |header| rule.headers.contains(header))
     }
 
+    /// The key that `rule` reads from this retry. `None` if the rule looks elsewhere, or finds the
+    /// value invalid.
     fn key(&self, rule: &KeyRule) -> Option<Key> {
         let in_header = self.header.is_some()
             || rule.forms.iter().any(|form| matches!(form.last(), Some(Part::Header(_))));
@@ -134,6 +139,7 @@ impl Retry<'_> {
         let stored = self.key(&self.old.key)?;
         let present = new.first()?;
         let key = new.iter().find_map(|naming| self.key(&naming.key));
+        // The new namings that look this key up under the name under which it was stored.
         let same: Vec<_> =
             new.iter().filter(|naming| self.changes(naming, key.as_ref()).is_empty()).collect();
 
@@ -156,6 +162,7 @@ impl Retry<'_> {
             return Some(self.unread(&stored, present));
         }
 
+        // With the scope `Url`, a key's name depends on which query parameters are excluded.
         let excluded = BTreeSet::from_iter(&recipe.query_exclude);
         let mut recipes = same.iter().flat_map(|naming| &naming.fingerprints);
         let keeps_scope = self.old.key.scope != KeyScope::Url
@@ -219,10 +226,12 @@ pub(super) fn finds_marks(previous: &[Previous], new: &[Previous]) -> bool {
     previous.iter().any(|old| old.fingerprints.iter().any(|recipe| is_found(old, recipe)))
 }
 
+/// Whether `naming` can still compute a fingerprint by this recipe.
 pub(super) fn knows(naming: &Previous, recipe: &Recipe) -> bool {
     naming.fingerprints.iter().any(|known| is_same(known, recipe))
 }
 
+/// Compares two recipes, whatever the order of their `query_exclude`.
 fn is_same(one: &Recipe, other: &Recipe) -> bool {
     let excluded = [one, other].map(|recipe| BTreeSet::from_iter(&recipe.query_exclude));
     let rest = [one, other].map(|recipe| Recipe { query_exclude: Vec::new(), ..recipe.clone() });

@@ -1,6 +1,9 @@
 //! `latchkey check --against`: whether a paid order can be paid again after a rule changes. An
 //! *order* is the record by which `once_per` allows one payment, whatever idempotency key the
 //! client sends.
+//!
+//! A *naming* (`Previous`) is one set of the settings by which an order is stored. In a list of
+//! namings, the first is the rule's current one, and the others come from its `previous`.
 
 use latchkey_core::config::{Config, Previous, Rule, RuleMode};
 
@@ -102,6 +105,7 @@ pub(super) fn not_covered(to: usize, example: &str, report: &mut Report<'_>) {
     report.add(Lint::OrdersNotCovered, &format!("rules[{to}].once_per"), what, instead);
 }
 
+/// Reports that the changed `fields` hide the stored orders. `keys` describes those orders.
 fn reopened(fields: &[&str], keys: String, moved: &Move, to: usize, report: &mut Report<'_>) {
     let unless = match fields {
         ["client"] => ", unless each client keeps its name",
@@ -117,6 +121,7 @@ fn reopened(fields: &[&str], keys: String, moved: &Move, to: usize, report: &mut
         Some(&"namespace") | None => "namespace".to_owned(),
         Some(field) => format!("rules[{to}].{field}"),
     };
+    // The advice is empty here, because `remedies` writes it once all fixes are known.
     let mut finding = report.finding(Lint::OrdersReopened, &field, what, "");
     finding.keys = Some(keys);
     report.remedies.add(finding, report.old, moved, to);

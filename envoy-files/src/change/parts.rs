@@ -35,6 +35,7 @@ pub(super) fn examples<'a>(conditions: &[&'a Condition]) -> Option<Vec<Values<'a
         }));
     }
 
+    // Build every combination. Each part is either absent, or has one of its values.
     let mut examples = vec![Values::new()];
     for (part, values) in parts.into_values() {
         if examples.len() * (values.len() + 1) > EXAMPLES_MAX {
@@ -49,6 +50,7 @@ pub(super) fn examples<'a>(conditions: &[&'a Condition]) -> Option<Vec<Values<'a
     Some(examples)
 }
 
+/// Whether a request with these values meets the condition: each part matches one of its choices.
 pub(super) fn fit(values: &Values<'_>, condition: &Condition) -> bool {
     condition.parts.iter().all(|(part, choices)| {
         let value = values.iter().find(|(own, _)| *own == part).map(|(_, value)| value);

@@ -123,6 +123,7 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
             dropped(field, json!(old_us / 1_000_000), "keys expire sooner, so a late retry runs");
         }
     }
+    // Report each list in `outcomes` that has lost an entry.
     for word in ["succeeded", "pending", "declined", "final", "ambiguous"] {
         let entries = &written["outcomes"][word];
         let is_kept = |entry| outcomes[word].as_array().is_some_and(|kept| kept.contains(entry));

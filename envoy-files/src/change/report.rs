@@ -23,6 +23,7 @@ impl Report<'_> {
         self.found.push(self.finding(lint, field, what.into(), instead));
     }
 
+    /// Like `add`, with `keys`: a text that says which stored keys are affected, and for how long.
     pub(super) fn add_for(
         &mut self,
         keys: &str,
@@ -44,6 +45,7 @@ pub(super) fn retention(rules: &[&Rule]) -> String {
     format!("{ttl} (`ttl_s`), or {held} if held (`held_ttl_s`)")
 }
 
+/// Uses the largest unit that gives a whole number above 1. So one day is "24 h".
 fn duration(us: u64) -> String {
     let seconds = us / 1_000_000;
     let fits = |(unit, _): &(u64, &str)| seconds > *unit && seconds.is_multiple_of(*unit);

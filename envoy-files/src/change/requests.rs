@@ -52,6 +52,7 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let before = old.routing.as_ref();
     let after = new.routing.as_ref();
     let mut routings = [before.or(after), after.or(before)];
+    // Routes only affect the choice of a rule if one of them names a rule.
     let mut routes = routings.into_iter().flatten().flat_map(|routing| &routing.choices);
     if routes.all(|route| route.rule.is_none()) {
         routings = [None, None];
@@ -69,6 +70,8 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let mut examples = examples.unwrap_or_default();
     for (index, rule) in old.config.rules.iter().enumerate() {
         let is_reached = examples.keys().any(|([from, _], _)| *from == Handling::Rule(index));
+        // A rule without paths gets only the requests of routes that name it. Without the old
+        // routes, no example may have reached it.
         if !is_decided || (before.is_none() && rule.matches.paths.is_empty() && !is_reached) {
             by_name(configs, rule, &mut examples);
             if is_decided && after.is_some() {
@@ -99,6 +102,7 @@ fn post_first<'a>(methods: impl IntoIterator<Item = &'a String>) -> Vec<&'a Stri
     methods
 }
 
+/// Adds examples for a route that names `rule`, without regard to hosts and paths.
 fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
     for method in post_first(&rule.matches.methods) {
         let target = Target::new(vec![method.as_bytes()], b"", b"/");
@@ -109,6 +113,8 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
     }
 }
 
+/// Tries each kind of host, path and method. Here and below, an array of two has the old side first
+/// and the new side second. `None` if there are too many kinds.
 fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
     let matches = || configs.iter().flat_map(|config| &config.rules).map(|rule| &rule.matches);
     let choices = || routings.iter().flatten().flat_map(|routing| &routing.choices);
@@ -190,6 +196,7 @@ impl Request<'_> {
         Some(())
     }
 
+    /// What can happen to this request, in the order in which the filter tries each `match.when`.
     fn handlings(&self, config: &Config, routes: &[&Choice<'_>]) -> Vec<Handling> {
         let named = routes
             .iter()

@@ -1,5 +1,7 @@
 //! `latchkey check --against`: reports what happens to retries of stored keys when their requests
 //! move from an old rule to a new rule, or to no rule.
+//!
+//! A `Move` is one such group of requests. Its `from` and `to` have the indexes of the rules.
 
 use latchkey_core::config::{Config, MissingClient, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
@@ -139,6 +141,8 @@ impl RuleChange<'_, '_> {
         }
     }
 
+    /// Checks that the new rule finds the stored keys. A *naming* is one set of the settings by
+    /// which a key is stored and compared, such as namespace, client and fingerprint.
     fn compare_namings(&mut self, new: &Rule, to: usize) {
         let mut olds = naming::before(&self.report.old.config, self.moved);
         let news = naming::all(&self.report.new.config, new);
@@ -163,6 +167,8 @@ impl RuleChange<'_, '_> {
         let stored =
             olds.iter().flat_map(|old| old.fingerprints.iter().map(move |recipe| (old, recipe)));
         let mut losses = stored.map(|(old, recipe)| naming::loss(old, recipe, &news));
+        // The first result is about the old rule's current naming (`olds[0]`) and fingerprint. The
+        // others are about its `previous` settings, and are reported below.
         if let Some(Loss { lint, field, mut what }) = losses.next().flatten() {
             if lint == Lint::KeysForgotten && orders::finds(&news, &olds[0]) {
                 what = format!(
@@ -194,6 +200,7 @@ impl RuleChange<'_, '_> {
         }
     }
 
+    /// Checks the settings that say how a key is treated once it is found.
     fn compare_terms(&mut self, new: &Rule, to: usize) {
         let limit = new.request_body_max_bytes;
         if limit < self.old.request_body_max_bytes {
@@ -219,6 +226,7 @@ impl RuleChange<'_, '_> {
 
         let before = self.old.terms;
         let after = new.terms;
+        // Each entry has a field, whether it has changed, and which value applies to stored keys.
         let terms = [
             ("ttl_s", before.ttl_us != after.ttl_us, "old"),
             ("held_ttl_s", before.held_ttl_us != after.held_ttl_us, "old"),

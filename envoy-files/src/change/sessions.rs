@@ -22,6 +22,7 @@ pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>
         return report.add_for(keys, Lint::UnguardedNow, &field, what, instead);
     }
 
+    // The first entry of each list has the current settings that name a session's record.
     let before = &naming::before(&report.old.config, moved)[0];
     let after = &naming::all(&report.new.config, new)[0];
 

@@ -41,6 +41,7 @@ pub(super) fn check(report: &mut Report<'_>) {
             }
             None => format!("retries get 503 if their keys use the removed secret `{id}`"),
         };
+        // New keys use the first secret. The other secrets only serve earlier keys.
         let lint = if index == 0 { Lint::KeysRefused } else { Lint::PreviousRemoved };
         let entry = serde_json::json!({ "id": id, "env": env });
         let instead = format!("keep {entry} until its keys expire. A new secret needs a new `id`");

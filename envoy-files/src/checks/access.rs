@@ -17,6 +17,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         return;
     }
 
+    // A sender's rule is for webhooks, which may arrive without authentication.
     let (senders, others): (Vec<&Rule>, Vec<&Rule>) =
         case.config.rules.iter().partition(|rule| rule.is_for_events());
     let filters = case.guard.manager.node.path_of("http_filters");
@@ -44,6 +45,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings) {
     let Some(path) = unauthenticated_path(case, rule, filters) else { return };
 
+    // If no filter authenticates, but a `jwt_authn` exists whose rules leave these requests out,
+    // point at that filter.
     if let Some(uncovered) = uncovered(case, rule, |_| true)
         && path == filters
     {
@@ -73,19 +76,20 @@ fn unauthenticated_path(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<S
     let asks_for_token = |filter: &Filter<'_>| {
         filter.config().is_none_or(|config| jwt_required(&config, rule) != Proof::None)
     };
-    let guards: Vec<_> = case
+    let authenticators: Vec<_> = case
         .guard
         .before()
         .iter()
         .filter(|filter| may_authenticate(filter))
         .filter(|filter| filter.kind != "JwtAuthentication" || asks_for_token(filter))
         .collect();
-    if guards.is_empty() {
+    if authenticators.is_empty() {
         return Some(filters.to_owned());
     }
 
-    let is_open =
-        |route: &Route<'_>| route.forwards() && !guards.iter().any(|filter| route.runs(filter));
+    let is_open = |route: &Route<'_>| {
+        route.forwards() && !authenticators.iter().any(|filter| route.runs(filter))
+    };
     case.routes(rule).into_iter().find(is_open).map(|route| route.node.path().to_owned())
 }
 

@@ -1,5 +1,8 @@
 //! `latchkey check`: whether Envoy's buffer limits and stream windows fit the largest bodies that
 //! the rules allow.
+//!
+//! Under an *attached* rule, Envoy's router sends the request, and Envoy holds the response until
+//! it is stored.
 
 use latchkey_core::config::{Execute, Part, Rule, RuleMode};
 use latchkey_core::request::find_key::BEGINNING_BYTES;
@@ -39,6 +42,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             found,
         );
 
+        // To choose a rule by the body, the filter waits for up to `BEGINNING_BYTES` of it. An
+        // upload stalls if Envoy holds less.
         let holds_uploads = |rule: &&Rule| {
             matches_on_body(rule)
                 && rule.mode == RuleMode::Enforce
@@ -106,7 +111,7 @@ fn report_largest<'a>(
     }
 }
 
-/// The limit that all routes of the rule set, or 0.
+/// The lowest limit that the rule's routes set. 0 if one of them sets none, or if there are none.
 fn raised(case: &Case<'_>, rule: &Rule) -> u64 {
     let limit_of = |node: &Node<'_>| RAISED.iter().find_map(|field| node.number(field));
     let routes = case.routes(rule);

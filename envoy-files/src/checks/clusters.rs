@@ -32,7 +32,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     check_token(case, found);
 }
 
-/// Checks the way of executions through an internal listener.
+/// Checks the cluster and the internal listener through which the filter sends requests upstream.
 pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
     let gateway = case.gateway;
     let is_complete = !gateway.may_have_more();
@@ -43,6 +43,8 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
             check_extension(case, found);
         }
 
+        // Arms with a verdict end in `continue`. The others name the part that may be in another
+        // document. The path "" stands for the whole document.
         let (path, part) = match &inner {
             Inner::Managers(managers) => {
                 for manager in managers {

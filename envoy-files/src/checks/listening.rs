@@ -25,6 +25,7 @@ enum Priority {
 
 impl Priority {
     fn of(node: &Node<'_>, field: &str) -> Self {
+        // Protobuf also accepts the number of an enum's value.
         let is_high = matches!(node.variant(field).as_deref(), Some("HIGH" | "1"));
         if is_high { Self::High } else { Self::Default }
     }
@@ -171,5 +172,6 @@ fn calls_per_connection(cluster: &Node<'_>) -> u64 {
         options.number("common_http_protocol_options.max_requests_per_connection"),
         cluster.number("max_requests_per_connection"),
     ];
+    // A limit of 0 is ignored. `u64::MAX` stands for no limit at all.
     limits.into_iter().flatten().filter(|limit| *limit != 0).min().unwrap_or(u64::MAX)
 }

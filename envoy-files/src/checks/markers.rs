@@ -14,6 +14,7 @@ const MARKERS: [(&str, &str); 2] = [
     (ATTEMPTS_HEADER, "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"),
 ];
 
+/// Only for rules whose requests the filter sends upstream through an internal listener (`inner`).
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in case.config.rules.iter().filter(|rule| execute_cluster(rule).is_some()) {
         for inner in executing(case, rule) {

@@ -52,6 +52,7 @@ impl Widening {
         routes.iter().filter_map(|route| Self::of(route, rule)).collect()
     }
 
+    /// Looks for an example path that the route takes, and that the rule's own paths do not have.
     fn of(route: &Route<'_>, rule: &Rule) -> Option<Self> {
         let matcher = Matcher::of(&route.node)?;
         let method = rule.matches.methods.iter().find(|method| matcher.has_method(method))?;
@@ -74,7 +75,8 @@ impl Widening {
     }
 }
 
-/// Without a script, the list of routes shows what such a route guards.
+/// Reports widened rules only if a script rewrites paths. Otherwise the list of routes that
+/// `latchkey check` prints already shows what such a route guards.
 fn check_widened(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let manager = case.guard.manager;
     if case.guard.before().iter().any(|filter| manager.rewrites_path(filter)) {

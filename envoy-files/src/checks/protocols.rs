@@ -1,5 +1,8 @@
 //! `latchkey check`: finds protocol settings that break or bypass a rule: `100 Continue`, upgrades,
 //! and gRPC bridges and transcoders.
+//!
+//! Under an *attached* rule, a request goes on to Envoy's router. Otherwise the filter sends it
+//! upstream itself.
 
 use latchkey_core::config::{Execute, Match, OnUnmatched, PathMatch, Rule, Target};
 
@@ -82,6 +85,8 @@ fn check_upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+/// Finds an attached rule whose `outcomes` match a redirect to the request's host, on a route that
+/// rewrites that host unseen. A whole URL in `outcomes`, recognised by `://`, is the fix.
 fn check_rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     const REWRITES: [&str; 5] = [
         "host_rewrite",

@@ -19,6 +19,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             found.add(Lint::AllRejected, case.place(node.path()), what, instead);
         };
 
+        // `Some` only if every route has such a condition.
         let for_grpc: Option<Vec<_>> = routes.iter().map(grpc_condition).collect();
         if let Some(condition) = for_grpc.iter().flatten().next() {
             let instead =
@@ -74,6 +75,7 @@ fn mutations<'a>(
     let mut all: Vec<_> =
         early.flat_map(|extension| extension.items("typed_config.mutations")).collect();
     for filter in filters.filter(|filter| filter.mutates_headers()) {
+        // The routes' own mutations count only if every route has them, and all are the same.
         let own =
             routes.iter().map(|route| route.per_filter(filter.name())).collect::<Option<Vec<_>>>();
         let shared =
@@ -121,5 +123,6 @@ fn key_removal<'a>(case: &Case<'a>, rule: &Rule, mutations: &[Node<'a>]) -> Opti
         let setting = manager.at(underscores)?;
         drops.then_some(setting)
     };
+    // Requests are rejected only if all of the key's headers are removed. Name the first removal.
     key.headers.iter().map(removal).collect::<Option<Vec<_>>>()?.into_iter().next()
 }

@@ -10,7 +10,8 @@ pub(crate) const OWN_REPLIES: &str = "response.code_details.startsWith('latchkey
 /// The parts of a response that a mapper can replace.
 const REPLACED: [&str; 3] = ["status_code", "body", "body_format_override"];
 
-/// Whether the filter's responses match an access log filter.
+/// Whether the filter's responses match an access log filter, by which a mapper selects replies.
+/// Ordered from the least to the most likely.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
     Never,
@@ -62,6 +63,7 @@ pub(crate) fn mappers_for_our_replies<'a>(manager: &Node<'a>) -> Vec<Node<'a>> {
         if changes && mapper.get("filter").is_none_or(|filter| fit(&filter) != Fit::Never) {
             mappers.push(mapper);
         }
+        // Envoy uses the first mapper that matches, so later ones get none of our responses.
         if takes_all {
             break;
         }

@@ -1,5 +1,8 @@
 //! `latchkey check`: finds cluster settings that can lose an upstream's response: limits on
 //! response headers, and HTTP/1 connections without an idle timeout.
+//!
+//! A *detached* rule makes the filter send requests itself: to an internal listener, or straight to
+//! the route's cluster (*direct*).
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 
@@ -48,6 +51,7 @@ fn check_keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "idle_timeout";
     let is_newer = protocol(service, 2).or_else(|| protocol(service, 3)).is_some();
     let timeout_ms = option(service, |options| options.milliseconds(FIELD)).unwrap_or_default();
+    // 0 means that the timeout is off, or is not set.
     if timeout_ms == 0 && !is_newer {
         let name = service.text("name").unwrap_or_default();
         let what = format!("Envoy keeps idle connections to `{name}` for an hour or longer");

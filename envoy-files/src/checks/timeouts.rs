@@ -1,5 +1,9 @@
 //! `latchkey check`: whether Envoy's route and stream timeouts fit the time that each rule gives
 //! the upstream.
+//!
+//! Under an *attached* rule, a request goes on to Envoy's router. Under a *detached* rule, the
+//! filter sends it itself, often through an internal listener (`inner`). *Outer* is the client's
+//! listener.
 
 use latchkey_core::config::{EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 
@@ -56,7 +60,8 @@ fn check_replaced_timeout(case: &Case<'_>, rule: &Rule, timeout_ms: u64, found: 
     }
 }
 
-/// A route's own `timeout` is a choice, and limits unguarded requests alike.
+/// Finds attached routes with Envoy's default timeout, or with no deadline at all. A time that the
+/// user has chosen in `timeout` is not reported, since it limits unguarded requests alike.
 fn check_attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for route in case.routes(rule).iter().filter(|route| route.forwards()) {
         if route.node.at("route.timeout").is_none() {
@@ -108,6 +113,7 @@ fn lost_deadline(case: &Case<'_>, route: &Route<'_>) -> Option<Limit> {
     })
 }
 
+/// The policy's `per_try_timeout`, unless a `per_try_idle_timeout` ends attempts too.
 fn only_per_try_timeout(policy: &Node<'_>) -> Option<Limit> {
     if Limit::of(policy, "per_try_idle_timeout", None).is_some() {
         return None;
@@ -115,6 +121,8 @@ fn only_per_try_timeout(policy: &Node<'_>) -> Option<Limit> {
     Limit::of(policy, "per_try_timeout", None)
 }
 
+/// Checks the timeouts of the client's own listener. They must outlast the client's longest wait.
+/// Envoy takes a timeout of 0 as off.
 fn check_outer(case: &Case<'_>, found: &mut Findings) {
     let manager = &case.guard.manager.node;
     let longest = case.config.rules.iter().map(client_wait_ms).max().unwrap_or_default();
@@ -226,7 +234,8 @@ fn check_listener_limits<'a>(
     }
 }
 
-/// Limits that allow the rule's timeout, but not all of its listening. Shorter ones are errors.
+/// Finds limits that allow the rule's timeout, but cut short its *listening*: the wait for a late
+/// response after that timeout. Shorter limits are errors, which other checks report.
 fn check_listening<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
     let Execute::Detached { timeout_ms, listen_ms, .. } = rule.execute else { return };
     let whole_ms = u64::from(timeout_ms) + u64::from(listen_ms);

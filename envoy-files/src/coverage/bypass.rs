@@ -155,6 +155,8 @@ fn address(cluster: &Node<'_>) -> Option<String> {
         .min()
 }
 
+/// Looks for a path at the service that gets a guarded request through `guarded`, and an unguarded
+/// one through `open`. Also `None` if the budget runs out.
 fn bypass<'r>(
     guarded: &Forwarding<'r>,
     open: &Forwarding<'r>,
@@ -169,6 +171,7 @@ fn bypass<'r>(
     let of_open = open.route.passed().map(|request| open.rewrite.apply(&request.path));
     let upstream_paths: BTreeSet<_> = of_guarded.keys().cloned().chain(of_open).collect();
 
+    // The methods and hosts of guarded requests. The flag sorts `POST` first, for the message.
     let kinds: BTreeSet<_> = with_rule
         .iter()
         .map(|request| (request.method != "POST", request.method, &request.host))

@@ -157,10 +157,13 @@ impl<'a> Guarded<'a> {
         self.settings.iter().any(|node| node.at(field).is_some())
     }
 
+    /// Whether retries of a key are rejected while its outcome is unknown.
     fn holds(&self) -> bool {
         self.rule.terms.on_ambiguous != OnAmbiguous::Reexecute && !self.rule.key.is_session
     }
 
+    /// Whether the filter sends the request upstream itself, instead of passing it on to the
+    /// router.
     fn is_detached(&self) -> bool {
         self.rule.execute != Execute::Attached
     }
@@ -174,6 +177,7 @@ impl<'a> Guarded<'a> {
 fn loses_ejection(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     let clusters = gateway.clusters_of(route);
     let ejects = clusters.iter().any(|cluster| cluster.get("outlier_detection").is_some());
+    // The document lacks one of the route's clusters, or the route names none.
     let is_unknown = clusters.len() < route.clusters().len().max(1);
     (ejects || is_unknown) && !may_hedge(gateway, route)
 }

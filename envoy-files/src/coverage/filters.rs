@@ -135,6 +135,7 @@ impl Filter<'_> {
         let mut routes = routing.of_host(&String::from_utf8_lossy(&plain_host(host.as_bytes())));
         routes.retain(|route| route.has_path(path) && route.matcher.has_method(method));
 
+        // The first route without a condition takes every request that earlier routes leave.
         let Some(sure) = routes.iter().position(|route| route.condition.is_none()) else {
             return NamedRule {
                 rule: routes.first().and_then(|route| route.rule),

@@ -224,6 +224,7 @@ impl<'a> Listener<'a> {
             return;
         }
 
+        // A request goes on to later rules if it does not fit `match.when`, or lacks the session.
         if verdict.rule().is_some_and(|rule| rule.may_pass_on()) {
             for rule in self.rules(route, &request).into_iter().skip(1) {
                 route.taken.push((request.clone(), RouteVerdict::Rule(rule)));
@@ -260,6 +261,8 @@ impl<'a> Listener<'a> {
     /// What the filters do with a request on this route, if it fits each `match.when`.
     pub(super) fn verdict(&self, route: &Probed<'a>, request: &Request<'_>) -> RouteVerdict<'a> {
         let target = request.target();
+        // `Off` needs every filter to be off on this route. Without a filter, the route must say
+        // so.
         let mut is_off = self.has_filter() || route.route.node.text(RULE) == Some(NO_RULE);
         for &(guard, filter) in &self.filters {
             let named = route.route.rule_for(guard.filter());
@@ -320,6 +323,7 @@ impl VirtualHost<'_> {
             paths
         };
 
+        // If the patterns are too complex to search together, search each route alone.
         let together = search(&self.routes);
         let is_exact = together.is_some();
         let mut paths = together

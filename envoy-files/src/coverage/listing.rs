@@ -48,6 +48,8 @@ pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
     let rules = rules(route);
     let (enforcing, observing): (Vec<&Rule>, Vec<&Rule>) =
         rules.iter().partition(|rule| rule.mode == RuleMode::Enforce);
+    // Observing rules count only if no rule enforces. A rule with `match.when` takes only some
+    // requests, so it cannot cover the whole route.
     let counted = if enforcing.is_empty() { &observing } else { &enforcing };
     let certain: Vec<&Rule> =
         counted.iter().copied().filter(|rule| rule.matches.when.is_none()).collect();
@@ -89,6 +91,7 @@ fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
     let guarded_paths: BTreeSet<_> = guarded.iter().map(|request| &request.path).collect();
     let guarded_hosts: BTreeSet<_> = guarded.iter().map(|request| &request.host).collect();
 
+    // Both lists stay empty unless the rule leaves out some of the route's paths or hosts.
     let mut only_paths = Vec::new();
     let mut only_hosts = Vec::new();
     if left_out.iter().any(|request| !guarded_paths.contains(&request.path)) {

@@ -66,7 +66,8 @@ fn forwarding<'r>(listeners: &[&'r Listener<'r>]) -> impl Iterator<Item = &'r Pr
     listeners.iter().flat_map(|listener| listener.routes()).filter(|probed| probed.route.forwards())
 }
 
-/// `None` if requests reach each path of the rule, or if another lint says why they do not.
+/// The paths of the rule that no request reaches. The list is empty for an unreached rule that has
+/// no paths. `None` if requests reach each path, or if another lint says why they do not.
 fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Vec<&'r PathMatch>> {
     let mut unreached: Vec<&PathMatch> = rule.matches.paths.iter().collect();
     for route in forwarding(listeners) {

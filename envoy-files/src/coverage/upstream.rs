@@ -74,7 +74,8 @@ impl<'a> Rewrite<'a> {
         paths
     }
 
-    /// Paths that a rewrite may turn into `upstream`.
+    /// Paths that a rewrite may turn into `upstream`: each known beginning of a path, joined to
+    /// each ending of `upstream`. The caller keeps only the guesses that prove right.
     fn guess_sources(&self, route: &Probed<'_>, upstream: &str) -> Vec<String> {
         let mut starts = vec![route.start];
         let mut spliced = Vec::new();

@@ -162,6 +162,9 @@ impl Draft {
 fn assign_items(items: &mut Vec<Draft>, wanted: &[Value]) {
     let old = std::mem::take(items);
     let old_values: Vec<Value> = old.iter().map(Draft::value).collect();
+    // `next` is the first old item that has been neither used nor skipped.
+    // From `[a, b, c]` to `[a, x, c]`, `b` is changed into `x`.
+    // From `[a, b, c]` to `[a, x, b, c]`, `x` is new, because `b` is still wanted.
     let mut next = 0;
     for (index, value) in wanted.iter().enumerate() {
         if let Some(skipped) = old_values[next..].iter().position(|old| old == value) {

@@ -38,6 +38,7 @@ impl<'a> Editor<'a> {
                 Some(new) => *new == Some(draft.value()),
                 None => draft.value() == *old,
             },
+            // A pair without braces, as in `[a: b]`, is kept or replaced as a whole.
             (Kind::Map(Layout::Pair), _) => draft.value() == *old && !self.uses_changed(syntax),
             (Kind::Map(layout), Content::Map(fields)) => {
                 let members = self.fields(syntax, old, fields);
@@ -127,6 +128,7 @@ impl<'a> Editor<'a> {
         if !merges.iter().any(|merge| self.uses_changed(&merge.value)) {
             return old.as_object().cloned();
         }
+        // After a change, the result is known only for a single `<<: *anchor`.
         let [Child { value: Syntax { kind: Kind::Alias(anchor), .. }, .. }] = merges[..] else {
             return None;
         };

@@ -66,6 +66,7 @@ pub(crate) fn respell(text: &str, spelling: &Spelling) -> Option<String> {
     let range = Piece::whole(body, &root).at(&spelling.steps)?.range;
     let comments = body[range.clone()].lines().filter_map(|line| line.split_once("# "));
     let mut comments = comments.map(|(_, comment)| comment);
+    // Our own comments begin with "Latchkey", and may be lost.
     if !comments.all(|comment| comment.starts_with("Latchkey") || spelling.text.contains(comment)) {
         return None;
     }

@@ -20,6 +20,7 @@ pub(super) struct Style {
     step: String,
     /// How far a list's dashes are indented below the list's name.
     list_step: usize,
+    /// Whether a string with several lines may be written as a block after `|`.
     block_strings: bool,
 }
 
@@ -87,6 +88,7 @@ impl Style {
     }
 
     fn block_string(&self, string: &str, column: usize) -> Option<String> {
+        // Leading whitespace and empty lines at the end would need further indicators after `|`.
         let fits = self.block_strings
             && string.contains('\n')
             && !string.starts_with(char::is_whitespace)

@@ -1,5 +1,7 @@
 //! Computes the byte replacements (*splices*) that change, add or remove a value in a YAML or JSON
 //! text.
+//!
+//! In YAML's words, a *block* has its members on indented lines, and a *flow* has them in brackets.
 
 use std::ops::Range;
 
@@ -22,6 +24,7 @@ pub(super) enum Member<'a> {
         old: &'a Value,
         draft: &'a Draft,
     },
+    /// A merge key (`<<`) that stays as it is written.
     Untouched(&'a Child),
     Removed(&'a Child),
     New {
@@ -108,6 +111,7 @@ impl<'a> Splices<'a> {
             Slot::Root => self.splices.push((whole, self.style.flow_value(draft, Some("")))),
             Slot::Block(child) => self.replace_in_block(child, draft),
             Slot::Flow(child) => {
+                // The old value may be missing: `{ a }` needs a colon, and `{ a: }` needs a space.
                 let sign = match (&child.name, child.after_sign) {
                     (Some(_), None) => ": ",
                     _ if whole.is_empty() => " ",

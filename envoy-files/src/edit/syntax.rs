@@ -122,6 +122,7 @@ impl Reader<'_> {
 
         let first_token = self.lines.next_token(self.at);
         let mut anchor = None;
+        // An anchor and a tag can precede the content, in either order. The id 0 means no anchor.
         for _ in 0..usize::from(anchor_id != 0) + usize::from(has_tag) {
             let text = self.property();
             if text.starts_with('&') {
@@ -147,6 +148,7 @@ impl Reader<'_> {
     fn property(&mut self) -> String {
         let start = self.lines.next_token(self.at);
         let rest = &self.lines.0[start..];
+        // A verbatim tag, such as `!<tag:yaml.org,2002:str>`, can contain commas.
         let length = if rest.starts_with("!<") {
             rest.find(WHITESPACE)
         } else {
@@ -195,6 +197,7 @@ impl Reader<'_> {
     }
 
     fn field(&mut self, start: usize, key: &Event<'_>, span: Span) -> Option<Child> {
+        // YAML can mark a name explicitly, as in `? name`.
         if self.lines.0[start..].strip_prefix('?').is_some_and(|rest| rest.starts_with(WHITESPACE))
         {
             self.take('?');

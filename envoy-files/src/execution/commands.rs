@@ -59,6 +59,7 @@ impl Command<'_> {
                 let is_there =
                     |name: &str| is_forwarded(name) || name.starts_with("x-envoy-original-");
                 let headers = self.argument.to_ascii_lowercase();
+                // `%REQ(a?b)%` falls back to the header `b`, so both must reach the other listener.
                 if headers.split('?').all(is_there) {
                     Source::Request
                 } else {

@@ -15,7 +15,8 @@ pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     choices.extend(route.node.get("route"));
     let is_static = |name: &str| gateway.cluster(name).is_some() && !gateway.can_replace(name);
     let has_filters = |options: Node<'_>| match &options.items_if_list("http_filters")[..] {
-        // `--into` removes this filter when the cluster's rules leave direct mode.
+        // Our own filter `NOT_INTERNAL`, followed by Envoy's codec, does not count: `--into`
+        // removes it when the cluster's rules leave direct mode.
         [filter, _codec] => filter.text("name") != Some(NOT_INTERNAL),
         filters => !filters.is_empty(),
     };

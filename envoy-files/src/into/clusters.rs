@@ -43,7 +43,8 @@ pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan
     }
 }
 
-/// If the service closed a connection just as a payment is sent, its outcome would be unknown.
+/// Makes Envoy close idle connections before the service does. If the service closed a connection
+/// just as a payment is sent, that payment's outcome would be unknown.
 fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
     let has_older = OLDER_OPTIONS.iter().any(|field| cluster.get(field).is_some());
     let options = http_options(cluster).or_else(|| has_older.then(|| cluster.clone()));
@@ -64,8 +65,8 @@ fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
     plan.adjusted.insert(IDLE_SETTING);
 }
 
-/// Shortens the idle timeouts that an earlier release wrote. The user's own are those that a
-/// removal leaves.
+/// Shortens the idle timeouts that an earlier release wrote. To tell them from the user's own, this
+/// tries `--remove` in memory: a timeout that survives is the user's.
 pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan: &mut Plan) {
     let earlier = |cluster: &Node<'_>| {
         let timeout = http_options(cluster).unwrap_or_else(|| cluster.clone()).at(IDLE_TIMEOUT)?;

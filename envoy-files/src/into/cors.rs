@@ -46,6 +46,7 @@ pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &m
 
 fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], plan: &mut Plan) {
     let path = policy.path_of(field);
+    // Another rule or route may already have extended this list.
     let planned = plan.take(&path).and_then(|value| value.as_str().map(str::to_owned));
     let old = policy.text(field).unwrap_or_default();
     let mut list = planned.unwrap_or_else(|| old.to_owned());

@@ -90,6 +90,7 @@ pub(super) fn is_chosen(target: &Target<'_>, rule: &Rule, request: &IntoRequest)
 
 /// Whether a filter names the cluster, in its settings or in a script.
 fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
+    // Unify the quotes, so that `httpCall('auth'` in a script reads as `httpCall("auth"`.
     let settings = filter.node.value().to_string().replace('\\', "").replace('\'', "\"");
     ["cluster\":", "cluster_name\":", "clusterName\":", "httpCall("]
         .iter()

@@ -35,10 +35,13 @@ pub(super) fn place(
     let all = &target.manager.filters;
     let Some(list) = target.manager.node.get("http_filters") else { return Ok(()) };
     let router = all.len().saturating_sub(1);
+    // `end` is the index before which a new or moved Latchkey filter goes. An attached filter,
+    // which passes requests on, must come before the filters that translate or sign them.
     let end = match filters::first_translator(target.manager) {
         Some(translator) if is_attached => translator,
         Some(_) | None => router,
     };
+    // `before` and `after` are the indexes at which the helpers on each side are inserted.
     let stays = kept_index(all, is_attached);
     let (before, after) = stays.map_or((end, end), |index| (index, index + 1));
 

@@ -122,9 +122,9 @@ fn translates(filter: &Filter<'_>) -> bool {
 /// come after that.
 pub(super) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
     let all = &manager.filters;
-    let is_authenticated = |index: usize| !all[index..].iter().any(is_authentication);
+    let follows_authentication = |index: usize| !all[index..].iter().any(is_authentication);
     (0..all.len()).find(|index| {
-        translates(&all[*index]) || (all[*index].is_grpc_bridge() && is_authenticated(*index))
+        translates(&all[*index]) || (all[*index].is_grpc_bridge() && follows_authentication(*index))
     })
 }
 

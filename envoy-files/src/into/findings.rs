@@ -31,7 +31,8 @@ pub(crate) fn check<'a>(
     let guards = gateway.guards();
     if guards.is_empty() && gateway.discovered().is_empty() && rules.is_some() {
         let request = IntoRequest { rules: rules.cloned(), ..IntoRequest::default() };
-        // A plan forgets which values were unreadable so far.
+        // `fit` clears a source's list of unreadable values, which the caller has yet to report. So
+        // it gets a clone.
         let copy = source.clone();
         if let Err(IntoError::Refused(refusals)) = fit(&copy, &copy, &request) {
             add_refusals(&refusals, false, found);
@@ -136,7 +137,8 @@ fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings
     }
 }
 
-/// Finds the obstacles for the detached rules of a filter that is already in the file.
+/// Adds to `plan` the obstacles for a filter that is already in the file, if its rules are
+/// *detached*: the filter sends their requests upstream itself. The result has no meaning.
 fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     check_stale_route(target, plan);
     if manager::is_hand_written(target)
@@ -178,7 +180,8 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     Some(())
 }
 
-/// Finds a filter after which Envoy may choose another route than the one that Latchkey reads.
+/// Adds a refusal to `plan` if a filter may make Envoy choose another route than the one that
+/// Latchkey reads. The result has no meaning, and only lets `?` return early.
 fn check_stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     let manager = target.manager;
     let guard = target.guard?;

@@ -23,7 +23,8 @@ pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError
     let source = Source::new(envoy, &request.resources)?;
     let (mut fitted, new) = fit(&source, &source, request)?;
 
-    // A run that asks for nothing shows what the user has already been told.
+    // Run once more without any request for a change. The findings and reasons of that run are
+    // those that the user has already been told, so they need not be printed again.
     let nothing = IntoRequest { listener: request.listener.clone(), ..IntoRequest::default() };
     if let Ok((unchanged, refreshed)) = fit(&source, &source, &nothing) {
         let known: Vec<_> = unchanged.findings.all().iter().map(identity).collect();
@@ -75,7 +76,7 @@ fn fit_with(
     request: &IntoRequest,
     listening_max: Option<u64>,
 ) -> Result<(Fitted, Source), IntoError> {
-    // Only what this plan reads counts.
+    // Forget the unreadable values so far. Only a value that this plan needs may stop it.
     source.yaml.unreadable.take();
     let gateway = Gateway::new(&source.file().name, &source.yaml);
     let plan = listeners::plan(&gateway, source, request, listening_max);
@@ -116,6 +117,7 @@ fn fit_with(
 
     let fitted = Fitted {
         text: new.file().text.clone(),
+        // The first file is Envoy's own, which is in `text`.
         resources: new.files[1..].to_vec(),
         reasons,
         rules,
@@ -177,6 +179,7 @@ fn has_lost_rule(finding: &Finding) -> bool {
 /// The place in the user's files for one in the new file. New items follow the old ones in their
 /// lists, so the old ones keep their paths.
 fn place_before(gateway: &Gateway<'_>, request: &IntoRequest, place: &Place) -> Place {
+    // A field of the embedded rules has the path "PATH IN ENVOY'S FILE: FIELD".
     match (place.path.split_once(": "), &request.rules) {
         (Some((_, field)), Some(rules)) => rules.places()(field),
         _ => gateway.place(&place.path, place.listener.as_deref()),

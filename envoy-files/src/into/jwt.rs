@@ -31,6 +31,8 @@ pub(super) fn plan(
     }
 
     let ClientName::JwtClaim { payload, claim } = &rule.client.name else { return None };
+    // Keep the rule's name for the payload if the user wrote it, or if a provider already uses it.
+    // Otherwise take over the name that the providers have.
     let named = providers.iter().find_map(|(_, node)| node.text(FIELD));
     let is_chosen = written["client"].get("jwt_payload").is_some()
         || providers.iter().any(|(_, node)| node.text(FIELD) == Some(payload));

@@ -75,6 +75,7 @@ pub(super) fn ensure_bootstrap(source: &Source) -> Result<(), InputError> {
     Err(InputError::whole(name, reason))
 }
 
+/// Whether the file has an HTTP listener. If it has none, this adds a refusal to `plan`.
 fn is_editable(
     gateway: &Gateway<'_>,
     source: &Source,

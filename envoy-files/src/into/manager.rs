@@ -239,6 +239,7 @@ fn choose_all(
     let mut modes: Vec<Mode> =
         rules.map(|(rule, reach)| choose(target, rule, reach, request)).collect();
 
+    // This listener is only a trial, so it needs no name.
     if generate(target, "", &modes, reaches)?.is_some_and(|listener| listener.carries_requests()) {
         // A direct call would show the service the headers that carry values to the listener.
         for mode in modes.iter_mut().filter(|mode| **mode == Mode::Direct) {
@@ -334,7 +335,8 @@ fn fit_timeout(
         .routes
         .iter()
         .filter_map(|route| Some((route.node.milliseconds("route.timeout")?, route)));
-    // A timeout of 0 means no timeout.
+    // A timeout of 0 means no timeout. It ranks just above the rule's own, so a route with a longer
+    // real timeout still wins.
     let longest = timeouts.max_by_key(|(ms, _)| if *ms == 0 { rule_ms + 1 } else { *ms });
     let Some((route_ms, route)) = longest.filter(|(ms, _)| *ms == 0 || *ms > rule_ms) else {
         return;

@@ -144,7 +144,7 @@ pub(super) fn widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut P
     }
 }
 
-/// The obstacles for all detached executions on these routes.
+/// The obstacles for all detached executions on `reach`: the routes that a rule's requests take.
 pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> {
     let manager = target.manager;
     let mut all = Vec::new();

@@ -65,7 +65,8 @@ pub(super) struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// Whether the rule calls directly in the file, and still does as it is requested.
+    /// Whether the filter calls the route's cluster itself (*direct*) for this rule, both in the
+    /// file and as requested.
     pub(super) fn was_direct(&self, rule: &Rule) -> bool {
         let rules =
             self.guard.and_then(Guard::config).map(|config| config.rules).unwrap_or_default();

@@ -44,6 +44,7 @@ pub fn remove(
         return Err(InputError::whole(&envoy.name, reason).into());
     }
 
+    // Taking Latchkey out of its only listener is a full removal, with the shared parts.
     let listener = if names.len() > 1 { listener } else { None };
     let Removal { source: new, has_record, left } = removal::remove(&old, listener)?;
     if guards.is_empty() && !has_record {

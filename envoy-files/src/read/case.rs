@@ -18,7 +18,7 @@ impl<'a> Case<'a> {
     /// The routes of the filter's own listener for the rule's requests.
     pub(crate) fn routes(&self, rule: &Rule) -> Vec<Route<'a>> {
         let mut routes = self.gateway.routes(self.guard.manager, Traffic::before(rule));
-        // Other routes do without the filter on purpose.
+        // If the filter is off by default, the routes that do not enable it lack it on purpose.
         let ours = self.guard.filter();
         routes.retain(|route| !ours.needs_route() || route.runs(ours));
         routes
@@ -33,6 +33,7 @@ impl<'a> Case<'a> {
         };
 
         let after = self.guard.after();
+        // Filters that only act on gRPC do not count, except for a bridge under a rule for gRPC.
         let is_grpc = after.iter().any(Filter::is_grpc_bridge) && self.is_for_grpc(rule);
         after
             .iter()

@@ -141,6 +141,7 @@ impl<'a> Filter<'a> {
             "BasicAuth" => input.is_header(config.text("forward_username_header")).into(),
             "Lua" => {
                 let own = self.config();
+                // The filter does not clear the route (see above), so the field can only be false.
                 let is_quiet = own.is_some_and(|own| own.get(CLEARS).is_some());
                 by_script(config, is_quiet, input).into()
             }

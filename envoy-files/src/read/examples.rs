@@ -96,6 +96,7 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     while let Some((state, path)) = queue.pop_front() {
         // Rules also match a path without its final slash.
         let slash = dfa.next_state(cache, state, b'/').ok()?;
+        // A path's kind is the set of patterns that match it. Each new kind gets an example.
         if kinds.insert([matching(&dfa, cache, state)?, matching(&dfa, cache, slash)?]) {
             examples.extend([path.clone(), format!("{path}/")]);
         }
@@ -111,6 +112,7 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
         }
     }
 
+    // Plain paths come first, so that messages show them.
     examples.sort_by_key(|path| path.contains(';') || path.contains("//") || path.contains("/."));
     Some(examples)
 }

@@ -77,6 +77,7 @@ impl<'a> VirtualHosts<'a> {
             .iter()
             .filter_map(|domain| domain.get(domain.rfind(':')?..))
             .filter(|port| port[1..].parse::<u16>().is_ok());
+        // "" is the name without a port, and sorts first.
         let mut ports = BTreeSet::from([""]);
         if !self.ignores_ports {
             ports.extend(named_ports);

@@ -214,6 +214,7 @@ impl<'a> Matcher<'a> {
 
         let as_route_compares = self.by_text(rule, is_prefix, self.ignores_case);
         let as_rule_compares = self.by_text(rule, is_prefix, rule_ignores_case);
+        // Only the route's own comparison can give `All`.
         as_route_compares.max(as_rule_compares.min(Overlap::Some))
     }
 

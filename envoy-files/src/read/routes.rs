@@ -71,6 +71,8 @@ impl<'a> Traffic<'a> {
             return RouteMatch { overlap, is_guarded: true };
         }
 
+        // A route that names this rule guards its requests whatever their path. One that names
+        // another rule does not. Without a name, only a rule that has paths applies.
         match named_rule {
             Some(name) if name == self.rule.name => {
                 RouteMatch { overlap: Overlap::Some, is_guarded: true }

@@ -71,6 +71,7 @@ impl<'a> Choice<'a> {
 /// What the filter does with a request.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Handling {
+    /// The rule with this index guards it.
     Rule(usize),
     Pass,
     Reject,

@@ -56,6 +56,7 @@ impl Manager<'_> {
     fn written_headers(&self, filter: &Filter<'_>) -> Vec<String> {
         let code = self.code(filter);
         let mut arguments = Vec::new();
+        // `code` has no white space, so this finds `function envoy_on_request` and `_response`.
         for function in code.split("functionenvoy_on_") {
             // A helper after the handler of responses may serve requests too.
             let for_requests = match function.strip_prefix("response") {

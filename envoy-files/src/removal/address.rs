@@ -62,6 +62,8 @@ impl Address {
             .0
             .iter()
             .position(|part| part == "listeners" || part == "clusters" || part == "resources");
+        // Keep the list's name, and the item after it. Outside of these lists, the address is
+        // empty.
         Self(self.0.iter().take(list.map_or(0, |index| index + 2)).cloned().collect())
     }
 
@@ -80,6 +82,7 @@ fn child<'v>(parent: &'v Value, step: &Step) -> Option<&'v Value> {
     }
 }
 
+/// How an address names the item at `index`: by a field that finds it first, or else by its index.
 fn identity(list: &Value, index: usize) -> Value {
     let is_unique = |field: &&str| {
         let own = &list[index][field];

@@ -49,6 +49,7 @@ pub(crate) fn with_record(old: &Source, new: Source) -> Result<Source, InputErro
     }
 
     let old_gateway = Gateway::new(&old.file().name, &old.yaml);
+    // `own` is the user's configuration without Latchkey, which a removal has to restore.
     let is_own = old_gateway.guards().is_empty() && Record::read(&old_gateway)?.is_none();
     let own = if is_own { old.clone() } else { remove(old, None)?.source };
 
@@ -58,6 +59,8 @@ pub(crate) fn with_record(old: &Source, new: Source) -> Result<Source, InputErro
     let new = if has_field { new } else { new.changed(&[field])? };
     let gateway = Gateway::new(&new.file().name, &new.yaml);
 
+    // Try a removal. The record lists our parts that the user already had, and then what still
+    // differs from `own`.
     let mut record = Record::default();
     let changes = parts::removals(&gateway, &new.yaml.value, None, &mut |address, value| {
         record.keep_if_in(&own.yaml.value, address, value)

@@ -86,6 +86,7 @@ impl Record {
             return Ok(None);
         };
 
+        // "?" is invalid JSON, so a record that is not a text counts as damaged.
         let text = field.value().as_str().unwrap_or("?");
         let entries =
             serde_json::Deserializer::from_str(text).into_iter().collect::<Result<_, _>>();
@@ -112,7 +113,7 @@ impl Record {
     /// Notes that a part stays, if the user's `own` configuration has it. Returns whether it does.
     pub(super) fn keep_if_in(&mut self, own: &Value, address: &Address, value: &Value) -> bool {
         let found = address.find(own).and_then(|(_, found)| found);
-        // Latchkey's items shift the indexes.
+        // Latchkey's items shift the indexes, so an item found by its index must also be equal.
         let is_own = found.is_some_and(|found| !address.ends_with_index() || found == value);
         if is_own {
             self.entries.push(Entry::Keep(address.clone()));
@@ -134,6 +135,8 @@ impl Record {
         Ok(())
     }
 
+    /// Adds an entry for each smallest difference below `steps`. Each array has the side with the
+    /// changes of `--into` first, and the user's side second.
     fn compare_values(&mut self, roots: [&Value; 2], steps: &[Step], values: [Option<&Value>; 2]) {
         let below = |step: Step| [steps, &[step]].concat();
         match values {
@@ -177,6 +180,8 @@ impl Record {
                 continue;
             }
 
+            // Undo a value only if it is still the one that `--into` set, and if the user has not
+            // begun to read the token's payload that it stores.
             let is_unused = mentions(root, at, to.as_ref()) <= before.unwrap_or_default();
             match (found.filter(|(_, now)| *now == to.as_ref() && is_unused), was) {
                 (Some((steps, _)), Some(was)) => {
@@ -200,7 +205,8 @@ impl Record {
     }
 }
 
-/// How many texts in its listener name the payload, if the field at `at` stores one as `name`.
+/// If `at` is a `payload_in_metadata` with the value `name`, counts the other texts in its listener
+/// that contain this name. 0 for every other field.
 fn mentions(root: &Value, at: &Address, name: Option<&Value>) -> usize {
     fn count(value: &Value, name: &str) -> usize {
         match value {

@@ -28,7 +28,8 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
     check_client(rule, &rule.client, place, found);
 
     for (index, old) in rule.previous.iter().enumerate() {
-        // Entries repeat a client that has not changed.
+        // Entries repeat a client that has not changed, so skip one that was checked already.
+        // `clients` begins with the current client, followed by those of `previous`.
         if rule.clients().take(index + 1).all(|known| *known != old.client) {
             let place = |field: &str| place(&format!(".previous[{index}]{field}"));
             check_client(rule, &old.client, &place, found);

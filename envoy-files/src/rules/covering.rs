@@ -4,6 +4,8 @@ use latchkey_core::config::{Host, Match, PathMatch, Target};
 
 /// Whether `outer` matches every request that `inner` matches.
 pub(crate) fn covers(outer: &Match, inner: &Match) -> bool {
+    // A rule without hosts takes any host. A rule without paths gets its requests from routes that
+    // name it, so no other rule covers it.
     let is_covered = |path| outer.paths.iter().any(|by| covers_path(by, path, outer.ignore_case));
     let hosts = outer.hosts.is_empty()
         || (!inner.hosts.is_empty()

@@ -43,8 +43,8 @@ pub(super) fn check(
     }
 
     let is_written = |pointer| written.pointer(pointer).is_some_and(|value| !value.is_null());
-    let has_status = compares && rule.responses.errors != ErrorFormat::Events;
-    if is_written("/on_mismatch/status") && rule.mismatch_status != 422 && !has_status {
+    let uses_mismatch_status = compares && rule.responses.errors != ErrorFormat::Events;
+    if is_written("/on_mismatch/status") && rule.mismatch_status != 422 && !uses_mismatch_status {
         let why =
             if compares { "all errors of events are 503" } else { "the rule compares no requests" };
         add("on_mismatch.status", why, "remove it");

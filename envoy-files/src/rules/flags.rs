@@ -137,7 +137,7 @@ impl OrderFlags {
         vec![("paths", Value::Null), ("match", matches)]
     }
 
-    /// Null removes a field.
+    /// The fields that `--one-at-a-time` and `--credential` set or replace. Null removes a field.
     fn client_fields(
         &self,
         rule: &Rule,
@@ -181,7 +181,7 @@ impl OrderFlags {
 /// `{name}`.
 fn pattern(path: &str) -> String {
     let texts: Vec<_> = path.split(['{', '}']).step_by(2).map(regex_lite::escape).collect();
-    // As for an entry of `paths`.
+    // Like an entry of `paths`, a path with a `{name}` also takes an ending such as `.json`.
     let format = if texts.len() > 1 { r"(\.[^/.]+)?" } else { "" };
     texts.join("[^/]+") + format
 }

@@ -51,10 +51,13 @@ pub(super) fn check(
     }
 }
 
-/// The path of a field in one item of an array, if the rest of that array is no part of the key.
+/// The path of a field in one item of an array, such as `events.0.id`, if the rest of that array is
+/// no part of the key. Batches that differ only in their other items would then share a key.
 fn one_item(rule: &Rule) -> Option<String> {
     let first_index = |path: &[String]| path.iter().position(|step| step.parse::<usize>().is_ok());
-    // An earlier list of parts can take all longer batches, as that of Adyen does.
+    // Each `form` is one list of parts from which the key can be made, and they are tried in order.
+    // A form with the whole body and a field of item 1 takes all batches with several items, as for
+    // Adyen. Later forms may then read item 0 of the same array.
     let mut longer_batches: Vec<&[String]> = Vec::new();
     let mut paths = Vec::from_iter(rule.key.body.as_deref());
     for form in &rule.key.forms {

@@ -114,7 +114,7 @@ fn check_shadowed(
     found.add(Lint::RuleShadowed, place(".match"), what, instead);
 }
 
-/// With `once_per`, the order guards a request that has no key.
+/// Whether a request without a key passes unguarded. With `once_per`, its order still guards it.
 pub(crate) fn passes_without_key(rule: &Rule) -> bool {
     !rule.key.required && rule.once_per.is_none()
 }
@@ -187,6 +187,7 @@ pub(crate) fn is_direct(rule: &Rule) -> bool {
 pub(crate) fn client_wait_ms(rule: &Rule) -> u64 {
     let execution = match rule.execute {
         Execute::Detached { timeout_ms, .. } => timeout_ms,
+        // Envoy's router sends the request, so the route's timeout applies instead of the rule's.
         Execute::Attached => 0,
     };
     if rule.terms.on_ambiguous == OnAmbiguous::Ask {

@@ -56,7 +56,8 @@ pub(super) fn check(
     }
 }
 
-/// Validation already refuses such characters in names.
+/// Finds spaces and invisible characters in paths and conditions. Validation already refuses such
+/// characters in names.
 fn check_invisible_texts(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     let mut texts = Vec::new();
     for path in &rule.matches.paths {
@@ -124,6 +125,8 @@ fn is_session(part: &Part) -> bool {
     }
 }
 
+/// Finds parts that lack a prefix such as `header:` or `body:`, and so may be read elsewhere than
+/// the user expects.
 fn check_bare_words(
     rule: &Rule,
     written: &Value,
@@ -145,6 +148,7 @@ fn check_bare_words(
         }
     }
 
+    // A bare word in `label` is parsed into two parts: a header, and a field of the body.
     if let (Some(word), [header, field]) = (written["label"].as_str(), &rule.label[..]) {
         let what = format!(
             "the rule `{}` reads `{word}` as a header, or else as a field of the body",

@@ -84,6 +84,8 @@ fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findin
         found.add(Lint::CooldownRefusesHonest, place(".cooldown_s"), what, instead);
     }
 
+    // Whether one entry can match several steps of a checkout. For a regular expression we guess:
+    // it has alternatives or an open end, or it takes a made-up word after its fixed start.
     let is_several = |path: &PathMatch| match path {
         PathMatch::Prefix(_) => true,
         PathMatch::Regex(regex) if regex.template().is_none() => {
@@ -143,6 +145,7 @@ fn may_fit_pattern(pattern: &PathMatch, other: &PathMatch) -> bool {
     has_path(pattern, &example)
 }
 
+/// Whether one request may fit both matches.
 fn overlap(one: &Match, other: &Match) -> bool {
     let shares_path = |outer: &Match, inner: &Match| {
         outer.paths.iter().any(|by| {

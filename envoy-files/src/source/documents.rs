@@ -146,6 +146,7 @@ impl Part {
 
     /// What stands in the file if the part gets this text.
     pub(super) fn wrap(&self, text: &str) -> String {
+        // Drop the empty lines that `new` has put in front.
         let own = || text.splitn(self.line, '\n').last().unwrap_or_default();
         match self.wrapping {
             Wrapping::None => own().to_owned(),
@@ -174,6 +175,7 @@ fn documents(text: &str) -> Vec<Range<usize>> {
     let mut ranges = Vec::new();
     let mut start = 0;
     let mut end = 0;
+    // About the document that begins at `start`: whether it has a value, and a `---`, so far.
     let mut has_value = false;
     let mut has_marker = false;
     for line in text.split_inclusive(['\r', '\n']) {
@@ -240,6 +242,7 @@ fn may_be_envoys(entry: &str) -> bool {
     // A script or a note can mention these words too, but does not start a line with them.
     let starts_field = |line: &str| {
         let line = line.trim_start_matches([' ', '\t', '{', '"', '\'']);
+        // The first four words are fields. The last is a type, which never starts a line.
         ENVOY_WORDS[..4].iter().chain(&["resources"]).any(|word| line.starts_with(word))
     };
 

@@ -47,6 +47,7 @@ pub(super) fn unparsable(document: &Document, reason: String) -> InputError {
     let is_template = |line: &str| {
         // Quotes and comments hide a placeholder from the parser.
         let code = line.split('#').next().unwrap_or_default();
+        // Quotes alternate, so every second piece is outside of them.
         let mut unquoted = code.split(['"', '\'']).step_by(2);
         unquoted.any(|piece| {
             has_placeholder(piece) || STATEMENTS.iter().any(|sign| piece.contains(sign))

@@ -54,6 +54,7 @@ impl Source {
             found.extend(parts.into_iter().map(|(part, yaml)| ((index, part), yaml)));
         }
 
+        // Files for discovery go last. So a second part of another kind is a second Envoy.
         found.sort_by_key(|((_, part), _)| part.kind == Kind::Resources);
         let (mut parts, yamls): (Vec<_>, Vec<_>) = without_unused(found).into_iter().unzip();
         if let [(_, first), (_, second), ..] = &mut parts[..]
@@ -181,7 +182,8 @@ impl Source {
     }
 }
 
-/// The index of the part that a path leads into, and the path within that part.
+/// The index of the part that a path leads into, and the path within that part. The bootstrap is
+/// part 0, so `files[0].resources` gives `(1, "resources")`.
 fn part_of(path: &str) -> (usize, &str) {
     let within = || {
         let (index, rest) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;

@@ -31,6 +31,7 @@ fn longest_word(path: &PathMatch) -> Option<String> {
         PathMatch::Prefix(text) | PathMatch::Exact(text) => text,
         PathMatch::Regex(regex) => regex.template()?,
     };
+    // No word is sure to be in every spelling of a path that has an escape itself.
     if text.contains('%') {
         return None;
     }

@@ -3,6 +3,9 @@
 //!
 //! A sender of events gets a route without authentication. Other rules share the last route, so
 //! that what a user adds to that route applies to payments too.
+//!
+//! A sender is a service that calls us with webhooks, and its rule is called *open* here if no
+//! header names its client.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
 //! `envoy-config --for`: a `Site` has what the manifest templates need to know about the Envoys
 //! that get the filter. It comes from a `/config_dump`, or from flags.
+//!
+//! Users apply the manifests in two stages: stage 1 prepares Envoy, and stage 2 switches the filter
+//! on.
 
 use std::collections::BTreeSet;
 

@@ -9,7 +9,8 @@ use crate::read::TOKEN;
 /// The rest of the text stays.
 pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -> String {
     let Some((before, mut state, after)) = split(text) else {
-        // The default state has a token that is optional.
+        // The text has no `state`. The default one has an optional token, which may be enough.
+        // Otherwise add an empty `state`, and fill it in.
         let is_default = cluster.is_none() && !needs_token;
         return match text.split_once('{') {
             Some((before, after)) if !is_default => {

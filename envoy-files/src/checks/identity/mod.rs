@@ -52,7 +52,7 @@ pub(super) const KNOWN: [&str; 14] = [
     "OnDemand",
 ];
 
-/// Whether a filter makes a header safe.
+/// Whether a filter makes a header safe. Ordered from the weakest to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Proof {
     /// The filter neither sets nor verifies the header.

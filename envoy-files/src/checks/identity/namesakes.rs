@@ -18,6 +18,7 @@ const GATEWAY_CLUSTER: &str = "outbound|15021||";
 
 pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     removed::check_session(case, rule, found);
+    // With this metadata, the chain's owner declares that a name always means the same client.
     if case.guard.manager.chain.at(SAME_CLIENTS).is_some() {
         return;
     }
@@ -143,6 +144,7 @@ fn allowed_principals<'a>(case: &Case<'a>, rule: &Rule) -> Option<Vec<&'a str>> 
         for source in policy.items("principals") {
             let known = all.len();
             collect_principals(source.value(), &mut all);
+            // A principal that adds no workload may let in anybody.
             if all.len() == known {
                 return None;
             }

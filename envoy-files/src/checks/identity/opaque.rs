@@ -42,6 +42,7 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
             !(is_named || has_own_service || shows(config, header) || lists.iter().any(returns))
         }
         "HeaderMutation" => !is_named && (own.is_some() || config.get("mutations").is_some()),
+        // These filters never set or verify a client's name.
         "AdaptiveConcurrency" | "CacheConfig" | "CustomResponse" | "StatefulSession" | "Tap" => {
             true
         }
@@ -101,6 +102,7 @@ fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>
     (!scripts.is_empty()).then_some(scripts)
 }
 
+/// Looks for all of [`LUA_INDIRECT`] except `pairs(`, which only iterates.
 fn loads_code(code: &str) -> bool {
     LUA_INDIRECT[1..].iter().any(|marker| code.contains(marker))
 }
@@ -120,10 +122,12 @@ fn is_indirect(code: &str) -> bool {
 fn names(text: &str, header: &str) -> bool {
     let mut words = text
         .split(|character: char| !character.is_ascii_alphanumeric() && !"-_".contains(character));
+    // Words end at dots, so a name with a dot needs a search of the whole text.
     words.any(|word| word.eq_ignore_ascii_case(header))
         || (header.contains('.') && text.to_ascii_lowercase().contains(header))
 }
 
+/// Adds all strings within `value` to `texts`.
 fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
     match value {
         Value::String(text) => texts.push(text),

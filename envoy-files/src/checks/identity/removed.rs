@@ -107,6 +107,7 @@ fn remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
 
     let (Input::Header(name) | Input::Parameter(name)) = input else { return None };
 
+    // Follow the input through the filters. The last one that removes or may set it decides.
     let mut remover = is_removed_early(manager, name).then_some("http_connection_manager");
     let runs =
         |filter: &&Filter<'_>| routes.is_empty() || routes.iter().any(|route| route.runs(filter));
@@ -133,6 +134,8 @@ fn remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
 fn removes(config: &Node<'_>, name: &str) -> bool {
     let is_named =
         |found: Option<&str>| found.is_some_and(|found| found.eq_ignore_ascii_case(name));
+    // Mutations apply in order. A value with `%` is a format that can differ between callers. A
+    // fixed value tells nobody apart, unless the caller's own value stays next to it.
     let mut is_gone = false;
     for list in ["mutations.request_mutations", "mutations.query_parameter_mutations"] {
         for mutation in config.items(list) {

@@ -56,6 +56,7 @@ struct Clients {
     previous_spaces: Vec<Space>,
     name: ClientName,
     source: Source,
+    /// The chain's value at [`SAME_CLIENTS`].
     declared: Option<String>,
     place: Place,
     observes: bool,
@@ -129,6 +130,8 @@ impl Clients {
         }
 
         let is_same_source = !self.source.identifiers.is_disjoint(&other.source.identifiers);
+        // Two lists of API keys collide only in a name that both have, with no key in common.
+        // Without such a name, `?` returns "no collision".
         if let (Some(own), Some(others)) = (&self.source.names, &other.source.names) {
             let (name, _) = own.iter().find(|(name, keys)| {
                 others.get(*name).is_some_and(|other_keys| other_keys.is_disjoint(keys))
@@ -292,6 +295,7 @@ fn of_certificates(chain: &Node<'_>) -> Option<Source> {
     Some(single_source(format!("the authority `{name}`"), &authority))
 }
 
+/// The source behind an authentication filter that may write the client's name into `header`.
 fn of_filter(case: &Case<'_>, filter: &Filter<'_>, header: &str) -> Option<Source> {
     let config = filter.config()?;
     let names_header =

@@ -22,6 +22,7 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
         return;
     }
 
+    // If Envoy resolves `..` before it chooses a route, only the fallback routes stay open.
     let resolves_dots = manager.node.is_true("normalize_path");
     let mut open = open_routes(case.gateway, manager, case.guard.before(), rule, header);
     open.retain(|route| {

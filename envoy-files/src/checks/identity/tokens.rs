@@ -28,6 +28,8 @@ pub(in crate::checks) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
     weakest.unwrap_or_else(|| jwt_required_at(config, rule, None))
 }
 
+/// [`jwt_required`] for one path of the rule. `path` is `None` for a rule without paths. The result
+/// is `Unknown` if only some requests need a token, or if other settings decide.
 fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Proof {
     let mut is_always_required = true;
     for jwt_rule in config.items("rules") {

@@ -155,6 +155,8 @@ fn check_load_balancing(
 /// Whether a command has the client's value in the first listener, and none or a wrong one in
 /// `inner`.
 fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bool {
+    // `name` is the metadata's namespace or the filter state's key: `ns` in `DYNAMIC:ns:key`, in
+    // `ns:key` and in `["ns", "key"]`.
     let argument = command.argument.strip_prefix("DYNAMIC:").unwrap_or(command.argument);
     let name = argument.trim_start_matches(['[', '"']).split([':', '"']).next().unwrap_or_default();
     let has_metadata = || has_restore(inner) || sets(inner, name);
@@ -174,6 +176,7 @@ fn is_missing(case: &Case<'_>, inner: &Manager<'_>, command: &Command<'_>) -> bo
     }
 }
 
+/// Whether `inner` has our filter that gives it the first listener's metadata and client address.
 fn has_restore(inner: &Manager<'_>) -> bool {
     inner.filters.iter().any(|filter| filter.name() == RESTORE)
 }
@@ -221,6 +224,7 @@ fn check_per_try_timeouts(
     for policy in &policies {
         for field in &fields {
             let Some(limit_ms) = policy.milliseconds(field) else { continue };
+            // A limit of 0 is off.
             if !(1..timeout_ms).contains(&limit_ms) {
                 continue;
             }
@@ -273,6 +277,7 @@ fn check_filter_inputs(
     found.add(Lint::InnerNeedsFirstListener, place, what, ONLY_FIRST);
 }
 
+/// The command, field or function by which `filter` reads something that `inner` does not know.
 fn missing_input<'a>(case: &Case<'_>, inner: &Manager<'_>, filter: &Filter<'a>) -> Option<&'a str> {
     if let Some(config) = filter.config()
         && filter.mutates_headers()
@@ -283,6 +288,7 @@ fn missing_input<'a>(case: &Case<'_>, inner: &Manager<'_>, filter: &Filter<'a>) 
         }
     }
 
+    // Metadata is surely missing only if `inner` has no other filter that could write it.
     let is_alone = inner
         .filters
         .iter()

@@ -143,6 +143,7 @@ fn copy_of<'a>(
     let takes_all = |candidate: &&Route<'a>| {
         overlap(&candidate.node, &example, example.matches.paths.first()) == Overlap::All
     };
+    // Prefer a route with the same `match`, then one that takes all of these requests, then any.
     let same = candidates.iter().find(|candidate| conditions(candidate) == conditions(route));
     same.or_else(|| candidates.iter().find(takes_all)).or(candidates.first()).cloned()
 }
@@ -168,6 +169,7 @@ fn example(rule: &Rule, route: &Route<'_>) -> Rule {
         .map(PathMatch::Prefix)
         .or_else(|| text("path").map(PathMatch::Exact));
 
+    // Use the route's path only if the rule has none here, or if it lies within the rule's prefix.
     let is_narrower = |own: &PathMatch| match (of_rule, own) {
         (Some(PathMatch::Prefix(rule)), PathMatch::Prefix(own) | PathMatch::Exact(own)) => {
             own.starts_with(rule)
@@ -229,6 +231,7 @@ fn compare_requests(
     }
 }
 
+/// What the route does to a request, in a form that can be compared between two listeners.
 fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
     let mut all = Vec::new();
     for (level, message) in messages(route) {

@@ -1,5 +1,8 @@
 //! `latchkey check`: finds retry, hedge, mirror and internal redirect policies by which Envoy could
 //! send a request upstream twice, although Latchkey has allowed it to run once.
+//!
+//! Under an *attached* rule, a request goes on to Envoy's router. Under a *detached* rule, the
+//! filter sends it itself: to an internal listener, or straight to the route's cluster (*direct*).
 
 mod refused_streams;
 mod unkeyed;
@@ -61,6 +64,8 @@ fn check_route(
     check_redirects(route, &place, found);
     check_cluster_mirrors(case, route, found);
 
+    // The header `SENT_ONCE` turns retries and hedging off. Some hedging ignores it, and only ends
+    // with the header `NO_PER_TRY_TIMEOUT`.
     if !router_gets(SENT_ONCE, execute, manager, route) {
         check_retries_and_hedges(route, &place, found);
         each_cluster(case, route, |options, place| {

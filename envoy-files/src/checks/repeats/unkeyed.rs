@@ -57,8 +57,8 @@ impl<'a> Retries<'a> {
         rule: &Rule,
         written: &Value,
     ) -> Self {
-        let is_open = passes_without_key(rule) && written.get("unkeyed_retries").is_none();
-        if is_open { Self::of(gateway, routes) } else { Self::Nothing }
+        let is_undecided = passes_without_key(rule) && written.get("unkeyed_retries").is_none();
+        if is_undecided { Self::of(gateway, routes) } else { Self::Nothing }
     }
 
     /// Names the choice that a command cannot make for the user.

@@ -1,5 +1,8 @@
 //! `latchkey check` on a running Envoy: whether the Wasm filter has loaded, and reaches a Latchkey
 //! server.
+//!
+//! Under a control plane, users apply our manifests in two stages: stage 1 prepares Envoy, and
+//! stage 2 switches the filter on.
 
 use latchkey_core::config::checksum;
 
@@ -55,6 +58,7 @@ pub(super) fn check<'a>(
     };
 
     let has_loaded = statistics.get(FIRST_EXECUTIONS).is_some();
+    // This gauge has the time at which the filter last reached a server, or 0 after a failed call.
     match statistics.get(STATE_REACHED_AT) {
         None if has_loaded => {
             let what =
@@ -94,6 +98,7 @@ fn check_rejected_update(
 ) {
     let listener = guard.manager.listener_name();
     let mut updates = gateway.rejected_updates.iter();
+    // If the filter has rejected its latest configuration, this gauge has that text's checksum.
     let rejected = statistics.and_then(|statistics| statistics.get(REJECTED_CONFIGURATION));
 
     if updates.any(|update| update.text("failed_configuration.name") == Some(listener))

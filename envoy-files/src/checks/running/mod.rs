@@ -49,6 +49,7 @@ pub(crate) fn check<'a>(
     loading::check(gateway, statistics, found);
     draining::check(gateway, statistics, found);
     if found.count(Severity::Error) > errors {
+        // The list of routes assumes that the filter runs, which these errors put in doubt.
         found.routes.doubt();
     }
 

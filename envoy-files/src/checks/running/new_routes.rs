@@ -24,7 +24,8 @@ pub(super) fn check<'a>(gateway: &'a Gateway<'a>, found: &mut Findings) {
         .flat_map(|config| &config.rules)
         .filter(|rule| rule.mode == RuleMode::Enforce)
     {
-        // A rule for all paths may leave the choice to `--route` or `--target`.
+        // A rule for all paths may leave the choice to `--route` or `--target`, so a route without
+        // the filter may be intended. That gets the milder of the two lints.
         let is_for_all = rule
             .matches
             .paths

@@ -164,7 +164,7 @@ impl Carriers {
     }
 }
 
-/// The filter's call drops all headers that begin with `x-latchkey-`.
+/// The name must not begin with `x-latchkey-`, because the filter's call drops all such headers.
 fn header_name(index: usize) -> String {
     format!("latchkey-carried-{}", index + 1)
 }

@@ -34,6 +34,7 @@ const HEAD_START_MAX_MS: u64 = 1_000;
 struct Chosen<'a> {
     rule: String,
     routes: Vec<Route<'a>>,
+    /// The time after which a call under this rule counts as its host's failure.
     failure_ms: u64,
 }
 
@@ -58,6 +59,9 @@ impl<'a> Ejection<'a> {
                 continue;
             }
 
+            // The filter hangs up `listen_ms` after the timeout, having waited for a late response.
+            // Only the rest of the head start is taken from the timeout: 30 s gives 29 s without
+            // that wait, and 30 s with a wait of 1 s or more.
             let listen_ms = if target.config.limits.listening_max == 0 { 0 } else { listen_ms };
             let head_start_ms = (timeout_ms / 10).min(HEAD_START_MAX_MS);
             let failure_ms = timeout_ms - head_start_ms.saturating_sub(listen_ms.into());

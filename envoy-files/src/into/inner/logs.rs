@@ -65,6 +65,7 @@ fn copy(log: &Value) -> Option<Value> {
     }
 
     let filter = log.get("filter").map(|filter| filter.value().to_string()).unwrap_or_default();
+    // A log needs a copy only if it prints what the router knows, or filters by response flags.
     if !commands_within(settings).iter().any(needs_router)
         && !filter.to_lowercase().contains("flag")
     {
@@ -117,7 +118,8 @@ fn mentions(command: &Command<'_>, words: &[&str]) -> bool {
     words.iter().any(|word| text.contains(word))
 }
 
-/// What the line of a call has in place of a command. Numbers stay numbers, for the log's parser.
+/// What the line of a call has in place of a command. `None` keeps the command. Numbers stay
+/// numbers, for the log's parser.
 fn replacement(command: &Command<'_>) -> Option<&'static str> {
     const ABOUT_CALL: [&str; 7] = [
         "%start_time",
@@ -158,6 +160,7 @@ fn replacement(command: &Command<'_>) -> Option<&'static str> {
     if is_about_call { None } else { Some(EMPTY) }
 }
 
+/// Applies [`replacement`] to each command. In a JSON format, a lone "0" becomes the number 0.
 fn mask(format: &mut Value, is_json: bool) {
     match format {
         Value::String(text) => {
@@ -171,6 +174,7 @@ fn mask(format: &mut Value, is_json: bool) {
     }
 }
 
+/// Appends the [`ADDED`] fields to a JSON or text format, with the separator that it already uses.
 fn add_fields(format: &mut Value) -> Option<()> {
     for (name, command) in ADDED {
         let Value::String(text) = format else {

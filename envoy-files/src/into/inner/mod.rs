@@ -111,6 +111,8 @@ impl Listener {
         reaches: &[&Reach<'_>],
         level: Monitoring,
     ) -> Result<Self, InputError> {
+        // Requests take the `certain` routes if they spell their path as the rule does, and the
+        // `fallbacks` with another spelling, such as `/V1/Payments`.
         let certain: Vec<Route<'_>> =
             reaches.iter().flat_map(|reach| reach.routes.clone()).collect();
         let fallbacks = reaches.iter().flat_map(|reach| reach.fallbacks.clone());
@@ -207,6 +209,7 @@ fn vary_addresses(cluster: &mut Value) {
     *endpoints = all.into();
 }
 
+/// If a filter may choose a subset of a cluster by metadata, passes that metadata on.
 fn carry_subsets(target: &Target<'_>, clusters: &[&Node<'_>], carried: &mut Carried) {
     if !filters::may_change(target.manager, SUBSETS) {
         return;
@@ -228,9 +231,10 @@ fn carry_subsets(target: &Target<'_>, clusters: &[&Node<'_>], carried: &mut Carr
     }
 }
 
+/// Gives the internal listener's `manager` the user's settings, logs and header limits.
 fn follow_manager(target: &Target<'_>, manager: &mut Value) {
     let outer = &target.manager.node;
-    // The first listener has made one, if the user wants that.
+    // The client's listener has already made a request id, if the user wants one.
     manager["generate_request_id"] = false.into();
 
     for field in MANAGER {

@@ -57,7 +57,8 @@ fn outlier_detection<'a>(target: &Target<'a>, route: &Route<'_>) -> Option<Node<
 
 /// The time after which the user's route counts a host as failed.
 fn timeout_ms(route: &Route<'_>) -> Option<u64> {
-    // A placeholder here is no reason to refuse the file.
+    // A placeholder here is no reason to refuse the file. A new root reads the value without
+    // recording it as unreadable.
     let read = |node: Node<'_>, field| Node::root(node.value()).milliseconds(field);
     let whole = read(route.node.get("route")?, "timeout").unwrap_or(ROUTE_TIMEOUT_DEFAULT_MS);
     let per_try =
@@ -103,6 +104,8 @@ pub(super) fn follow_chosen_clusters(route_config: &mut Value, carried: &mut Car
     }
 }
 
+/// One route for each weighted cluster of `copy`, which matches if the first listener has chosen
+/// that cluster. Empty or `None` if there is no choice to follow.
 fn routes_by_cluster(copy: &Value, carried: &mut Carried) -> Option<Vec<Value>> {
     let clusters = copy["route"]["weighted_clusters"]["clusters"].as_array()?;
     let mut names: Vec<&str> =

@@ -29,6 +29,9 @@ use crate::read::Route;
 /// The header that marks a response of the internal listener.
 const MARK: &str = "latchkey-decided";
 
+/// For [`stored`]: cookies do not count as stored, whatever a rule says.
+const STORES_COOKIES: bool = false;
+
 /// The headers that the internal listener decides.
 #[derive(Default)]
 pub(super) struct Responses {
@@ -74,7 +77,7 @@ impl Responses {
                 };
                 if is_by_chance
                     && is_addition
-                    && stored(name, false)
+                    && stored(name, STORES_COOKIES)
                     && all.iter().any(lacks_header)
                 {
                     self.by_chance.insert(name.clone());
@@ -153,9 +156,10 @@ impl Responses {
     }
 }
 
-/// The copy is stored if the header is. The filter stores no header that begins with `x-envoy-`.
+/// The name of the header's copy. The filter must store the copy for replays exactly if it stores
+/// the header, and it stores no header that begins with `x-envoy-`.
 fn copy_name(header: &str) -> String {
-    let prefix = if stored(header, false) { "" } else { "x-envoy-" };
+    let prefix = if stored(header, STORES_COOKIES) { "" } else { "x-envoy-" };
     format!("{prefix}latchkey-decided-{header}")
 }
 
@@ -169,12 +173,14 @@ fn adds(level: &Node<'_>, header: &str) -> bool {
         .any(|change| change.name == header && change.edit != Edit::Remove)
 }
 
+/// Whether the change needs the service's response, or the request as the router has changed it.
 fn depends_on_execution(route: &Route<'_>, change: &HeaderChange<'_>) -> bool {
     // The client's route would read the request before the router has changed it.
     let is_changed = |argument: &str| {
         let argument = argument.to_ascii_lowercase();
         let mut changes =
             levels(route).into_iter().flat_map(|level| header_changes(&level, Side::Request));
+        // A name with `:` is a pseudo-header such as `:path`, which the router can rewrite.
         argument.is_empty()
             || argument.contains(':')
             || argument.contains("x-envoy-original-")

@@ -132,6 +132,7 @@ impl<'r, 'a> Routes<'r, 'a> {
         blocked: &[Route<'_>],
     ) -> Vec<Value> {
         let mut copies = Vec::new();
+        // A *gap* is a route of the user that gets no copy.
         let mut has_gap = false;
         let mut follows_gap = false;
         for node in host.items("routes") {
@@ -233,10 +234,10 @@ impl<'r, 'a> Routes<'r, 'a> {
                 continue;
             }
 
-            let is_whole = side == Side::Request || self.responses.decides(&change.name);
+            let is_added_here = side == Side::Request || self.responses.decides(&change.name);
             match change.edit {
                 Edit::Remove => removed.push(change.name),
-                _ if is_whole => added.push(self.addition(&change)),
+                _ if is_added_here => added.push(self.addition(&change)),
                 // The client's route adds the new value.
                 Edit::Overwrite => removed.push(change.name),
                 Edit::Append | Edit::Conditional => {}

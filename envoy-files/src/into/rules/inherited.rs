@@ -20,6 +20,7 @@ fn fields<'a>(written: &Value, embedded: &'a Value) -> Vec<(&'static str, &'a Va
     missing.filter_map(|field| Some((field, embedded.get(field)?))).collect()
 }
 
+/// The changes that copy these fields into the `written` configuration.
 pub(super) fn changes(written: &Value, embedded: &Value) -> Vec<Change> {
     let fields = fields(written, embedded).into_iter();
     fields.map(|(field, value)| Change::set(field, value.clone())).collect()

@@ -156,6 +156,7 @@ fn with_flags(
         matches.retain(|field, _| !PATH_FIELDS.contains(&field.as_str()));
     }
 
+    // The flags replace where the client's name comes from. Other fields, such as `realm`, stay.
     let mut client = rule["client"].as_object().cloned().unwrap_or_default();
     let has_claim = flags["client"].get("jwt_claim").is_some();
     client.retain(|field, _| {

@@ -72,7 +72,8 @@ fn demands(rule: &Rule) -> String {
     }
 }
 
-/// A sentence for each field below `path` that differs, apart from the list of rules.
+/// A sentence for each field below `path` that differs, apart from the list of rules. `owner`
+/// begins each sentence, and is empty for the fields outside of rules.
 fn changed_fields(owner: &str, path: &str, old: &Value, new: &Value, plan: &mut Plan) {
     let field = path.trim_start_matches('.');
     match (old, new) {

@@ -4,6 +4,9 @@
 //! Sources in Envoy Gateway 1.7 to 1.9: `irRoutePrefix` and `irConfigName` in
 //! `internal/gatewayapi/helpers.go`, `buildListenerMetadata` in `listener.go` there, and
 //! `BuildProxyArgs` in `internal/infrastructure/common`.
+//!
+//! Users apply the manifests in two stages: stage 1 prepares Envoy, and stage 2 switches the filter
+//! on.
 
 use std::collections::BTreeSet;
 
@@ -158,6 +161,7 @@ fn check_wasm_order(
     earlier: &[&str],
 ) -> Result<(), InputError> {
     for manager in gateway.managers_of_control_plane() {
+        // Find the user's first Wasm filter, and then a later filter that Latchkey has to follow.
         let mut filters =
             manager.filters.iter().skip_while(|filter| filter.kind != "Wasm" || is_ours(filter));
         let Some(wasm) = filters.next() else { continue };
@@ -213,6 +217,7 @@ fn backends(scope: &Scope<'_>, names: &BTreeSet<RouteName>) -> Backends {
     let field = "common_http_protocol_options.idle_timeout";
     let present_ms: Vec<_> =
         clusters.iter().filter_map(|cluster| http_options(cluster)?.milliseconds(field)).collect();
+    // The first of our values that no cluster contradicts. `None` if the user has set another.
     let idle_timeout_s = IDLE_TIMEOUTS_S
         .into_iter()
         .find(|ours| present_ms.iter().all(|present| *present == ours * 1_000));

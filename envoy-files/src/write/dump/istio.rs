@@ -1,5 +1,8 @@
 //! `envoy-config --for`: reads the workload, port and settings from the `/config_dump` of an Istio
 //! gateway or sidecar.
+//!
+//! Users apply the manifests in two stages: stage 1 prepares Envoy, and stage 2 switches the filter
+//! on.
 
 use latchkey_core::config::Config;
 
@@ -229,6 +232,7 @@ fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str 
     let needs_carriers =
         first_execute_cluster(config).is_some() && site.platform != Platform::IstioSidecar;
     let changes = needs_carriers != manager.filters.iter().any(|filter| filter.is_carrier());
+    // Switch to the other name if the two filters are added or removed.
     NAMES[(current + usize::from(changes)) % NAMES.len()]
 }
 

@@ -44,6 +44,7 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
         retries.push(Retries::at_stake(scope.gateway, &routes, rule, &written["rules"][index]));
     }
 
+    // `why_direct` is only printed for a way with direct calls.
     let way = |wants_direct: bool, why_direct: &str| {
         let choose = |(rule, retries): (&Rule, &Retries<'_>)| Choice {
             keeps_retries: matches!(retries, Retries::Unsent),
@@ -53,6 +54,7 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
         };
         let choices: Vec<Choice> = rules.iter().zip(&retries).map(choose).collect();
         let chosen = rules.iter().zip(&choices).filter(|(rule, _)| rule.has_default_execute);
+        // Whether any of these rules is direct. `None` if all rules have chosen for themselves.
         let has_direct = chosen.map(|(_, choice)| choice.is_direct).max();
         let note = has_direct.map(|is_direct| {
             if is_direct {

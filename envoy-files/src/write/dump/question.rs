@@ -41,6 +41,7 @@ impl Question<'_> {
         Ok(Target {
             namespace: namespace.to_owned(),
             workload: workload.to_owned(),
+            // Empty, because callers take the listeners from the dump instead.
             listener: String::new(),
         })
     }

@@ -46,6 +46,7 @@ pub(super) fn choose(
         .filter(|(_, shared)| all.iter().all(|own| serves(shared, own)));
     // A listener for plain HTTP is more likely to be removed, or to redirect one day.
     let current = scope.internal_listener().and_then(name);
+    // `false` sorts first: prefer TLS, and then the routes that are in use already.
     let best = fitting.min_by_key(|(manager, _)| {
         (manager.chain.get("transport_socket").is_none(), name(manager) != current)
     });
@@ -64,6 +65,7 @@ pub(super) fn choose(
     let asks_for_certificates = |manager: &&Manager<'_>| {
         let socket = manager.chain.get("transport_socket").map(|socket| socket.value().to_string());
         socket.is_some_and(|text| {
+            // Without its first letter, the second word fits camel case with `v` or `V`.
             text.contains("validation_context") || text.contains("alidationContext")
         })
     };
