@@ -6,6 +6,10 @@ use crate::har::Exchange;
 use crate::parts::{Parts, decoded, has_any};
 use crate::secrets::{Secrets, Typed};
 
+/// Bounds the work for one path. Later segments are left out.
+const SEGMENTS_MAX: usize = 32;
+
+/// A request and its response as lists of named parts, such as `body:order.id`.
 pub(crate) struct Call {
     /// The path without its ids.
     pub(crate) path: String,
@@ -24,8 +28,8 @@ impl Call {
         Self { path, request, response, secrets }
     }
 
-    /// `mutation save pay` for `mutation Buy($id: ID!) { save { id } result: pay(id: $id) { state }
-    /// }`.
+    /// Names the request's GraphQL operation by its kind and its outermost fields, if it has one.
+    /// `mutation Buy { save { id } result: pay { state } }` gives `mutation save pay`.
     pub(crate) fn graphql(&self) -> Option<String> {
         let parts = ["body:query", "body:0.query", "query:query"];
         let document = parts.iter().find_map(|part| self.request.get(part))?;
@@ -84,10 +88,11 @@ pub(crate) struct PathTemplate {
     ids: Vec<(String, String)>,
 }
 
+/// Replaces ids and secrets in a path: `/orders/4711/pay` gives `/orders/{id}/pay`.
 pub(crate) fn template(path: &str, secrets: &Secrets) -> PathTemplate {
     let mut segments = Vec::new();
     let mut ids = Vec::new();
-    for segment in path.split('/').take(32) {
+    for segment in path.split('/').take(SEGMENTS_MAX) {
         // Java's servers append `;jsessionid=…`.
         let segment = segment.split(';').next().unwrap_or(segment);
         if is_fixed_segment(segment, secrets) {
@@ -139,6 +144,8 @@ pub(crate) fn reads_like_words(text: &str) -> bool {
         && text.split(|character: char| !character.is_alphanumeric()).all(reads_like_one_word)
 }
 
+/// Extends `is_words`, the filter's own test for a name that is no id, to words such as `v10`,
+/// `3ds`, `step2` and `FAILED`.
 fn reads_like_one_word(word: &str) -> bool {
     match word.as_bytes() {
         [b'v', b'1'..=b'9', b'0'..=b'9'] | b"3ds" | b"3ds2" | b"3DS" => true,

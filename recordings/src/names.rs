@@ -14,7 +14,8 @@ use crate::parts::{COMPARED_PARTS_MAX, is_standard_header};
 use crate::response_kind::ResponseKind;
 use crate::secrets::{Typed, is_credential, is_secret_part, printable};
 
-/// The guide's buyer pays three times. Many more requests on a path are not all payments.
+/// `docs/recording.md` asks users to pay three times: a declined card, a good card, and the same
+/// purchase again. Many more requests on a path are not all payments.
 const PAYMENTS_MAX: usize = 5;
 /// A number that has more values is an id, and no step of a checkout.
 const STEPS_MAX: usize = 6;
@@ -50,7 +51,8 @@ struct Request {
 /// Says for each request how it differs from the others.
 type Comparison = fn(&[&Request]) -> Vec<String>;
 
-/// Values come three times, as for a service, a model and its method.
+/// The ways to divide a group, in order. Values are compared three times, because an RPC call can
+/// name a service, a model and its method in three parts.
 const COMPARISONS: [Comparison; 6] = [
     |group| own_parts(group, "header:"),
     |group| own_values(group, true),
@@ -100,6 +102,7 @@ impl Names {
         };
 
         let labels = compare(group);
+        // `#` marks a hidden value. In a few requests, those may be the buyer's cards.
         let may_be_cards = group.len() < PAYMENTS_MAX && labels.concat().contains('#');
         let are_steps = alternate(&labels) && !may_be_cards;
         for (label, members) in grouped(labels.into_iter().zip(group.iter().copied())) {
@@ -197,6 +200,9 @@ fn own_values(group: &[&Request], is_first: bool) -> Vec<String> {
         let distinct = Vec::from_iter(BTreeSet::from_iter(values.iter().copied()));
         let words = distinct.iter().filter(|value| reads_like_words(value)).count();
         let is_id = part.starts_with("path:");
+        // A part can choose the action if most of its values are words, if its values come back
+        // like the steps of a checkout, or if it has a name such as `action` and a few repeating
+        // values.
         let are_words = words > 1 && 2 * words > distinct.len() && !is_id;
         let are_steps =
             alternate(&values) && (distinct.len() <= STEPS_MAX || (has_failure && !is_id));
@@ -238,6 +244,7 @@ impl Candidate<'_> {
     fn label(&self, request: &Request) -> Option<String> {
         let Reverse(part) = self.part;
         let value = request.parts.get(part)?;
+        // Number the values from 1. An empty value or a single digit gives nothing away.
         let number = self.distinct.binary_search(&value).ok()? + 1;
         Some(match value.as_bytes() {
             [] | [b'0'..=b'9'] => format!("{part}={value}"),

@@ -15,6 +15,8 @@ const JSON_BYTES_MAX: usize = 1024 * 1024;
 const PARTS_MAX: usize = 2_000;
 const NAME_BYTES_MAX: usize = 128;
 
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+
 /// How many parts of a whole recording are compared.
 pub(crate) const COMPARED_PARTS_MAX: usize = 200_000;
 
@@ -45,6 +47,7 @@ impl Parts {
 
     pub(crate) fn of_response(exchange: &Exchange) -> Self {
         let mut parts = Self::default();
+        // A request that failed or was cancelled gets the status 0.
         parts.add("status".to_owned(), &exchange.status.unwrap_or(0).to_string());
         parts.add_message(&exchange.response);
         parts
@@ -159,7 +162,7 @@ impl Parts {
 }
 
 fn json_in(bytes: &[u8]) -> Option<Value> {
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii_start();
+    let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes).trim_ascii_start();
     if bytes.len() > JSON_BYTES_MAX || !matches!(bytes, [b'{' | b'[', ..]) {
         return None;
     }
@@ -182,6 +185,7 @@ pub(crate) fn last_name(part: &str) -> &str {
     part.rsplit([':', '.']).next().unwrap_or(part)
 }
 
+/// Undoes URL encoding. It reads `text` as the name of a form's field, so it stops at `=` or `&`.
 pub(crate) fn decoded(text: &str) -> String {
     form_urlencoded::parse(text.as_bytes()).next().unwrap_or_default().0.into_owned()
 }

@@ -23,6 +23,7 @@ const FEATURES_MAX: usize = 64;
 /// The parts of a response that say how its request has ended.
 #[derive(Default)]
 pub(crate) struct ResponseKind {
+    /// What is compared of each part, by the part's name. See [`feature`].
     features: BTreeMap<String, String>,
     has_body: bool,
     /// Whether a field or the redirect says in English that the request has failed.
@@ -41,6 +42,7 @@ impl ResponseKind {
             }
         }
 
+        // A page has no fields, so compare which words of failure it contains.
         if !call.response.0.keys().any(|part| part.starts_with("body:")) {
             let page = String::from_utf8_lossy(exchange.response.bytes());
             let words = FAILURE_WORDS.split(' ').filter(|word| has_any(&page, word));

@@ -29,6 +29,7 @@ impl Secrets {
             // A test card called `declined` must not hide the result `declined`.
             let is_word = value.len() <= 12 && value.bytes().all(|byte| byte.is_ascii_lowercase());
             if is_credential(name) || (is_secret_part(name) && !is_word) {
+                // `Bearer abc` gives `abc`.
                 let without_scheme = value.rsplit(' ').next().unwrap_or(value).trim_matches('"');
                 values.push(without_scheme.to_owned());
                 values.push(decoded(without_scheme));
@@ -69,7 +70,8 @@ impl Typed {
     }
 }
 
-/// Nobody types `checkout_payment` or `cart/add`, or is called `true`.
+/// The words of `text` that a buyer may have typed, in lower case. Nobody types `checkout_payment`
+/// or `cart/add`, or is called `true`.
 fn words(text: &str) -> impl Iterator<Item = String> {
     let words = text
         .split(' ')

@@ -16,6 +16,7 @@ pub(super) const STAND_IN: &str = "recorded-customer";
 /// This header has a request's stream, so that the call to the service finds its recorded response.
 pub(super) const STREAM_HEADER: &str = "x-recorded-stream";
 
+/// The id of the filter's root context, which belongs to no request.
 pub(super) const ROOT: u32 = 0;
 
 pub(super) type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
@@ -33,6 +34,7 @@ pub(crate) struct Handling {
     pub(crate) rule: Option<String>,
     /// The digest under which its key, order or session is stored.
     pub(crate) identity: Option<String>,
+    /// Why the request has passed unguarded, each with the index of the rule that came close.
     pub(crate) misses: Vec<(Option<usize>, Reason)>,
     pub(crate) result: ClientResult,
     /// What the service's response means, if the request has run.
@@ -73,6 +75,7 @@ pub(super) struct MemoryHost {
     pub(super) streams: RefCell<BTreeMap<u32, StreamData>>,
     pub(super) outgoing: RefCell<Vec<Outgoing>>,
     pub(super) call_response: RefCell<WireMessage>,
+    /// Whether the filter has written to its queue, and so waits for `on_queue_ready`.
     pub(super) is_woken: Cell<bool>,
     pub(super) last_id: Cell<u32>,
 }
@@ -116,6 +119,7 @@ impl Host for MemoryHost {
     fn answer(&self, answer: &HttpResponse) -> bool {
         self.stream(|StreamData { handling, .. }| {
             handling.detail = answer.problem.as_ref().map(|problem| problem.detail.clone());
+            // It counts as replayed, but has got a failure that it shares with the first request.
             if handling.result == ClientResult::Replayed && answer.outcome != REPLAYED {
                 handling.result = ClientResult::SharedFailure;
             }

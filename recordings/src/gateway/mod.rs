@@ -105,10 +105,12 @@ impl<'a> Gateway<'a> {
         }
         self.open.insert(id, stream);
 
+        // If the filter lets the request pass at once, there is nothing more to play.
         if turn == Turn::Continue {
             self.end(id);
         } else {
             let response = RecordedResponse {
+                // A request that failed or was cancelled has no status, and is played with a 502.
                 message: rules::response(exchange.status.unwrap_or(502), &exchange.response),
                 duration_us: exchange.duration_us.clamp(1, BUSY_US_MAX),
             };
@@ -147,6 +149,8 @@ impl<'a> Gateway<'a> {
     pub(crate) fn wait_until(&mut self, time_us: u64) {
         let time_us = time_us.min(self.began_us + PLAYED_US_MAX);
         while let left_us @ 1.. = time_us.saturating_sub(self.host.now_us.get()) {
+            // Tick as Envoy does while requests run. Then go by seconds until leases and locks have
+            // ended, and only then leap.
             let step_us = match self.root.executions_in_flight() {
                 1.. => TICK_US,
                 0 if self.host.now_us.get() < self.last_busy_us + BUSY_US_MAX => SECOND_US,
@@ -186,6 +190,8 @@ impl<'a> Gateway<'a> {
         self.carry_messages();
     }
 
+    /// Delivers the filter's messages until it sends no more, and ends each stream that has a
+    /// result.
     fn carry_messages(&mut self) {
         while self.host.is_woken.get() || !self.host.outgoing.borrow().is_empty() {
             self.host.context.set(ROOT);

@@ -46,6 +46,7 @@ impl MemoryServer {
         let applied = at_once(self.budgets.apply(operations))?;
 
         let mut results = Vec::new();
+        // A standing tells the client whether its key's request has taken effect.
         for (reply, standing) in applied.results.into_iter().zip(applied.standings) {
             results.push(with_key_standing(encode_reply(reply.ok()?), standing));
         }

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use super::json::{Bounded, Scalar};
 use super::{Exchange, HarError, Message};
 
+/// The first bytes of gzip data.
 pub(super) const GZIP: &[u8] = b"\x1f\x8b";
 
 /// Envoy keeps these from filters, or they no longer describe the body that was recorded.
@@ -229,7 +230,7 @@ impl RawMessage<'_> {
     fn add_body(&self, message: &mut Message) {
         let empty = RawBody::default();
         let raw = self.content.as_ref().unwrap_or(&empty);
-        let has_length = match message.header("content-length") {
+        let expects_body = match message.header("content-length") {
             Some(length) => length != "0",
             None => {
                 raw.size.number().max(self.body_size.number()) > 0
@@ -238,12 +239,14 @@ impl RawMessage<'_> {
         };
 
         let is_base64 = raw.encoding.text().eq_ignore_ascii_case("base64");
+        // `None` means that there was a body, which the recording lacks: its text is unreadable, or
+        // is empty although we expect a body.
         message.body = match raw.text.bytes() {
             Some(text) if !text.is_empty() && is_base64 => from_base64(text),
             Some(text) if !text.is_empty() => Some(text),
             _ if !raw.params.0.is_empty() => Some(form(&raw.params.0, message)),
             None if raw.text.is_present() => None,
-            Some(_) | None => (!has_length).then(Vec::new),
+            Some(_) | None => (!expects_body).then(Vec::new),
         };
 
         // Exporters decompress a body, and keep its header.

@@ -57,6 +57,7 @@ impl Exchange {
         let purpose = self.request.header("sec-fetch-dest");
 
         // A call can end in `.js`, or return JavaScript, as with JSONP.
+        // `Sec-Fetch-Dest: empty` marks a script's own call, as with `fetch`.
         let is_script = (path.strip_suffix(".js").is_some() && !content_type.contains("json"))
             || (content_type.contains("javascript") && query.is_empty());
         let is_file = matches!(purpose, Some("image" | "style" | "font"))
@@ -88,6 +89,7 @@ impl Message {
         self.headers.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
     }
 
+    /// Compares the body with its `Content-Length`: repairs its encoding, and sets `is_cut`.
     /// Firefox and mitmproxy write a binary body as Latin-1, which only its `length` shows.
     pub(super) fn compare_with(&mut self, length: usize) {
         let text = String::from_utf8_lossy(self.bytes());

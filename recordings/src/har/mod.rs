@@ -23,9 +23,14 @@ use self::json::{Bounded, Scalar};
 /// The largest recording.
 pub const BYTES_MAX: u64 = 256 * 1024 * 1024;
 const ENTRIES_MAX: usize = 1_000_000;
+
+/// For how many hosts the last cookies are remembered.
 const HOSTS_MAX: usize = 100;
 
-/// Safari dates the request before a redirect to 1970.
+/// The first bytes of a ZIP archive.
+const ZIP: &[u8] = b"PK";
+
+/// Earlier times count as unknown. Safari dates the request before a redirect to 1970.
 const YEAR_2000_US: u64 = 946_684_800_000_000;
 
 /// What people do if a recording has no cookies.
@@ -137,7 +142,7 @@ impl Recording {
     }
 
     fn new(bytes: Vec<u8>, file: Option<File>) -> Result<Self, HarError> {
-        if bytes.starts_with(b"PK") || bytes.starts_with(entry::GZIP) {
+        if bytes.starts_with(ZIP) || bytes.starts_with(entry::GZIP) {
             return Err(HarError::Compressed);
         }
 
@@ -151,6 +156,7 @@ impl Recording {
 
         let is_from_safari =
             log.creator.is_some_and(|name| name.get().contains("WebKit Web Inspector"));
+        // A converted text becomes the source itself. Otherwise, skip the byte order mark.
         let offset = if is_converted { 0 } else { bytes.len() - text.len() };
         let locations = find_entries(log, &text, offset)?;
 

@@ -37,7 +37,8 @@ pub(super) fn lists(
     Vec::from_iter(names)
 }
 
-/// A browser names only one host, because no proxy has forwarded its request yet.
+/// The request's host and the rule's hosts, with spaces between them. A browser names only one
+/// host, because no proxy has forwarded its request yet.
 fn own_hosts(rule: &Rule, exchange: &Exchange) -> String {
     let mut hosts = String::from_utf8_lossy(&plain_host(exchange.host.as_bytes())).into_owned();
     for host in &rule.matches.hosts {

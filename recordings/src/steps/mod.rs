@@ -49,13 +49,14 @@ pub(crate) fn play(recording: &mut Recording, rules: &Rules<'_>) -> Result<Vec<S
 impl Player<'_> {
     fn play(&mut self, exchange: &Exchange) {
         // Equal times come from a coarse clock, and do not show that two requests have overlapped.
-        if std::mem::replace(&mut self.last_began_us, exchange.began_us) == exchange.began_us {
+        let previous_began_us = std::mem::replace(&mut self.last_began_us, exchange.began_us);
+        if previous_began_us == exchange.began_us {
             self.gateway.finish();
         }
         self.gateway.wait_until(exchange.began_us);
 
-        // Nobody knows what the service did with a cancelled request, so it must not decide about
-        // later ones.
+        // Nobody knows what the service did with a cancelled request, which has no status. It must
+        // not decide about later requests, so it is played in a gateway of its own.
         let stream = exchange.status.map(|_| self.gateway.send(exchange));
         let handling = match stream {
             Some(stream) => self.gateway.handling(stream),
@@ -179,6 +180,7 @@ fn mark_other_sites(steps: &mut [Step], rules: &Rules<'_>) {
     if own_sites.is_empty() {
         return;
     }
+    // The recording begins at the shop, so its first host belongs to the shop too.
     own_sites.insert(site(&steps[0].host));
 
     for step in steps.iter_mut().filter(|step| !own_sites.contains(&site(&step.host))) {
@@ -195,6 +197,7 @@ fn mark_other_sites(steps: &mut [Step], rules: &Rules<'_>) {
 /// `shop.example` for `api.shop.example:8443`.
 fn site(host: &str) -> Vec<u8> {
     let host = plain_host(host.as_bytes());
+    // An IP address does not end with a letter, and keeps all of its parts.
     let labels = if host.last().is_some_and(u8::is_ascii_alphabetic) { 2 } else { usize::MAX };
     host.rsplit(|byte| *byte == b'.').take(labels).collect::<Vec<_>>().join(&b'.')
 }

@@ -11,6 +11,12 @@ use crate::har::Exchange;
 /// How long a customer takes to notice a lost response, and to try again.
 const RETRY_AFTER_US: u64 = 3 * SECOND_US;
 
+/// The time between the two clicks of a double click.
+const CLICK_GAP_US: u64 = SECOND_US / 10;
+
+/// The service works at least this long on the first click, so that the second one overlaps it.
+const WORK_US_MIN: u64 = SECOND_US / 5;
+
 /// A request whose response got lost, and its retry.
 pub(super) struct LostResponse {
     pub(super) first: Handling,
@@ -34,11 +40,11 @@ pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> LostRespo
 /// the first request.
 pub(super) fn double_click(rules: &Rules<'_>, exchange: &Exchange) -> Handling {
     let exchange =
-        &Exchange { duration_us: exchange.duration_us.max(SECOND_US / 5), ..exchange.clone() };
+        &Exchange { duration_us: exchange.duration_us.max(WORK_US_MIN), ..exchange.clone() };
 
     let mut gateway = Gateway::new(rules, exchange.began_us);
     let first = gateway.send(exchange);
-    gateway.wait(SECOND_US / 10);
+    gateway.wait(CLICK_GAP_US);
     if is_navigation(|name| exchange.request.header(name).map(str::as_bytes)) {
         gateway.hang_up(first);
     }

@@ -37,21 +37,27 @@ pub(crate) struct Step {
 /// What only the verdict reads.
 #[derive(Default)]
 pub(crate) struct Facts {
+    /// Its stream in the gateway in memory. `None` for a request that failed or was cancelled.
     pub(super) stream: Option<u32>,
+    /// The digest under which its key, order or session is stored.
     pub(crate) identity: Option<String>,
     /// Why the gateway refuses the request before any claim.
     pub(crate) refusal: Option<String>,
     pub(crate) response: ResponseKind,
+    /// An internal name that all requests for one purpose share.
     pub(crate) action: String,
     /// By rule. Pages carry a session too, so they show whether it stays the same.
     pub(crate) sessions: BTreeMap<String, SentSession>,
     pub(crate) is_page: bool,
+    /// Whether it seems to do more than fetch a page.
     pub(crate) is_action: bool,
     pub(crate) lacks_request_body: bool,
     /// Whether the rule would read the response's body, which the recording lacks.
     pub(crate) lacks_response_body: bool,
     /// The lists of `outcomes` whose conditions fit the response, if there are several.
     pub(crate) disagreeing_lists: Vec<&'static str>,
+    /// Whether its client got a made-up name, because only Envoy's authentication knows the real
+    /// one.
     pub(crate) has_stand_in: bool,
     pub(crate) is_status_assumed: bool,
     pub(crate) is_route_uncertain: bool,

@@ -1,4 +1,6 @@
 //! Compares the samples of one action: what their requests share, and how their responses differ.
+//!
+//! An *action* is all recorded requests for one purpose, and a *sample* is one of them.
 
 use std::cmp::Reverse;
 use std::iter::repeat;
@@ -32,6 +34,7 @@ pub(super) fn same_parts(samples: &[Sample]) -> Vec<SameParts> {
     // List the parts with the same groups together.
     let mut all = Vec::new();
     for (entries, mut parts) in grouped(by_part.into_iter().map(|(name, groups)| (groups, name))) {
+        // Cookies come first, and fields of the body last, with the nested ones at the very end.
         parts.sort_by_key(|name| {
             (!name.starts_with("cookie:"), name.starts_with("body:"), name.contains('.'))
         });
@@ -62,7 +65,9 @@ pub(super) fn differing(mut samples: Vec<Sample>) -> Vec<Sample> {
             let condition = match sample.response.get(&name) {
                 None if !is_known(sample) => continue,
                 None => json!({"present": false}),
-                // Copied into a rule, that would fit the other responses too.
+                // A value with `present` is hidden. All responses have this part, so a rule with
+                // the condition `{"present": true}` would fit the others too. Number the values
+                // instead.
                 Some(value) if is_always_present && value.get("present").is_some() => {
                     let number = values.iter().take_while(|other| *other != value).count() + 1;
                     json!(format!("{HIDDEN} #{number}"))

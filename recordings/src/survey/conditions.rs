@@ -55,6 +55,7 @@ pub(super) fn on(
         return None;
     }
 
+    // Show a small number, such as a result's code, as a JSON number.
     match serde_json::from_str::<i16>(value) {
         Ok(number) => Some(Value::from(number)),
         Err(_) => Some(json!(value)),
@@ -76,6 +77,7 @@ fn on_own_host<'a>(address: &'a str, host: &str) -> &'a str {
 /// The address up to its first id.
 fn address(address: &str, secrets: &Secrets, typed: &Typed) -> Option<Value> {
     let (page, query) = address.split_once('?').unwrap_or((address, ""));
+    // The third slash ends the origin, as in `https://shop.example/`.
     let origin_end = match page.match_indices('/').nth(2) {
         Some((index, _)) if page.starts_with("http") => index,
         _ => 0,

@@ -2,6 +2,8 @@
 //!
 //! Users paste these into different lists of `outcomes`, and a response that fits two lists is
 //! unknown. So no offer may fit a response that has another offer.
+//!
+//! A *mark* is one part of such a condition, such as `"body:result": "Refused"`.
 
 use serde_json::Value;
 
@@ -35,6 +37,7 @@ fn kind<'a>(marks: &'a [Mark<'a>]) -> &'a [Mark<'a>] {
     &marks[..marks.len().min(USUAL_PARTS)]
 }
 
+/// The shortest condition from `marks` that fits none of the `others`, or else advice.
 fn offer(response: &Sample, marks: &[Mark<'_>], others: &[&Sample]) -> String {
     if response.lacks_body {
         return format!("{}, whose body was not recorded", condition(kind(marks)));
@@ -62,6 +65,8 @@ fn marks<'a>(response: &'a Sample, responses: &[Sample]) -> Vec<Mark<'a>> {
     parts.sort_by_key(|&(name, value)| {
         let is_absent = value.get("present").map(|is_present| is_present == false);
         let is_result = is_result(name, value.to_string().trim_matches('"'));
+        // Hidden values go last. Before that: values, then mere presence, then absence. Among
+        // equals, results and short names come first.
         (value.to_string().contains(HIDDEN), is_absent, !is_result, name.len())
     });
 

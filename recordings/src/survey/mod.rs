@@ -120,6 +120,8 @@ impl Survey {
 impl Action {
     fn has_room_for(&self, sample: &Sample, failed: &BTreeSet<usize>) -> bool {
         let is_new = self.samples.iter().all(|other| other.response != sample.response);
+        // A share is `COMPARED_MAX` samples. Repeated responses may fill one share, new responses a
+        // second, and new failures a third.
         let shares = match (is_new, failed.contains(&sample.entry)) {
             (false, _) => 1,
             (true, false) => 2,
@@ -130,7 +132,8 @@ impl Action {
 
     /// One call for each name. The call with the decline gets all samples.
     fn into_calls(mut self, host: &str, failed: &BTreeSet<usize>) -> Vec<SurveyedCall> {
-        // A decline that does not say so is still followed by the good card.
+        // If no response reads like a failure, guess the last sample but one: a decline is followed
+        // by the good card. Entries count from 1, so 0 stands for no decline.
         let last_failure = self.samples.iter().rfind(|sample| failed.contains(&sample.entry));
         let decline = last_failure.or_else(|| self.samples.iter().nth_back(1));
         let decline_entry = decline.map_or(0, |sample| sample.entry);

@@ -27,8 +27,11 @@ pub(super) struct Sample {
     /// The response's own values, which may be private.
     #[serde(skip)]
     texts: BTreeMap<String, String>,
+    /// A hash of the value of each part of the request.
     #[serde(skip)]
     pub(super) request_hashes: BTreeMap<String, u64>,
+    /// A condition for each part of the response. A hidden value is `{"present": HASH}`, or
+    /// `{"present": null}` if it is not made of words.
     #[serde(skip)]
     pub(super) response: BTreeMap<String, Value>,
 }

@@ -47,6 +47,7 @@ impl Survey {
         let mut text = String::new();
         for (host, calls) in grouped(self.calls.iter().map(|call| (&call.host, call))) {
             text += &format!("Calls to {host}:");
+            // The path of the call before, if the next call may share its line.
             let mut shared_path = None;
             for call in calls {
                 let is_compared = compared.iter().any(|other| other.entries == call.entries);
@@ -77,7 +78,8 @@ impl Survey {
         format!("{text}\n{NEXT_STEPS}").lines().map(wrapped).collect()
     }
 
-    /// The guide's buyer gets a decline and two receipts, late in each purchase.
+    /// `docs/recording.md` asks users to record a decline and two receipts, late in each purchase.
+    /// So the best call has three requests, of which the last two got the same kind of response.
     fn likeliest_payments(&self) -> Vec<&SurveyedCall> {
         let mut calls = Vec::from_iter(self.calls.iter().rev());
         calls.retain(|call| !call.same_parts.is_empty() || !call.responses.is_empty());

@@ -17,6 +17,7 @@ struct FindingKey {
 }
 
 impl Findings {
+    /// Adds a finding about the whole recording, with its kind's own texts.
     pub(super) fn add_general(&mut self, id: FindingKind) {
         self.entry(id, "", id.explained().0.to_owned(), None);
     }
@@ -27,6 +28,8 @@ impl Findings {
         self.entry(id, &step.request, what, instead).entries.push(step.entry);
     }
 
+    /// Returns the finding for this kind, call and remedy, and creates it if it is new. `call` is
+    /// empty for the whole recording. Without `instead`, the remedy is the kind's usual one.
     pub(super) fn entry(
         &mut self,
         id: FindingKind,

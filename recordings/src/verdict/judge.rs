@@ -94,6 +94,8 @@ impl Findings {
         }
     }
 
+    /// Finds a session that changes too often to keep two tabs apart: it has too many values during
+    /// one purchase, or every page renews it.
     fn changing_session(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
         let Some(part) = rule.one_at_a_time() else { return };
         let Some(first) = guarded.first() else { return };
@@ -125,6 +127,7 @@ impl Findings {
                 return;
             }
             if step.counts_as_paid() {
+                // Allow for the changes between two purchases: receipt, sign-out and sign-in.
                 values_max = values.len() + 3;
             }
         }
@@ -136,7 +139,8 @@ impl Findings {
         }
     }
 
-    /// A slow recording can outlast the cooldown of a decline that counts as paid.
+    /// Finds a decline that counts as paid, although no request was stopped because of it. A slow
+    /// recording can outlast the cooldown that such a decline starts.
     fn differing_successes(&mut self, rule: &Rule, guarded: &[&Step]) {
         if self.has(StepStopped) || (rule.cooldown_s == 0 && rule.once_per.is_none()) {
             return;
@@ -177,6 +181,7 @@ impl Findings {
         }
     }
 
+    /// Finds a payment after a decline that has another order or session than that decline.
     fn unrelated_cards(&mut self, guarded: &[&Step]) {
         for [decline, next] in guarded.array_windows() {
             let Step { entry, labels, .. } = decline;

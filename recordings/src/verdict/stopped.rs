@@ -93,6 +93,7 @@ impl Findings {
             return;
         }
 
+        // Whether `once_per` names a credential, such as a session's cookie, instead of an order.
         let is_session =
             rule.once_per.iter().flat_map(|once_per| &once_per.parts).any(Part::is_credential);
         let instead = if earlier.facts.lacks_response_body && !is_session {
