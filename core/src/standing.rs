@@ -72,8 +72,10 @@ impl Standing {
             State::Held { .. } => Self::Unknown,
             State::Retryable { .. } => Self::without_result(record.may_have_succeeded()),
             State::Completed { outcome, .. } if outcome.is_success() => Self::Succeeded,
+            // An operator's result speaks for all attempts of the key.
             State::Completed { outcome, by: CompletedBy::Operator } => {
-                Self::with_result(outcome.kind, false)
+                let other_may_have_acted = false;
+                Self::with_result(outcome.kind, other_may_have_acted)
             }
             // Older server versions could store an earlier attempt's failure as the key's result.
             // The latest attempt's outcome is then unknown.
@@ -116,6 +118,8 @@ impl KeyStanding {
         let status = record.last_status();
 
         match (&record.state, record.known_success()) {
+            // An attempt has succeeded, but its response is not the stored result. Use its status,
+            // preferably the one that the service gave when it was asked (`said_done`).
             (_, Some(success)) if !record.has_stored_success() => {
                 Self { standing, status: success.said_done.or(success.status) }
             }
@@ -324,6 +328,7 @@ impl Record {
             return Some(self.session_ends_at());
         }
 
+        // 0 stands for "no outage of the store", so this is the lease as it was stored.
         let lost_at = self.lease_until(StoreTime(0)).filter(|lease_until| *lease_until <= now);
         let lost_attempt_until = lost_at.map(|at| at.plus(SERVICE_WORKS_US));
         let listed_attempts_until = self.attempts.iter().filter_map(Attempt::may_run_until).max();

@@ -1,6 +1,9 @@
 //! What a gateway or an operator can ask a server to do with a key's stored record, and the
 //! replies. A gateway *claims* the key for the right to run a request, renews that right, and
 //! reports the result.
+//!
+//! An *execution* is a gateway's work on one request. Its right lasts for a *lease*. Its *fence*,
+//! or fencing token, is a number that rises with each attempt of the key.
 
 mod deprecated;
 mod detour;
@@ -164,6 +167,7 @@ impl Claim {
 
 /// Whether `candidate` is known to be made with the same fingerprint settings as `stored`.
 fn has_same_recipe(candidate: &Candidate, stored: &Candidate) -> bool {
+    // A `recipe` of 0 is unknown: older versions stored none.
     stored.recipe != 0 && candidate.recipe == stored.recipe && candidate.is_comparable(stored)
 }
 

@@ -56,7 +56,7 @@ pub enum ClearedBy {
 /// One attempt of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Attempt {
-    /// The attempt's fence.
+    /// The attempt's fencing token: a number that rises with each attempt of the key.
     pub fence: Fence,
     /// The attempt's number, from 1. 0 if that is not known.
     pub number: u32,
@@ -72,8 +72,9 @@ pub struct Attempt {
     /// Who has declared that the attempt had no effect. That overrides the effect recorded in
     /// `fate`. A later success unsets this field.
     pub cleared_by: Option<ClearedBy>,
-    /// The HTTP status that the service reported when it confirmed this attempt as done. `None` if
-    /// the service reported that it had refused the request.
+    /// The HTTP status that the service reported when it was asked about this attempt, and
+    /// confirmed it as done. `None` if the service has not said so, or reported that it had refused
+    /// the request.
     pub said_done: Option<u16>,
     /// Whether the attempt's response contradicted the key's result at that time, or the service's
     /// "not done".
@@ -240,7 +241,8 @@ impl Attempts {
         }
     }
 
-    /// Notes that `who` has said that the `chosen` attempts have had no effect.
+    /// Notes that `who` has said that the `chosen` attempts have had no effect. An operator's word
+    /// does not replace the service's promise.
     pub(crate) fn clear(&mut self, who: ClearedBy, chosen: impl Fn(&Attempt) -> bool) {
         for attempt in &mut self.list {
             if chosen(attempt) && !attempt.is_closed() {

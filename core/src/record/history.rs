@@ -1,5 +1,8 @@
 //! A key's past executions. A record remembers them, so that a late copy of an old claim cannot run
 //! the request again.
+//!
+//! An *execution* is a gateway's work on one request, with a random id. It is *suspected* if the
+//! request may have run twice because of it.
 
 use super::execution::{ExecutionId, Fence};
 
@@ -51,7 +54,8 @@ impl History {
     /// Remembers that `execution` may have been a duplicate. True the first time.
     pub(crate) fn suspect(&mut self, execution: ExecutionId, fence: Fence) -> bool {
         if let Some(past) = self.0.iter_mut().find(|past| past.execution == execution) {
-            return !std::mem::replace(&mut past.suspected, true);
+            let was_suspected = std::mem::replace(&mut past.suspected, true);
+            return !was_suspected;
         }
         self.push(Past { execution, fence, suspected: true });
         true

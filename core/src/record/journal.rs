@@ -126,6 +126,8 @@ impl Record {
         let header = self.subject.key_header.as_deref();
         let derived_key = self.candidate.derived_key.as_str();
         let clients_key = (header.unwrap_or_default(), self.subject.key.as_str());
+        // In observe mode the request passed unchanged. A rule that keeps the client's key sends
+        // the derived key in a header of its own. Otherwise the derived key replaces the client's.
         let mut sent = if self.is_observed() {
             vec![clients_key]
         } else if self.terms.derives_key == Some(false) {

@@ -52,6 +52,7 @@ impl Standing {
     pub const fn without_record(self) -> Self {
         match self {
             Self::Running | Self::Unknown => Self::Unknown,
+            // Nothing has had an effect, and a later request would count as a new key.
             Self::WaitsForRetry | Self::Declined => Self::Declined,
             Self::Succeeded => Self::Succeeded,
         }

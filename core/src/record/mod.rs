@@ -197,6 +197,7 @@ impl Record {
         {
             return lease_until.since(now);
         }
+        // 0 stands for "no outage".
         self.lease_until(StoreTime(0)).map_or(0, |until| until.since(now))
     }
 

@@ -18,12 +18,19 @@ pub const TRIES_MAX: usize = 1_200;
 
 /// Whether `value` is a UUID, also without its hyphens, in braces or as a URN.
 pub(crate) fn is_uuid(value: &[u8]) -> bool {
-    let digits = match value.split_at_checked(9) {
-        Some((urn, rest)) if urn.eq_ignore_ascii_case(b"urn:uuid:") => rest,
+    const URN_PREFIX: &[u8] = b"urn:uuid:";
+    const HEX_DIGITS: usize = 32;
+    // The longest form: the prefix, the digits and four hyphens.
+    const BYTES_MAX: usize = 45;
+
+    let digits = match value.split_at_checked(URN_PREFIX.len()) {
+        Some((urn, rest)) if urn.eq_ignore_ascii_case(URN_PREFIX) => rest,
         Some(_) | None => value,
     };
     let mut digits = digits.iter().filter(|byte| !b"-{}".contains(byte));
-    value.len() <= 45 && digits.clone().count() == 32 && digits.all(u8::is_ascii_hexdigit)
+    value.len() <= BYTES_MAX
+        && digits.clone().count() == HEX_DIGITS
+        && digits.all(u8::is_ascii_hexdigit)
 }
 
 /// The order-specific fields in the record of a key that has tried to pay an order.

@@ -1,5 +1,10 @@
 //! What is stored for a login session, under a rule with `one_at_a_time`. `transition::session` has
 //! the rules.
+//!
+//! A session's requests have no key, and take turns. A request has an *unseen end* if no response
+//! came, so the service may still work on it. It then *locks* the session for a while. A *cooldown*
+//! is the time after a possible payment in which the session's next request is refused. *Guests*
+//! are customers who share one session value, and differ only in their other cookies.
 
 use super::attempts::SERVICE_WORKS_US;
 pub use super::deprecated::Unseen;
@@ -78,6 +83,7 @@ impl Unknown {
 }
 
 impl Ended {
+    /// Whether no response came for this request.
     pub(crate) fn is_unseen(&self) -> bool {
         self.unknown.as_ref().is_some_and(|unknown| unknown.locked_until.is_some())
     }
@@ -103,6 +109,8 @@ impl Ended {
         })
     }
 
+    /// Until when the session remembers this request. After an unknown outcome, that includes the
+    /// time in which the customer may try again.
     pub(crate) fn kept_until(&self) -> StoreTime {
         let kept_us = if self.is_unseen() { UNSEEN_KEPT_US } else { KEPT_US };
         let retention_ends_at = self.at.plus(kept_us);
@@ -162,10 +170,13 @@ impl Record {
     #[must_use]
     pub fn has_unseen_end(&self, now: StoreTime) -> bool {
         let State::InProgress { lease_until, .. } = self.state else { return false };
+        // Either the gateway is lost, or it has reported that no response came.
         self.subject.is_session
             && (lease_until <= now || self.ended().iter().any(|ended| ended.fence == self.fence))
     }
 
+    /// When the session's record may be deleted: after its latest request and all earlier ones have
+    /// stopped mattering.
     pub(crate) fn session_expires_at(&self) -> StoreTime {
         let mut end = self.session_ends_at();
         if let State::InProgress { lease_until, .. } = self.state {

@@ -18,6 +18,8 @@ pub struct Strangers {
 impl Strangers {
     /// Merges the key's stored limits for unauthenticated requests with a claim's limits, and keeps
     /// the values that protect the key more.
+    ///
+    /// `None` means authenticated, so it wins: such a key is never dropped to stay within a limit.
     pub(crate) fn strictest(stored: Option<Self>, claimed: Option<Self>) -> Option<Self> {
         let stored = stored?;
         let claimed = claimed?;

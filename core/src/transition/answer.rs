@@ -2,6 +2,10 @@
 //!
 //! It does not matter here whether the attempt is the latest one, or why its answer comes late. The
 //! caller then decides what the key's state becomes.
+//!
+//! An attempt's *fate* is whether it has taken effect. A *receipt* is any response that may mean
+//! success, even a redirect to a result page. `env.is_enabled` is always true in a server. Only
+//! tests turn a safeguard off, to show that it is needed.
 
 use super::{Env, Safeguard};
 use crate::operation::{Fail, Timing};
@@ -36,6 +40,7 @@ impl Answer {
         let call = match fail.timing {
             Timing::TimedOut { listens_us } => Call::Open { until: env.now.plus(listens_us) },
             Timing::HungUp => Call::HungUp,
+            // The gateway has waited beyond the timeout, and still got no response.
             Timing::Late if fate == Fate::MayRun && fail.status.is_none() => Call::HungUp,
             Timing::InTime | Timing::Late => Call::Ended,
         };
@@ -61,8 +66,10 @@ impl Record {
             return *attempt;
         }
         if fence != self.fence {
+            // An earlier attempt that the record does not list. 0 means that its number is unknown.
             return Attempt::unreported(fence, 0, env.now);
         }
+        // If the lease has ended, the gateway was last known to be alive at that time.
         let last_contact = self.lease_until(env.resumed_at).unwrap_or(env.now).min(env.now);
         Attempt::unreported(fence, self.attempt, last_contact)
     }

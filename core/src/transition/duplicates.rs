@@ -1,5 +1,9 @@
 //! Says why a request may have run twice. The transitions count these requests, and auditors need
 //! the cause.
+//!
+//! The causes go into the *list of duplicates*, which operators read. A [`Finding`] is one entry of
+//! it. An attempt's fencing token (`fence`) is also the time of its claim in µs, so entries use it
+//! as a time.
 
 use serde::{Deserialize, Serialize};
 
@@ -146,6 +150,7 @@ impl Finding {
         // Skip requests from observe mode: they enter the list of duplicates when their gateway
         // reports them.
         let mut guarded = order.tries().filter(|tried| !tried.is_observed());
+        // A key frees its order only if it is not running, and surely has not paid.
         let other = guarded.find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
         Some(Self::of_second_payment(paid.fence.max(other.fence), now))
     }

@@ -27,8 +27,12 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
 
 /// If the stored result refuses a webhook with another body than that of `claim`, returns a
 /// retryable copy of `record`.
+///
+/// `None` if the refusal stays: it is for this very body, or an earlier attempt may have succeeded
+/// and the rule forbids a retry then.
 pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
     let State::Completed { outcome, .. } = &record.state else { return None };
+    // `only_for` is a digest of the refused body, and `deliveries` has those of the claim's body.
     let refused_body = outcome.only_for.as_deref()?;
     if claim.deliveries.contains(refused_body) {
         return None;
@@ -44,6 +48,7 @@ pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Opti
 
     // Completing the record erased the client's key, so take the key from the claim.
     freed.subject.key.clone_from(&claim.subject.key);
+    // The refused attempt does not count towards `attempts_max`.
     freed.sent = freed.sent.saturating_sub(1);
     freed.state = State::Retryable {
         last_status: status,

@@ -4,6 +4,13 @@
 //!   the client may correct its request and send it with `order-7` again.
 //! * `POST /payments` gets a 307 to `/v2/payments`. The first request becomes a [`Hop`] of the
 //!   record, and the key passes to `POST /v2/payments`.
+//!
+//! A claim's `deliveries` are keyed digests of its request's method, URL and body. A stored
+//! redirect has two such digests: `from` for the redirected request, and `to` for the same request
+//! at the new URL.
+//!
+//! `env.is_enabled` is always true in a server. Only tests turn a safeguard off, to show that it is
+//! needed.
 
 use super::{Env, Safeguard, forgery};
 use crate::fingerprint::{Candidate, Fingerprint};
@@ -26,11 +33,13 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     }
     let candidate = candidate_with_same_secret(record, claim)?;
 
+    // The new request starts with no attempts counted towards `attempts_max`.
     let mut handed_over =
         Record { subject: claim.subject.clone(), sent: 0, closed: 0, ..record.clone() };
     if env.is_enabled(Safeguard::FingerprintReplaced) {
         handed_over.candidate = candidate.clone();
     }
+    // A key without a result needs no more. A completed key gets here only through its redirect.
     let State::Completed { outcome: redirect, .. } = &record.state else {
         return Some(handed_over);
     };

@@ -125,6 +125,8 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
 
     let expiry_counts = record.as_ref().and_then(|record| expired(record, env));
     let mut record = if expiry_counts.is_some() { None } else { record };
+    // A record from observe mode is adapted for the transition, and is restored below if the
+    // transition changes nothing.
     let observed_requests = observed::SetAside::take(&mut record, event);
 
     let mut step = match subject_kind(record.as_ref(), event) {
@@ -134,6 +136,8 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     };
 
     match &mut step.record {
+        // Older servers compute a key's expiry from its settings alone, so write any longer
+        // retention into those.
         Some(record) if step.changed => record.raise_terms_for_older_servers(),
         record => observed_requests.put_back(record),
     }
@@ -236,6 +240,7 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
 /// While a gateway listens for a late answer, a retry is a duplicate of a running request.
 fn verdict_of_open_call(record: &Record, env: &Env) -> Option<Verdict> {
     let until = record.open_call_until(env.now)?;
+    // A fencing token is also the time of its claim.
     let age_us = env.now.since(StoreTime(record.fence.0));
     Some(Verdict::InProgress { age_us, lease_left_us: until.since(env.now) })
 }
@@ -314,8 +319,11 @@ impl Record {
     /// `attempts`.
     fn enter_as_is(&mut self, state: State, env: &Env) {
         if let State::Completed { by, outcome } = &state {
+            // The result of a stuck or resolved key is kept for longer.
             self.protect_result(*by);
 
+            // The rule's `outcomes` are stored to read the service's answer about an unclear key.
+            // After a clear result they only take space.
             if let Some(outcomes) = &mut self.subject.outcomes
                 && (outcome.is_success() || outcome.kind == FinalKind::Declined)
             {

@@ -17,6 +17,9 @@
 //!
 //! `StopAsking` leaves the key to a person, also for later attempts. Like Keep, it changes neither
 //! state nor revision. What operators call *delete* is Forget.
+//!
+//! `env.is_enabled` is always true in a server. Only tests turn a safeguard off, to show that it is
+//! needed.
 
 use super::{Env, Safeguard, Step, lease_left_us, session, stored_error};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
@@ -47,6 +50,7 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         }
         OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
         OperatorEvent::Close => close(record, seen, env),
+        // Only an order can be reopened, and `order::apply` handles that before it gets here.
         OperatorEvent::Reopen { .. } => unchanged(record, OperatorReply::NotFound),
         OperatorEvent::StopAsking => stop_asking(record, seen, env),
         OperatorEvent::NoteDone { execution, status, kind, is_order_paid_twice } => {

@@ -13,6 +13,7 @@ pub fn apply_to_placeholder(placeholder: &Placeholder, event: &Event, env: &Env)
     let Event::Filter { event: FilterEvent::Claim(claim), .. } = event else {
         return apply(None, event, env);
     };
+    // An expired placeholder, or one from another namespace, is like an empty name.
     if !placeholder.counts(&claim.subject.namespace, env.now) {
         return apply(None, event, env);
     }
@@ -22,6 +23,7 @@ pub fn apply_to_placeholder(placeholder: &Placeholder, event: &Event, env: &Env)
         PlaceholderKind::Order { digest, .. } => {
             Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(digest))))
         }
+        // A record from observe mode needs the digests that recognise a followed redirect.
         PlaceholderKind::Observed { .. } if claim.omits_deliveries => {
             Step::unchanged(None, Reply::ClaimAgain(Detour::Deliveries))
         }

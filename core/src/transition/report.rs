@@ -5,6 +5,13 @@
 //! Then a success completes the key, whichever attempt has it. A failure changes the key's state
 //! only for the latest attempt: "declined" for attempt 1 says nothing about attempt 2, but "paid"
 //! is true in any case.
+//!
+//! An *execution* is a gateway's work on one request, and its *ticket* is its granted claim.
+//! `Fenced` tells an execution that it does not own the key, or that its report did not become the
+//! result. A *receipt* is any response that may mean success, even a redirect to a result page.
+//!
+//! `env.is_enabled` is always true in a server. Only tests turn a safeguard off, to show that it is
+//! needed.
 
 use super::answer::Answer;
 use super::{Env, Safeguard, Step, forgery, verdict};
@@ -75,6 +82,8 @@ pub(super) fn complete(
     }
 
     let fingerprint = &ticket.candidate.fingerprint;
+    // The key may belong to a different request by now: one with another fingerprint, or the one
+    // that has followed this very redirect.
     let is_followed_redirect =
         record.hops().iter().any(|hop| hop.outcome.is_same_response(outcome));
     let has_key_passed_on = *fingerprint != record.candidate.fingerprint || is_followed_redirect;
@@ -116,6 +125,9 @@ pub(super) fn complete(
     let is_ignored = is_success && !takes_success(&record, is_owner, env);
     let is_newly_noted = !is_ignored && record.note_answer(ticket.fence, answer, env);
 
+    // A success replaces any result but another success. A possible receipt replaces any result but
+    // another one. Any other response counts only from the latest attempt, for a key without a
+    // result.
     let becomes_result = if is_success {
         !is_ignored && !record.has_stored_success()
     } else if may_be_receipt {
@@ -131,6 +143,7 @@ pub(super) fn complete(
     let mut step = if !becomes_result {
         fenced(record, Some(fingerprint), env)
     } else if !may_be_receipt && record.known_success().is_some() {
+        // The key is known to have succeeded, so this failure must not be replayed.
         let counts_as_hold = hold_for_known_success(&mut record, Some(outcome.status), env);
         let mut step = fenced(record, Some(fingerprint), env);
         step.counts.add(Counter::Holds, counts_as_hold.into());
@@ -203,6 +216,8 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
 
     let is_ambiguous = fail.kind == FailKind::Ambiguous;
     let is_late = fail.timing == Timing::Late && env.is_enabled(Safeguard::LateAnswerDecides);
+    // Whether this report may still change the state of a key that has left `InProgress`: it brings
+    // the response after a timeout, or comes from a gateway that seemed lost.
     let is_awaited = match record.state {
         State::InProgress { .. } => return end_attempt(record, fail, env),
         State::Completed { .. } => {
@@ -324,6 +339,8 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
     // they are unknown.
     let mut attempts = Attempts::default();
     if ticket.follows_unknown() && !ticket.terms.on_ambiguous.holds() {
+        // The ticket has no details, so one entry stands for them all. Its number, 0, means
+        // unknown.
         let earlier_fence = Fence(ticket.fence.0.saturating_sub(1));
         attempts.put(Attempt::unreported(earlier_fence, 0, env.now));
     }

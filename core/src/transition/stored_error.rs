@@ -26,7 +26,8 @@ pub struct Selection {
 /// Why a key with a stored error must not be deleted and run again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// The key has no result, or its status may mean that the work was done.
+    /// The key has no stored rejection: it has no result, or its status may mean that the work was
+    /// done.
     NoRejection,
     /// An operator or the service has resolved the key.
     Resolved,

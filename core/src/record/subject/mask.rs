@@ -41,6 +41,9 @@ pub struct Alias {
 impl Subject {
     /// Replaces credentials with their digests, and remembers the real identities. Ignores
     /// identities that a gateway has supplied.
+    ///
+    /// Hashing the masked fields gives another identity than the real one. So [`Mask::identities`]
+    /// pairs the two, and `Identity::of` still returns the real one.
     pub fn apply_mask(&mut self) {
         let Some(mask) = self.mask.take() else { return };
         let real_identities = self.identities();

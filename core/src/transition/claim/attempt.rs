@@ -1,5 +1,12 @@
 //! Grants a claim: starts the key's first or next attempt, if `attempts_max` and the retry budgets
 //! allow that.
+//!
+//! A *claim* asks for the right to run a key's request. Its *execution* then owns the key for a
+//! *lease*. A *held* key blocks retries until an operator or the service decides it. A *label* is
+//! the user's own name for the operation, such as an order number, which other keys may share.
+//!
+//! `env.is_enabled` is always true in a server. Only tests turn a safeguard off, to show that it is
+//! needed.
 
 use crate::budget::Budget;
 use crate::operation::{Claim, Claimed, Reply, Verdict};
@@ -15,6 +22,9 @@ use crate::transition::{
 /// How long a client waits while another key with its label may be paying, in µs.
 const OTHER_KEY_PAUSE_US: u64 = 2_000_000;
 
+/// No retry budget has to grant a token.
+const NO_BUDGET: Budget = Budget { rule: None, client: None };
+
 /// How the attempt before a claim has ended.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LastAttempt {
@@ -28,9 +38,11 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
     let Some(candidate) = claim.candidates.first().cloned() else {
         return Step::unchanged(None, Reply::NotClaimed(Verdict::Mismatch));
     };
+    // The store has lost data, so this key may only look new.
     if claim.heeds_loss && env.has_loss {
         return Step::unchanged(None, Reply::Suspended);
     }
+    // Too many of the rule's webhook events wait for an operator's decision.
     if env.is_full {
         return Step::unchanged(None, Reply::Full);
     }
@@ -49,6 +61,7 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         changed_at: env.now,
         history: History::default(),
         state: in_progress(&claim.terms, env),
+        // Without a trail, no different request can ever take this key.
         trail: (!claim.is_of_older_filter()).then(Trail::default),
         attempts: Attempts::default(),
         kept_until: StoreTime(0),
@@ -123,6 +136,7 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
     if last.may_have_succeeded && !is_released {
         record.suspect_latest(&mut counts);
     }
+    // The service may know the key by now, so no different request may take it later.
     if last.may_have_succeeded || record.is_bound_to_request() || claim.is_of_older_filter() {
         record.bind_to_request();
     }
@@ -155,7 +169,7 @@ fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env
     }
 
     let budgets = budgets_for_retry(record, claim.budget);
-    let needs_no_token = budgets == Budget::default();
+    let needs_no_token = budgets == NO_BUDGET;
     if needs_no_token { None } else { Some(Reply::NeedsRetryToken(budgets)) }
 }
 
@@ -197,14 +211,15 @@ fn budgets_for_retry(record: &Record, budget: Budget) -> Budget {
     match record.state {
         // A release allows one attempt, and an operator has approved it, so it needs no retry
         // token.
-        State::Retryable { released: true, .. } => Budget::default(),
-        _ if record.invites_next_request() => Budget::default(),
+        State::Retryable { released: true, .. } => NO_BUDGET,
+        // The last response asked for this request, as a redirect or a 402 does.
+        _ if record.invites_next_request() => NO_BUDGET,
         // No retry token is needed: if only forged webhooks were refused so far, this is the real
         // one's first delivery.
         State::Retryable { last_status: Some(_), unknown: false, .. }
             if record.terms.allows_forged_events() && !record.is_bound_to_request() =>
         {
-            Budget::default()
+            NO_BUDGET
         }
         // Skip the client's retry budget: the last attempt was never sent, which is not the
         // client's fault. The rule's budget still protects a service that has just come back.

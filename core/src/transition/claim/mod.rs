@@ -4,6 +4,10 @@
 //! [`decide`] answers that for the request that has the key. [`attempt`] grants the claim,
 //! [`other_request`] handles a different request, and [`moved`] handles a key that has moved to
 //! another name in the store.
+//!
+//! An *execution* is a gateway's work on one request, and owns the key for a *lease*. *Terms* are
+//! the rule's settings that are stored with the key. `env.is_enabled` is always true in a server.
+//! Only tests turn a safeguard off, to show that it is needed.
 
 mod attempt;
 mod moved;
@@ -21,6 +25,8 @@ use crate::record::{Record, State, Strangers, Terms};
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     let Some(mut record) = record else { return attempt::first(claim, env) };
 
+    // The stored result refuses a webhook with another body, which may have been forged. Decide as
+    // if that refusal were retryable, and keep it unless this claim is granted.
     if let Some(freed) = forgery::without_refusal(&record, claim, env) {
         let step = self::claim(Some(freed), claim, env);
         let is_granted = matches!(step.reply, Reply::Claimed(_));
@@ -29,6 +35,7 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
 
     let has_other_fingerprint =
         !claim.is_request_of(&record.candidate) && env.is_enabled(Safeguard::MismatchFirst);
+    // Two steps (hops) of a chain of redirects are different requests, even with one fingerprint.
     if has_other_fingerprint || record.is_at_other_hop(claim) {
         return other_request::claim(record, claim, env);
     }
@@ -84,6 +91,9 @@ fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
                 return hold(record, State::Held { last_status, lost_lease: false }, env);
             }
 
+            // Duplicates that waited for the failed attempt share its failure, so that a burst of
+            // them does not use up the attempts. They do run after an operator's release, or the
+            // service's "not done" (`is_closed`).
             let has_waited_for_the_failure = claim.waited && !released && !record.is_closed();
             let is_too_early = env.now < not_before;
             if has_waited_for_the_failure || is_too_early {

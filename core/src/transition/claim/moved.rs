@@ -8,9 +8,12 @@ use crate::transition::{Env, Step};
 /// Handles a claim that finds a pointer instead of its key's record. `target` is the storage name
 /// it points to.
 pub(in crate::transition) fn claim_moved_key(target: Identity, claim: &Claim, env: &Env) -> Step {
+    // Two names point at each other, and the server has chosen this one to break the cycle. So
+    // ignore the pointer, and create the record here.
     if env.void_mark == Some(target) {
         return attempt::first(claim, env);
     }
+    // The gateway can follow the pointer only if its rule lists the target as a previous name.
     let known_as = claim.previous.iter().position(|previous| Identity::of(previous) == target);
     let reply = match known_as {
         Some(index) => Reply::ClaimAgain(Detour::Name(index)),

@@ -60,10 +60,14 @@ fn wait_behind_forgery(record: Record, env: &Env) -> Step {
 /// Different fingerprints prove a different request only if they were made in the same way.
 fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
     let stored = &record.candidate;
+    // The stored fingerprint has the format of Latchkey's first release. Ask for one in that
+    // format.
     if claim.candidates.iter().any(|candidate| candidate.has_replaced(stored)) {
         return Reply::ClaimAgain(Detour::FirstFraming);
     }
 
+    // Comparable fingerprints have the same secret and settings. Without one, a request to the same
+    // endpoint may be a true retry, which must not be told that its key was reused.
     let comparable = claim.candidates.iter().find(|candidate| candidate.is_comparable(stored));
     let Some(comparable) = comparable else {
         if is_another_endpoint(&record.subject, &claim.subject) {

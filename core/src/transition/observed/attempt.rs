@@ -3,6 +3,9 @@
 //!
 //! After such an attempt's unknown outcome, the key stays retryable. Only the next enforced claim
 //! may hold the key for an operator. So the key needs no operator until it blocks a request.
+//!
+//! A *run* is such a request. Under `once_per`, a record is an order, and has one *try* for each
+//! key that has tried to pay it. A plain key's record is its own only try.
 
 use crate::fingerprint::later_derived_key;
 use crate::record::attempts::{Attempt, Call, Fate};
@@ -20,13 +23,15 @@ use crate::transition::{Env, claim, forgery};
 /// requests count as attempts of the last key.
 const TRIES_MAX: usize = 64;
 
-/// How firmly a key's state stops retries. A request in observe mode replaces only a weaker state.
+/// How firmly a key's state stops retries, from weakest to strongest. A request in observe mode
+/// replaces only a weaker state.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Strength {
     RetryRuns,
     Failed,
     MayHaveActed,
     Blocked,
+    /// A redirect that may lead to the page of a successful payment.
     MayBeReceipt,
     Pending,
     Succeeded,
@@ -134,6 +139,8 @@ fn add_to_order(tries: &mut Vec<Record>, run: &ObservedRun, fence: Fence, env: &
     let tried = match own {
         Some(index) => Some(tries.remove(index)),
         None if !is_full => None,
+        // The order is full. A request that may have paid joins the last key, and any other is
+        // dropped.
         None if run.fate().may_have_acted() => tries.pop(),
         None => return,
     };
@@ -209,10 +216,12 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
         call: Call::Ended,
         ..Attempt::unreported(fence, number, env.now)
     });
+    // After this failure the service may know the key, so no different request may take it.
     if run.result.as_ref().is_err_and(|fail| fail.kind.binds_key()) {
         tried.bind_to_request();
     }
 
+    // A state that lets a retry run gives way to any request, even to one that is no stronger.
     if strength == Strength::RetryRuns || strength < Strength::of_run(run) {
         take_over(&mut tried, run, env);
         tried.fence = fence;
@@ -260,6 +269,8 @@ fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -
         });
     }
 
+    // As in enforce mode, the key passes to this request if it follows the stored redirect, or if
+    // the stored result has refused a webhook with another body.
     let claim = with_derived_key_of(&tried.candidate, &run.claim);
     let passed_on =
         forgery::without_refusal(&tried, &claim, env).or_else(|| hand_over(&tried, &claim, env));

@@ -59,6 +59,7 @@ pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
             record.subject.key.clone_from(&claim.subject.key);
         }
         prepare(&mut record, claim);
+        // Ignore a request from observe mode that had no effect, or came from another namespace.
         return record.counts_in(namespace).then_some(record);
     }
 
@@ -92,6 +93,7 @@ fn doubt_if_outcomes_changed(tried: &mut Record, claim: &Claim) {
 
     let stored_checksum = tried.terms.outcomes;
     let claimed_checksum = claim.terms.outcomes;
+    // A checksum of 0 is unknown.
     let are_both_known = stored_checksum != 0 && claimed_checksum != 0;
     let has_changed = are_both_known && stored_checksum != claimed_checksum;
     if !has_changed || !outcome.is_success() {

@@ -1,6 +1,9 @@
 //! In observe mode, a rule lets every request pass. To show operators what enforcing would have
 //! answered (the *forecast*), this plays those requests through [`apply`], as enforcing gateways
 //! would.
+//!
+//! A *run* is one such request. A record's *journal* has its latest runs, and as its `base` the
+//! record from before them. An order has one *try* for each key that has tried to pay it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -105,6 +108,7 @@ impl Forecast {
     pub fn new(run: &ObservedRun, answer: Option<Answer>, before: Option<&Record>) -> Self {
         let subject = &run.claim.subject;
         let mut tries = before.into_iter().flat_map(Record::tries);
+        // The earlier record of this request's key. In an order, a request without a key has none.
         let same_key = tries.rfind(|tried| {
             !tried.is_order() || (tried.try_key().is_some() && is_own(tried, &run.claim))
         });
@@ -119,6 +123,7 @@ impl Forecast {
             _ if subject.is_session => None,
             Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
             Some(Answer::Runs(_)) => has_run_twice.then_some(Finding::Allowed),
+            // From here on, enforcing would not have run the request.
             _ if has_run_twice => Some(Finding::Prevented),
             Some(Answer::Error(_)) if !pays_again => Some(Finding::Blocked),
             Some(Answer::Replay) if has_run && !was_paid => Some(Finding::Blocked),
@@ -142,6 +147,8 @@ impl Forecast {
     }
 }
 
+/// Whether an earlier request with this key counts as having run: it may have succeeded with a
+/// response, is still running, or got no response at all.
 fn has_run_before(tried: &Record) -> bool {
     let is_unanswered =
         |attempt: &Attempt| attempt.counted_fate().may_be_success() && attempt.status.is_none();
@@ -251,6 +258,7 @@ impl Simulation {
         {
             self.env.now = now;
 
+            // This event is the end of a running request. Its waiting duplicates then claim again.
             if let Some(claimed) = running.remove(&index) {
                 self.report(run, claimed);
                 for Waiter { deadline, index } in waiters.drain(..) {
@@ -261,6 +269,8 @@ impl Simulation {
                 continue;
             }
 
+            // Otherwise the event is a claim. Only a duplicate that has waited claims a second
+            // time.
             let has_waited = predictions.contains_key(&index);
             let prediction = match self.claim(run, has_waited) {
                 (Reply::Claimed(claimed), budget) => {
@@ -300,6 +310,7 @@ impl Simulation {
         let reply = self.apply(FilterEvent::Claim(claim.clone()));
         let Reply::NeedsRetryToken(budget) = reply else { return (reply, Budget::default()) };
 
+        // Assume that the budgets grant the token. An empty `Budget` needs none.
         let with_token = Claim { budget: Budget::default(), ..claim };
         (self.apply(FilterEvent::Claim(with_token)), budget)
     }

@@ -58,6 +58,8 @@ pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec
     let after = forecast::replay(&journal, env);
 
     if let Some(mut noted) = after.record {
+        // The record was rebuilt from the journal, which can give it a lower revision or fencing
+        // token than before. Neither may fall.
         noted.revision = noted.revision.max(stored_revision).saturating_add(1);
         if noted.is_observed() && !noted.is_order() {
             noted.fence = noted.fence.max(stored_fence);

@@ -19,12 +19,14 @@ const SECOND_CLICK_US: u64 = 2 * SECOND_US;
 impl Forecast {
     /// Sets the finding for `run`, which has followed the `earlier` requests of its session.
     pub(super) fn judge_in_session(&mut self, run: &ObservedRun, earlier: &[ObservedRun]) {
+        // Guests share one session value, so compare only requests with the same cookies (`guest`).
         let guest = &run.claim.subject.session_request().guest;
         let also_ran = earlier.iter().filter(|other| {
             run.has_run()
                 && other.has_run()
                 && other.claim.subject.session_request().guest == *guest
         });
+        // A twin is the same request at the same time, as after a double click.
         let has_twin =
             also_ran.clone().any(|other| is_same_request(run, other) && overlaps(run, other));
         let has_overlapped = also_ran.clone().any(|other| overlaps(run, other));
@@ -52,6 +54,7 @@ impl Forecast {
 }
 
 fn overlaps(run: &ObservedRun, earlier: &ObservedRun) -> bool {
+    // A request without a response may have been cancelled by a second click.
     let margin_us = if earlier.status().is_none() { SECOND_CLICK_US } else { 0 };
     run.began_at < earlier.ended_at.plus(margin_us)
 }

@@ -13,6 +13,9 @@
 //! An order has one record for each key. Say that key `a` got 429, key `b` is running, and now `a`
 //! is retried. Then the request's *own* record is that of `a`. The *holder* is `b`, because it
 //! blocks the order. `b` is also *current*: its record stands for the whole order in the store.
+//!
+//! In the code, a key's record in an order is a *try*. A try *frees* the order if it is not
+//! running, and surely has not paid.
 
 use std::borrow::Cow;
 
@@ -40,6 +43,7 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
     let holder =
         if env.is_enabled(Safeguard::OneTryAtATime) { tries.holder_besides(index) } else { None };
 
+    // A new key, or one that only waits for its retry, has no replay or error of its own to give.
     let has_no_own_verdict = own.is_none_or(|own| {
         own.try_standing() == Standing::WaitsForRetry && !own.knows(claim.execution)
     });
@@ -101,11 +105,14 @@ pub(in crate::transition) fn is_own(tried: &Record, claim: &Claim) -> bool {
         return claim.subjects().any(|subject| Identity::of_key(subject) == Some(key));
     }
 
+    // A duplicate that has waited for the declined request shares its decline, and is no new
+    // payment.
     let is_over = tried.try_standing() == Standing::Declined && !claim.waited;
     if !claim.subject.key.is_empty() || is_over {
         return false;
     }
 
+    // The request follows this try's redirect.
     if let State::Completed { outcome, .. } = tried.own_state()
         && let Some(redirect) = &outcome.redirect
         && claim.deliveries.contains(&redirect.to)
@@ -171,6 +178,7 @@ pub(in crate::transition) const fn pause_us(tries: usize) -> u64 {
 /// When the order's backoff ends, so that a key other than its current one may begin an attempt.
 fn next_try_at(tries: &Tries) -> StoreTime {
     let pause_us = pause_us(tries.count());
+    // A fencing token is also the time of its claim.
     let after_pause =
         if pause_us > 0 { StoreTime(tries.latest_fence().0).plus(pause_us) } else { StoreTime(0) };
 

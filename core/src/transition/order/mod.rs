@@ -69,6 +69,7 @@ pub(super) fn apply(order: Option<Record>, event: &Event, env: &Env) -> Step {
     }
     let record = tries.pack();
 
+    // Count a double payment once, when it first shows, unless the key's transition has counted it.
     if !was_paid_twice && counts.suspected_duplicates == 0 && is_paid_twice(record.as_ref(), env) {
         counts.add(Counter::SuspectedDuplicates, 1);
     }
@@ -133,6 +134,8 @@ fn apply_decision(
     };
 
     let is_answer = matches!(decision, OperatorEvent::NoteDone { .. });
+    // The payment has failed after all, so the service's late "done" must not mark it as paid
+    // again.
     if is_answer && tries.get(index).is_some_and(Record::is_reopened) {
         return Decided::unchanged(Reply::Operator(OperatorReply::NotedDone));
     }
@@ -150,6 +153,7 @@ fn apply_decision(
         step
     });
 
+    // Deleting the current key deletes the whole order.
     if *decision == OperatorEvent::Forget && decided.changed {
         *tries = Tries::unpack(None);
     }
@@ -182,6 +186,7 @@ pub(super) fn standing_for(
 
     let is_replay = matches!(verdict, Verdict::Completed(_) | Verdict::Observed { .. });
     let has_own_result = own.is_some_and(|own| matches!(own.own_state(), State::Completed { .. }));
+    // The client gets the replay of another key's payment, so it also gets that key's state.
     if is_replay && !has_own_result {
         return order.paid_try().or(own).map(stuck::own_standing);
     }

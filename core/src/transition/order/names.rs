@@ -61,6 +61,8 @@ pub fn obstacle(
         keys.iter().filter_map(|key| key.stored).filter(|stored| is_in_use(stored));
     let mut placeholders = keys.iter().filter_map(|key| placeholder_kind(key.stored?));
 
+    // The request names no order. Follow the key's pointer to one, unless the key has its own
+    // record.
     if claim.subject.order.is_none() {
         let digest = placeholders.find_map(order_of)?;
         if own_records.next().is_some() {
@@ -79,6 +81,8 @@ pub fn obstacle(
         }
     }
 
+    // What is left are pointers under the key. Each must lead to an order or a name that the claim
+    // knows.
     let is_known = |name: Identity| keys.iter().chain(records).any(|known| known.name == name);
     placeholders.find_map(|kind| match kind {
         PlaceholderKind::Order { digest, identity } => {

@@ -45,6 +45,7 @@ pub(super) fn reopen(
 
     let payments: Vec<_> =
         tries.iter().filter(|tried| is_named(tried)).flat_map(payments).collect();
+    // The service's call covers the attempts up to this fencing token.
     let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
     let has_failed = |payment: &Payment| Some(payment.fence) <= last_failed;
     let has_newer_payment = !payments.iter().all(has_failed);

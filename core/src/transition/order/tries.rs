@@ -1,5 +1,8 @@
 //! The records of all keys that have tried to pay an order, unpacked into a list while a transition
 //! works on them.
+//!
+//! Such a record is a *try*. The *current* try is stored as the order's top-level record, and
+//! carries the others. A try *frees* the order if it is not running, and surely has not paid.
 
 use super::{Decided, stuck};
 use crate::record::counter::{Counter, Counts};
@@ -16,6 +19,7 @@ pub(super) struct Tries {
     /// One record for each key that has tried to pay the order, oldest first, but with the current
     /// key last. Their own `earlier` lists are empty.
     list: Vec<Record>,
+    /// How many declined keys were dropped from `list`.
     dropped_declines: u32,
     /// The revision of the stored order.
     revision: u64,
@@ -97,8 +101,9 @@ impl Tries {
         self.dropped_declines.saturating_add(kept.count() as u32)
     }
 
-    /// Lets `decide` change the order's per-key record at `index`, or add one. That record does not
-    /// become the order's current, top-level record yet.
+    /// Lets `decide` change the order's per-key record at `index`, or add one if `index` is `None`.
+    /// A new record goes before the current one, and only [`Self::settle`] may make it the current
+    /// one.
     pub(super) fn change(
         &mut self,
         index: Option<usize>,
@@ -143,6 +148,7 @@ impl Tries {
     /// Drops the records of earlier keys that surely have not paid, if they have expired or the
     /// order has too many.
     fn drop_expired(&mut self, env: &Env) {
+        // `settle` has taken the current key out of the list, so leave one place for it.
         let mut excess = self.list.len().saturating_sub(TRIES_MAX - 1);
         self.list.retain(|tried| {
             let is_dropped = tried.frees_order()

@@ -1,5 +1,10 @@
 //! Whether a login session's next request runs under `one_at_a_time`, where its requests must not
 //! overlap.
+//!
+//! A request has an *unseen end* if no response came, and then *locks* the session for a while. A
+//! *cooldown* is the time after a possible payment in which the next request is refused. *Guests*
+//! are customers who share one session value, and differ only in their other cookies. A *twin* is
+//! the same request at the same time, as after a double click.
 
 use super::{earlier, is_running};
 use crate::operation::{Claim, Reply, Verdict};
@@ -13,6 +18,7 @@ use crate::transition::{Env, Step, claim as key_claim, verdict};
 const GUESTS_MAX: usize = 1024;
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
+    // A new session, or a repeat of the running request's claim, works as for a key.
     let mut record = match record {
         Some(record) if !is_running(&record, claim.execution) => record,
         absent_or_own => return key_claim::claim(absent_or_own, claim, env),
@@ -23,6 +29,8 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
         return Step::unchanged(Some(record), Reply::NotClaimed(verdict));
     }
 
+    // Start the request as the first attempt of a new record, and then carry over what the session
+    // must remember.
     let mut step = key_claim::claim(None, claim, env);
     let (Some(next), Reply::Claimed(claimed)) = (&mut step.record, &mut step.reply) else {
         return Step::unchanged(Some(record), step.reply);
@@ -101,7 +109,9 @@ fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<
     (!record.is_observed() && claim.is_request_of(&record.candidate)).then_some(outcome)
 }
 
-/// `age_us` omits the claim's network latency. So no response from before the request counts.
+/// Whether the request of `claim` had reached its gateway before another request ended at
+/// `ended_at`. `age_us` omits the claim's network latency, so this can miss an overlap, but never
+/// invents one.
 fn has_overlapped(claim: &Claim, ended_at: StoreTime, env: &Env) -> bool {
     env.now.since(ended_at) < claim.age_us
 }

@@ -1,4 +1,7 @@
 //! What programs for 0.7.0 use in place of [`super::Entry`].
+//!
+//! An *unseen end* is a session's request to which no response came. If a success follows it, the
+//! customer may have paid twice.
 
 use super::unknown::EndReport;
 use crate::operation::Event;

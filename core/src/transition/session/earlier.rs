@@ -1,5 +1,9 @@
 //! What a login session under `one_at_a_time` remembers of its earlier requests, such as responses
 //! to replay after a double click. Each request rewrites the record, so all of it is bounded.
+//!
+//! A request's end is *seen* if a response came. After an *unseen* end, the service may still work
+//! on the request, so it *locks* the session for a while. A *cooldown* is the time after a possible
+//! payment in which the next request is refused.
 
 use crate::record::attempts::Fate;
 use crate::record::session::{Answered, Ended, Unknown};
@@ -60,6 +64,8 @@ impl Ended {
 /// reports: that the latest request's gateway is lost, or that an operator has decided the request.
 pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
     let mut ended = record.ended().to_vec();
+    // Take out the latest request's unseen end, if its gateway has reported one. The state below
+    // says what it has become.
     let is_latest_unseen =
         |earlier: &mut Ended| earlier.fence == record.fence && earlier.is_unseen();
     let reported_at = ended.extract_if(.., is_latest_unseen).last().map(|latest| latest.at);
@@ -106,6 +112,7 @@ fn trim(ended: &mut Vec<Ended>, now: StoreTime) {
     let mut seen = 0;
     let mut unseen = 0;
 
+    // Count from the newest, so that the oldest are dropped.
     ended.reverse();
     ended.retain(|earlier| {
         if now < earlier.cooldown_until || earlier.locks_at(now) {

@@ -33,6 +33,7 @@ use crate::record::{ExecutionId, FinalKind, Record, State};
 pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
     match for_key {
         Meaning::Failed(kind) if status.is_some() => match Fate::of_failure(kind, status) {
+            // A status such as 504 may come from a proxy while the service still works.
             Fate::MayRun => for_key,
             Fate::NoEffect => Meaning::Final(FinalKind::Refused),
             Fate::Declined | Fate::Partial | Fate::Unknown | Fate::Succeeded => {

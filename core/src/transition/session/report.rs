@@ -3,6 +3,9 @@
 //!
 //! Only the running request's report changes the state. A late answer to an earlier request, whose
 //! end nobody had seen, changes only what the session remembers of that request.
+//!
+//! An end is *unseen* if no response came. The session then stays *locked* for a while. A
+//! *cooldown* is the time after a possible payment in which the next request is refused.
 
 use super::{earlier, is_running};
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing};
@@ -56,6 +59,8 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
         Fate::MayRun => return note_unseen_end(record, fail, env),
         Fate::NoEffect | Fate::Declined => FinalKind::Refused,
         Fate::Partial | Fate::Unknown | Fate::Succeeded => {
+            // A final response that was too large to store comes as a failure, with its meaning
+            // here.
             fail.subject.session_request().unstored.unwrap_or(FinalKind::Unclear)
         }
     };
@@ -88,8 +93,9 @@ fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
         return Step::unchanged(Some(record), Reply::Gone);
     }
 
-    // The lock expires five minutes after its lease, but not while the gateway waits for a late
-    // answer.
+    // The lock ends five minutes (`SERVICE_WORKS_US`) after the lease, so the lease usually ends
+    // now. If the gateway waits for a late answer for longer, say 7 minutes, the lease gets the
+    // other 2.
     let lease_us = match fail.timing {
         Timing::TimedOut { listens_us } => listens_us.saturating_sub(SERVICE_WORKS_US),
         Timing::InTime | Timing::HungUp => 0,
@@ -127,7 +133,9 @@ fn note_response(
         Some(_) | None => None,
     };
 
-    // Unless the rule names its success, a redirect is a shop's usual way to its receipt.
+    // A shop usually answers a payment with a redirect to its receipt, so a redirect counts as a
+    // success. But if the rule has `outcomes.succeeded`, this redirect has not fitted it, and is
+    // unclear.
     let fits_no_outcome = kind == FinalKind::Redirected && subject.session_request().names_success;
     if kind == FinalKind::Unclear || fits_no_outcome {
         response.unknown.get_or_insert_with(|| Unknown::new(subject, None));
@@ -154,7 +162,9 @@ fn note_success(success: &mut Ended, ended: &mut [Ended], subject: &Subject) -> 
     if let Some(own) = &mut success.unknown
         && own.locked_until == Unknown::RELEASED
     {
-        // The release was wrong. So this counts as an unseen end whose lock has run out.
+        // An operator has released this request, but it has paid. So it counts as an unseen end
+        // again, with a lock that ran out when the request began. If its retry has succeeded too
+        // (`repeated_by`), that is a duplicate.
         own.locked_until = Some(StoreTime(success.fence.0));
         duplicates += u64::from(own.repeated_by.is_some());
     }

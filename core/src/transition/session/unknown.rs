@@ -3,6 +3,9 @@
 //! A session frees itself, so this list is the only place where an operator finds such a request
 //! later. The request first has an entry of its own. A late answer withdraws that entry, and a
 //! following success replaces it with a pair.
+//!
+//! A *pair* is one entry for two requests that may both have paid: the unknown one, and that
+//! success. A request's fencing token (`fence`) is also the time at which it began.
 
 use super::earlier;
 use crate::operation::{Event, Fail, FilterEvent, Reply};
@@ -53,6 +56,7 @@ impl Entry {
         };
 
         let mut entries = Vec::from_iter(Self::of_request(record, execution, subject, env));
+        // The request was unknown before this report, and no longer is.
         if entries.is_empty()
             && step.reply == Reply::Reported
             && let Some(entry) = before
@@ -70,6 +74,7 @@ impl Entry {
                     Finding { cause: Cause::LateResponse, fence: earlier.fence, at: env.now };
                 entries.push(Self::new(finding, subject));
             } else if Some(success) == fence {
+                // This report is the success that has followed the unknown request.
                 let cause = if unknown.is_alarming() {
                     Cause::UnknownOutcome
                 } else {

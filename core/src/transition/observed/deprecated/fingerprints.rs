@@ -4,6 +4,7 @@ use crate::operation::Claim;
 use crate::record::journal::ObservedRun;
 use crate::record::{CompletedBy, Record, State};
 
+/// The version of a fingerprint of which only the digest is known.
 pub(super) const UNKNOWN_VERSION: u32 = 0;
 
 /// If `record` has only the digest of its fingerprint, fills in the rest from `claim`, so that
@@ -18,6 +19,7 @@ pub(crate) fn complete_record(record: &mut Record, claim: &Claim) {
     let digest = stored.digest;
     let same = claim.candidates.iter().find(|candidate| candidate.fingerprint.digest == digest);
     let Some(mut candidate) = same.or(claim.candidates.first()).cloned() else { return };
+    // The claim is a different request. Keep the stored digest, so that the two still differ.
     if same.is_none() {
         candidate.fingerprint.version = UNKNOWN_VERSION;
         candidate.fingerprint.digest = digest;

@@ -28,6 +28,8 @@ impl ObservedRun {
         let derived_key = format!("observed-{}", hex::encode(digest.get(..12).unwrap_or_default()));
 
         let ttl_us = ttl_us.min(TTL_MAX_S * 1_000_000);
+        // The rule's settings were not kept, so these stand in for them. `Hold` lets no retry run
+        // after an unknown outcome.
         let terms = Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: ATTEMPTS_MAX,
@@ -56,6 +58,7 @@ impl ObservedRun {
             omits_deliveries: false,
         };
 
+        // No status means that the outcome is unknown.
         let outcome = status.map(|status| Sealed {
             status,
             kind: FinalKind::of(status, None),
@@ -92,6 +95,7 @@ impl Placeholder {
         let run = ObservedRun::of_digest(subject, digest, *status, self.until.since(at), at);
 
         let mut record = attempt::add(None, &run, &Env::default())?;
+        // The record's time is made up, so it must not suggest that the request is still running.
         record.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::MayRun);
         Some(record)
     }
