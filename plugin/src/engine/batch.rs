@@ -1,4 +1,9 @@
 //! Calls to the server: how large a batch is, its timeout, the heartbeat, and reading the replies.
+//!
+//! An *execution* is the filter's work on one request. Its *operations* are its messages to the
+//! server, such as the claim of its key. They wait in a queue (`Lane`), and one call carries many
+//! of them. Each operation has a deadline on the store's clock (`void_after`), after which it does
+//! nothing. So none is sent until a reply has brought the store's time.
 
 use latchkey_core::config::RuleMode;
 use latchkey_core::operation::{Event, Operation};
@@ -78,8 +83,8 @@ impl Engine {
         }
     }
 
-    /// Takes the operations for one call from the front of the queue `lane`. Parts of a split batch
-    /// are kept apart.
+    /// Takes the operations for one call from the front of the queue `lane`. A failed batch is
+    /// split into groups for its retry, and a call takes only operations of one group.
     fn fill_batch(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
         let operations_max = if self.is_serial(lane, now_us) { 1 } else { OPERATIONS_MAX };
         let group = self.lanes.first_group(lane);
@@ -131,6 +136,7 @@ impl Engine {
             execution.operation = OperationState::Idle;
             return None;
         };
+        // `flush` has checked that the store's time is known.
         let store_now_us = self.clock.at(now_us).unwrap_or(0);
         let void_after = StoreTime(store_now_us.saturating_add(timeout_us));
         let event = Event::Filter { void_after, event };
@@ -235,6 +241,8 @@ impl Engine {
             // remaining parts no longer need separate calls.
             self.lanes.merged_up_to = self.allocate_id();
         }
+        // A sighting is the store's id and last write. Later calls send it back, so that a server
+        // can notice that the store has lost data.
         self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
 
         let mut results = reply.results.into_iter();

@@ -8,10 +8,15 @@ use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
 
 use super::Command;
-use super::execution::{Execution, FreshResponse, Report, Stage};
+use super::execution::{Execution, FreshResponse, NO_DEADLINE, Report, Stage};
 use crate::metric::Metric;
 use crate::request::strips_retries;
 use crate::responses::{self, HttpResponse};
+
+/// The verdict "another request is running", where the gateway decides that itself. No response
+/// shows the two times, so they are 0.
+pub(super) const IN_PROGRESS: Verdict<Outcome> =
+    Verdict::InProgress { age_us: 0, lease_left_us: 0 };
 
 /// Whether an outcome is stored when its client gets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +73,8 @@ impl Execution {
     ) {
         match &mut self.stage {
             Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
+                // A key that looks like an unfilled template never passes unguarded: 0.3.0 rejected
+                // such keys, and an upgrade must not let them run unchecked.
                 let is_template = key::template(&self.claim.subject.key).is_some();
                 let passes_unguarded = rule.passes_without_state() && !is_template;
                 self.give_up(rule, passes_unguarded, out);
@@ -109,12 +116,15 @@ impl Execution {
 
         // Count the unstored outcome even if the client already has its response. Clearing the
         // deadline prevents a second count.
-        if unstored && *answer_by_us != u64::MAX {
-            *answer_by_us = u64::MAX;
+        if unstored && *answer_by_us != NO_DEADLINE {
+            *answer_by_us = NO_DEADLINE;
             out.push(Command::Count(Metric::Unstored));
         }
 
         let Some(fresh) = response.take() else { return };
+        // If a refusal, such as a decline, never reaches the store, a retry may still run the
+        // request. So tell the client that the outcome is unknown. (A receipt is a response that
+        // may mean success.)
         let is_refusal = !self.response.may_be_receipt() && !self.claim.subject.is_session;
         let is_unstored_refusal = unstored && is_refusal && matches!(report, Report::Complete(_));
         let unstored_hint = is_unstored_refusal.then_some(Hint::UNSTORED_FAILURE);

@@ -1,5 +1,8 @@
 //! The engine, the state machine for a worker's requests, does no I/O. The filter runs these
 //! commands for it.
+//!
+//! An *execution* is the filter's work on one request, from claiming its key to reporting its
+//! result.
 
 use std::rc::Rc;
 

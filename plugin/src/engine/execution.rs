@@ -18,6 +18,9 @@ use super::memory::Ledger;
 use crate::request::{Digests, Guarded, Send, add_deliveries, header_bytes};
 use crate::responses::{HttpResponse, ResponseFacts};
 
+/// The `answer_by_us` of a [`Stage::Reporting`] that has no deadline to watch any more.
+pub(super) const NO_DEADLINE: u64 = u64::MAX;
+
 /// One request, from its claim to the report of its outcome.
 #[derive(Debug)]
 pub(super) struct Execution {
@@ -25,6 +28,7 @@ pub(super) struct Execution {
     pub(super) stream: Option<u32>,
     /// The index of the rule in the configuration.
     pub(super) rule: usize,
+    /// The digest under which the store keeps the key's record.
     pub(super) identity: Identity,
     pub(super) stage: Stage,
     pub(super) operation: OperationState,
@@ -70,6 +74,7 @@ pub(super) struct Execution {
 /// What the engine still needs to know about a request after sending it.
 #[derive(Debug)]
 pub(super) struct RequestFacts {
+    /// The request's method, address and body, to recognise a request that follows a redirect.
     pub(super) delivery: Delivery,
     /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's
     /// headers.
@@ -153,17 +158,22 @@ pub(super) enum Stage {
 /// The request to send upstream once its claim is granted.
 #[derive(Debug)]
 pub(super) struct Request {
-    /// The cluster to call in detached mode.
+    /// The cluster to call in detached mode, in which the filter calls the upstream itself.
     pub(super) cluster: String,
+    /// The request itself, or the headers to remove from it if Envoy's router sends it.
     pub(super) send: Send,
+    /// The request's hashes, for new fingerprints if the server asks for a changed claim.
     pub(super) digests: Digests,
+    /// The request headers that carry the client's idempotency key.
     pub(super) client_key: Vec<(String, String)>,
 }
 
 /// How an execution ended, as the gateway reports it to the server.
 #[derive(Debug)]
 pub(super) enum Report {
+    /// The upstream gave a final response, which retries get as a replay.
     Complete(Outcome),
+    /// There is no final response. `kind` says whether the request may have had an effect.
     Fail { kind: FailKind, status: Option<u16>, retry_after_us: u64, has_timed_out: bool },
 }
 
@@ -193,7 +203,8 @@ pub(super) enum OperationState {
     /// The operation was sent to the server at `at_us`, and has no reply yet.
     Sent { need: Need, at_us: u64 },
     /// Backoff until `until_us`. The operation got no reply, or it is the claim of a waiting
-    /// duplicate.
+    /// duplicate. If its batch has failed and was split for the retry, `group` is the id of its
+    /// part.
     Paused { until_us: u64, group: Option<u64> },
 }
 

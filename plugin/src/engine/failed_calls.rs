@@ -1,5 +1,9 @@
 //! Calls to the server that got no reply: why they failed, and the backoff before their operations
 //! are retried.
+//!
+//! An *execution* is the filter's work on one request. Its *operations* are its messages to the
+//! server, such as the claim of its key. Each has a deadline, after which it is *void*: it can no
+//! longer take effect.
 
 use latchkey_core::http::classify::{Origin, Route, origin};
 use latchkey_core::wire::{NOT_APPLIED_HEADER, RawReply, read_reply};
@@ -25,6 +29,9 @@ const PAUSE_MIN_US: u64 = 25_000;
 /// allows about 15 tries, and costs servers 10 connections a second for each worker if all have
 /// lost their store.
 const NOT_APPLIED_PAUSE_MAX_US: u64 = 100_000;
+
+/// More doublings of [`PAUSE_MIN_US`] would only exceed every cap, and could overflow the shift.
+const DOUBLINGS_MAX: u32 = 10;
 
 /// Whether a failed call to the server may have taken effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -120,6 +127,7 @@ impl Engine {
                 pause_ends_us.min(now_us.saturating_add(NOT_APPLIED_PAUSE_MAX_US))
             }
             CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => pause_ends_us,
+            // The first copy may still be on its way, so wait until it is void.
             CallFailure::Unknown => pause_ends_us.max(execution.void_us),
         };
         execution.operation = OperationState::Paused { until_us, group };
@@ -130,7 +138,7 @@ impl Execution {
     /// The exponential backoff before the next call to the server, from the number of calls that
     /// got no reply.
     fn pause_us(&self) -> u64 {
-        let doublings = self.tries.min(10);
+        let doublings = self.tries.min(DOUBLINGS_MAX);
         let pause_max_us = if matches!(self.stage, Stage::Abandoning) {
             (self.claim.terms.lease_us / 6).min(ABANDONED_PAUSE_MAX_US)
         } else {
@@ -148,7 +156,7 @@ impl CallError {
 
 /// The server's reply in `result`, or why there is none.
 pub(super) fn read_call_result(result: CallResult) -> Result<RawReply, CallError> {
-    let failure_by_origin = match origin(Route::Direct, &result.classified()) {
+    let failure_by_origin = match origin(Route::Direct, &result.facts()) {
         Origin::NeverSent => CallFailure::NeverSent,
         Origin::Upstream(_) | Origin::Filter(_) | Origin::Unknown => CallFailure::Unknown,
     };
@@ -186,8 +194,9 @@ pub(super) fn read_call_result(result: CallResult) -> Result<RawReply, CallError
 /// The server's reply in the `body` of a response with status 200.
 fn decode_reply(body: &[u8]) -> Result<RawReply, CallError> {
     match read_reply(body) {
-        // Each server since 0.6.0 sets this field. If an older one has granted a claim, nothing is
-        // sent for it.
+        // Only our server sends `now_us`, and each one since 0.6.0 sets `asks_for_deliveries`. An
+        // older server's reply is dropped, so no request goes upstream even if it has granted a
+        // claim.
         Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => Err(CallError::new(
             CallFailure::NotApplied,
             "the server is too old for this filter. Upgrade all servers to 0.6.0 or later",
@@ -201,6 +210,8 @@ fn decode_reply(body: &[u8]) -> Result<RawReply, CallError> {
 
 /// Extracts the cause from the body of an error of the server or Envoy. The status is 503 for a
 /// full disk, a dead store and a dead server alike.
+///
+/// For example, `{"detail":"disk full","status":503}` gives `: disk full`.
 fn reason(body: &[u8]) -> Option<String> {
     const BYTES_MAX: usize = 1024;
     let body = String::from_utf8_lossy(body.get(..BYTES_MAX).unwrap_or(body));

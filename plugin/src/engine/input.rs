@@ -1,5 +1,9 @@
 //! The events that the filter passes from Envoy to the engine, the state machine for a worker's
 //! requests.
+//!
+//! An *execution* is the filter's work on one request, from claiming its key to reporting its
+//! result. Either the filter *calls* the upstream itself, or it lets Envoy's router *forward* the
+//! request.
 
 use latchkey_core::http::classify::challenge::has_receipt;
 use latchkey_core::http::classify::{
@@ -126,14 +130,11 @@ impl CallResult {
         Some((*status, location))
     }
 
-    /// The facts from which `core` classifies this response. `delivery` has the request's address,
-    /// to compare with a redirect's target.
-    pub(crate) fn classified_for(
-        &self,
-        delivery: &Delivery,
-        has_payment: bool,
-    ) -> UpstreamResponse<'_> {
-        let mut response = self.classified();
+    /// Like [`Self::facts`], plus what depends on the request. `delivery` has the request's
+    /// address, to compare with a redirect's target. `has_payment` says whether the request had a
+    /// payment header, as in the x402 protocol.
+    pub(crate) fn facts_for(&self, delivery: &Delivery, has_payment: bool) -> UpstreamResponse<'_> {
+        let mut response = self.facts();
         response.payment.was_sent = has_payment;
         if let Some((status, location)) = self.location() {
             response.correction = delivery.correction(status, location);
@@ -148,8 +149,9 @@ impl CallResult {
         Ending::of(*status, headers, is_whole.then_some(body.as_slice()))
     }
 
-    /// The facts from which `core` classifies this response.
-    pub(crate) fn classified(&self) -> UpstreamResponse<'_> {
+    /// The facts from which `core` classifies this response, as far as the response alone shows
+    /// them. For a call that was not dispatched, all facts are empty.
+    pub(crate) fn facts(&self) -> UpstreamResponse<'_> {
         let Self::Ended { status, headers, body } = self else {
             return UpstreamResponse::default();
         };
@@ -162,14 +164,17 @@ impl CallResult {
             redirected: header(REDIRECTED_HEADER).is_some(),
             service_time: header(SERVICE_TIME_HEADER).is_some(),
             outcome: header(OUTCOME_HEADER),
-            described: Described::Nothing,
             challenge: status.and_then(|status| Challenge::of(status, headers, body)),
+            advice: Advice::of(header),
+            body,
+            // `was_sent` and `correction` depend on the request, so `facts_for` sets them.
             payment: PaymentHeaders { was_sent: false, has_receipt: has_receipt(headers) },
             correction: None,
-            advice: Advice::of(header),
+            // These three are left empty. Callers that need them fill them in: from the rule's
+            // `outcomes`, from the key's earlier attempts, and from `rpc_ending`.
+            described: Described::Nothing,
             follows_unknown: false,
             ending: None,
-            body,
         }
     }
 }

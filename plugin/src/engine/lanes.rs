@@ -1,5 +1,9 @@
 //! Queues (lanes) of operations for the server. Slow operations have their own lanes, so that they
 //! delay no payment.
+//!
+//! An *operation* is a message about one request, such as the claim of its key, or the report of
+//! its result. The lanes hold the ids of *executions*, which are the filter's work on one request
+//! each.
 
 use std::collections::VecDeque;
 
@@ -10,6 +14,7 @@ use crate::metric::Unguarded;
 /// A queue of operations. Only operations of the same lane share a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
+    /// Everything else, such as first claims and lease renewals.
     Usual,
     /// The queue for claims that must be charged to a retry budget first. Used only if the server
     /// has high latency to its store.

@@ -37,7 +37,9 @@ impl Execution {
     /// renews its lease. Returns the time until which large outcomes are sent one at a time.
     pub(super) fn note_large_failure(&mut self, now_us: u64) -> u64 {
         let Failures { count, pause_until_us } = &mut self.failures;
-        *pause_until_us = now_us.saturating_add(PAUSES_US.get(*count).copied().unwrap_or(0));
+        // After the last pause there is no backoff, because the body is about to be dropped.
+        let pause_us = PAUSES_US.get(*count).copied().unwrap_or(0);
+        *pause_until_us = now_us.saturating_add(pause_us);
         *count = count.saturating_add(1);
 
         self.lease.make_renewal_due(now_us);
@@ -67,6 +69,7 @@ impl Engine {
                  stored. Increase `state.timeout_ms`",
                 response.body.len()
             )));
+            // Without a body (`None`), the outcome keeps only the status and `Location`.
             *outcome = responses::outcome(status, &response.headers, None, &rule.store);
         }
     }

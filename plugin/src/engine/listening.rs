@@ -20,10 +20,12 @@ use latchkey_core::config::{Execute, Rule};
 use latchkey_core::operation::Timing;
 use latchkey_core::record::OnAmbiguous;
 
-use super::execution::{Execution, FreshResponse, Listening, OperationState, Report, Stage};
+use super::execution::{
+    Execution, FreshResponse, Listening, NO_DEADLINE, OperationState, Report, Stage,
+};
 use super::lease::Lease;
 use super::report::timeout_may_invite_retry;
-use super::{CallResult, Command, Engine};
+use super::{CallResult, Command, Engine, WHOLE_BODY};
 use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 
@@ -112,7 +114,7 @@ impl Engine {
     pub(super) fn time_out(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let timeout =
             CallResult::Ended { status: Some(504), headers: Vec::new(), body: Vec::new() };
-        self.on_upstream_response(id, timeout, true, now_us, out);
+        self.on_upstream_response(id, timeout, WHOLE_BODY, now_us, out);
     }
 
     /// The gateway's own call to the upstream has ended, before or after the rule's timeout.
@@ -129,7 +131,7 @@ impl Engine {
         match execution.listening {
             Listening::No | Listening::BeforeTimeout { .. } => {
                 execution.listening = Listening::No;
-                self.on_upstream_response(id, result, true, now_us, out);
+                self.on_upstream_response(id, result, WHOLE_BODY, now_us, out);
             }
             Listening::AfterTimeout { .. } => self.on_late_response(id, result, now_us, out),
             Listening::Answered { .. } | Listening::ReportingLate => {}
@@ -143,7 +145,7 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let Some(arrival) = self.arrival(id, &result, true, now_us) else { return };
+        let Some(arrival) = self.arrival(id, &result, WHOLE_BODY, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
@@ -163,6 +165,7 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if let Stage::Listening = execution.stage {
             self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
+            // The execution counts as in flight again. `recount` below adds its bytes.
             self.memory.add_unchecked(execution.client(), 0);
             execution.report_late(report);
             execution.recount(&mut self.memory);
@@ -205,10 +208,11 @@ impl Execution {
         matches!(self.listening, Listening::ReportingLate)
     }
 
-    /// Lets the client's 504 invite a retry, once the server has recorded the open call and so
-    /// makes retries wait.
+    /// Replaces the client's 504 with one that tells it to retry. Call this once the server has
+    /// recorded that the upstream call is still open: a retry then waits, and cannot run twice.
     pub(super) fn invite_retry(&mut self, rule: &Rule) {
-        // The other policies invite a retry anyway.
+        // Only `on_ambiguous: hold` needs this. The 504 of `reexecute` and `ask` says "retry"
+        // anyway.
         let holds =
             self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Hold);
         if !holds || !timeout_may_invite_retry(rule) {
@@ -226,7 +230,7 @@ impl Execution {
 
     fn report_late(&mut self, report: Report) {
         self.listening = Listening::ReportingLate;
-        self.stage = Stage::Reporting { report, response: None, answer_by_us: u64::MAX };
+        self.stage = Stage::Reporting { report, response: None, answer_by_us: NO_DEADLINE };
         self.operation = OperationState::Idle;
         self.tries = 0;
         // The execution gave up its lease when it reported the upstream's timeout to the server.

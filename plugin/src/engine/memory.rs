@@ -42,6 +42,7 @@ impl Limit {
         }
 
         let own_after = own.saturating_add(more);
+        // A client's first request is bound only by `max`, and so is a check that adds nothing.
         let needs_no_share = more == 0 || own == 0;
         let left_by_others = own_after.saturating_add(self.max.saturating_sub(total_after));
         let share_times_100 = left_by_others.saturating_mul(u64::from(self.client_percent));

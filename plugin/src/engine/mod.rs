@@ -4,7 +4,8 @@
 //! A client can hang up while its request runs. So the engine owns every call to the upstream, and
 //! streams only wait for the response.
 //!
-//! The stages of an execution (`execution::Stage`):
+//! An *execution* is the work on one request: claim its key at the server, send the request
+//! upstream, and report the result. Its stages (`execution::Stage`) are:
 //!
 //! ```text
 //!  claiming --Claimed--> executing --answer--> reporting --acknowledged--> gone
@@ -89,6 +90,9 @@ pub const STATE_TRIES: u32 = 3;
 /// once, so if it is still missing after this time, an earlier filter has rejected the request.
 const ADOPTION_US: u64 = 1_000_000;
 
+/// The value of the argument `is_whole` if no part of the response's body was left out.
+const WHOLE_BODY: bool = true;
+
 /// The shortest time between two warnings in the log.
 const WARNING_INTERVAL_US: u64 = 1_000_000;
 
@@ -101,13 +105,19 @@ pub struct Engine {
     clock: ClockEstimate,
     /// Boxed, because an execution has 1 kB and the map moves its values on inserts and removals.
     executions: BTreeMap<u64, Box<Execution>>,
+    /// The calls to the server that are in flight, by id.
     batches: BTreeMap<u64, Batch>,
+    /// The queues of operations for the next calls to the server.
     lanes: lanes::Lanes,
     round_trip: RoundTrip,
+    /// The duplicates that wait for a running request.
     waits: WaitQueues,
     memory: Ledger,
+    /// Counts the upstream calls that may stay open after their timeout, for a late response.
     allowance: Allowance,
+    /// Sent requests, kept to repeat a call that turns out not to have reached the upstream.
     kept_calls: send::KeptCalls,
+    /// The last chunks of streamed responses, paused until their outcomes are stored.
     paused_ends: Vec<streaming::PausedEnd>,
     next_id: u64,
     last_call_us: Option<u64>,
@@ -116,9 +126,12 @@ pub struct Engine {
     /// Whether the latest call got a server's reply. See [`Self::take_server_reached`].
     server_reached: Option<bool>,
     last_warning_us: Option<u64>,
+    /// Counts of requests that had no key, or could not claim it, for the next call to the server.
     unreported: Unguarded,
     draining: bool,
+    /// Under load, the short delay in which the next batch fills up.
     gathering: pacing::Gathering,
+    /// Whether a gRPC stream to the server is open.
     has_state_stream: bool,
 }
 
@@ -238,7 +251,7 @@ impl Engine {
                 Input::NotForwarded { execution } => {
                     self.forget_stream(execution);
                     let result = CallResult::NotDispatched;
-                    self.on_upstream_response(execution, result, true, now_us, &mut out);
+                    self.on_upstream_response(execution, result, WHOLE_BODY, now_us, &mut out);
                 }
                 Input::Redirected { execution } => self.on_internal_redirect(execution, now_us),
                 Input::Adopted { execution, stream } => self.on_adopted(execution, stream),
@@ -276,6 +289,8 @@ impl Engine {
             return;
         }
 
+        // In detached mode the filter calls the upstream itself, through the rule's cluster or the
+        // route's. In attached mode Envoy's router sends the request, so the cluster is unused.
         let cluster = match (&rule.execute, cluster) {
             (Execute::Detached { to: ExecuteTo::Cluster(cluster), .. }, _) => cluster.clone(),
             (Execute::Detached { to: ExecuteTo::Direct, .. } | Execute::Attached, of_route) => {

@@ -1,5 +1,8 @@
 //! Builds a request's next message to the server: claim its key, renew or withdraw that, or report
 //! the result.
+//!
+//! A *session* is a customer's login under `one_at_a_time`, which takes the place of a key. A
+//! *ticket* is the granted claim, on which later messages are based.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing};
@@ -13,7 +16,9 @@ use super::execution::{Execution, Need, Report, Stage};
 /// reach the server.
 const DROPPED_BODY_SALT_MASK: u8 = 0xff;
 
-/// A session's request that has waited this long for a slow server may have stale cookies too.
+/// A session's claim that is older than this carries the request's cookies, like the claim of a
+/// request that has waited for another. A response may have changed those cookies meanwhile, and
+/// the server checks that.
 const SLOW_CLAIM_US: u64 = 20_000;
 
 impl Execution {
@@ -81,13 +86,16 @@ impl Execution {
         match report {
             Report::Complete(outcome) => self.complete_event(outcome, secrets),
             Report::Fail { kind, status, retry_after_us, has_timed_out } => {
+                // `InTime` only says that no call is still open for a late response. After a
+                // timeout, that means that the gateway has hung up.
                 let mut timing = self.listening.timing(now_us);
                 if *has_timed_out && timing == Timing::InTime {
                     timing = Timing::HungUp;
                 }
 
                 let mut fail = self.fail(*kind, *status, *retry_after_us);
-                // In a session, only a final response that was not stored has this kind.
+                // A session reports a final response whose body was not stored as `SendAgain`, and
+                // uses that kind for nothing else. Add what the response really meant.
                 if fail.subject.is_session && *kind == FailKind::SendAgain {
                     let session = fail.subject.session.get_or_insert_default();
                     session.unstored = Some(self.response.kind);

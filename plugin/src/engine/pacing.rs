@@ -1,5 +1,8 @@
 //! When the next batch is sent to the server. An HTTP call costs Envoy about as much as a whole
 //! request, so a batch waits for the call in flight, and under load also for more operations.
+//!
+//! A *batch* is one call with many *operations*: messages about one request each, such as the claim
+//! of its key.
 
 use super::Engine;
 use super::lanes::{Batch, Lane};

@@ -1,5 +1,11 @@
 //! Acts on the server's reply about a request's key: sends the request upstream, lets it wait, or
 //! answers its client.
+//!
+//! An *execution* is the filter's work on one request. It sends the server one *operation* at a
+//! time: it claims the key, renews that claim's lease, reports the result, or abandons the claim.
+//! The reply `Fenced` means that the execution no longer owns the key, and `Void` that the
+//! operation came too late and did nothing. A *verdict* says what a client gets in place of a run,
+//! such as a replay.
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Candidate, Secret};
@@ -8,7 +14,7 @@ use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{Outcome, Sealed};
 use latchkey_core::wire::{OperationResult, is_refusal_of_form};
 
-use super::client::Stored;
+use super::client::{IN_PROGRESS, Stored};
 use super::execution::{Execution, Need, OperationState, Stage};
 use super::lease::Lease;
 use super::waiting::Awaited;
@@ -55,6 +61,8 @@ impl Engine {
         if need != Need::Renew && matches!(reply, Reply::NotClaimed(_) | Reply::Fenced(_)) {
             execution.key_standing = key_standing;
         }
+        // "Running" after a report means that the server has recorded a timeout whose upstream call
+        // is still open. It makes retries wait, so the client may be told to retry.
         if reply == Reply::Reported
             && key_standing.is_some_and(|key| key.standing == Standing::Running)
             && let Some(rule) = self.config.rules.get(execution.rule)
@@ -138,13 +146,18 @@ impl Engine {
             Reply::NeedsRetryToken(_) if !execution.needs_retry_token => {
                 execution.needs_retry_token = true;
             }
+            // The server needs the digests by which it recognises a request that follows a
+            // redirect.
             Reply::ClaimAgain(Detour::Deliveries) => execution.add_deliveries(&self.secrets),
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
+            // Too many of the rule's webhook events wait for an operator's decision.
             Reply::Full => {
                 let problem = responses::too_many_held(rule.retry.backoff);
                 execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
                 self.end_waiter(id, now_us);
             }
+            // This claim did nothing: it came too late, or got no retry token although it went
+            // through the queue for retries.
             Reply::Void | Reply::NeedsRetryToken(_) => self.retry_void(id, now_us),
             // Retry the claim: this reply does not match it, so the claim may or may not have taken
             // effect.
@@ -185,8 +198,7 @@ impl Engine {
                 execution.note_conflict(Some(Awaited::Execution), out);
                 execution.key_standing =
                     Some(KeyStanding { standing: Standing::Running, status: None });
-                let verdict = Verdict::InProgress { age_us: 0, lease_left_us: 0 };
-                execution.answer_with_verdict(verdict, rule, out);
+                execution.answer_with_verdict(IN_PROGRESS, rule, out);
                 execution.abandon();
                 self.remove_waiter(id, now_us);
             }
@@ -231,6 +243,8 @@ impl Engine {
 
                 let claim = &mut execution.claim;
                 let identity = match detour {
+                    // The order under that previous name is another rule's, such as a payment's if
+                    // this is a refund. So claim again without that name.
                     Detour::OrderName {
                         index,
                         rule: ref stored_rule,
@@ -253,6 +267,7 @@ impl Engine {
                     None => execution.answer_with_verdict(Verdict::RuleChanged, rule, out),
                 }
             }
+            // This webhook event may have waited for a forged one, so it starts again.
             Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
                 self.restart_claim(id, now_us);
             }
@@ -406,7 +421,10 @@ impl Execution {
     /// already run, its client gets the response marked `unstored`.
     fn give_up_on_record(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         match self.stage {
-            Stage::Claiming { .. } | Stage::Waiting { .. } => self.give_up(rule, false, out),
+            Stage::Claiming { .. } | Stage::Waiting { .. } => {
+                let passes_unguarded = false;
+                self.give_up(rule, passes_unguarded, out);
+            }
             Stage::Reporting { .. } => self.answer_with_fresh_response(Stored::NotInTime, out),
             Stage::Executing => {
                 self.lease = Lease::NONE;

@@ -1,4 +1,9 @@
 //! From the upstream's response to a report for the server, and a response for the client.
+//!
+//! An *execution* is the filter's work on one request. In *detached* mode the filter has called the
+//! upstream itself, and builds the client's response. In *attached* mode Envoy's router has sent
+//! the request, and the response is paused in Envoy. A *tombstone* is an outcome of which only the
+//! status and `Location` are stored.
 
 use latchkey_core::config::{AnswerWhen, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
@@ -120,7 +125,9 @@ impl Engine {
 }
 
 impl Execution {
-    /// Notes the keyed digests that the server gets of `result`.
+    /// Saves keyed digests of the redirect in `result`, and of the cookies that it sets in a login
+    /// session. The server cannot decrypt the response, and compares later requests with these
+    /// digests.
     pub(super) fn note_digests(
         &mut self,
         result: &CallResult,
@@ -159,6 +166,7 @@ impl Execution {
         if report.is_unknown() {
             out.push(Command::Count(Metric::Ambiguous));
         }
+        // A receipt is any response that may mean success, even a redirect to a result page.
         let is_success = matches!(report, Report::Complete(_)) && self.response.may_be_receipt();
         if let Some(stream) = self.stream {
             out.push(Command::NoteMeaning { stream, meaning: self.meaning_of(&report) });
@@ -210,6 +218,7 @@ impl Execution {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),
         };
+        // Where the response echoes the key that was sent upstream, give the client its own key.
         if let Some(key_echo) = &self.key_echo {
             key_echo.restore(&mut headers);
         }
@@ -225,6 +234,7 @@ impl Execution {
                     let status = status.unwrap_or(effective_status);
                     ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
                 }
+                // Envoy could not reach the upstream, or did not dispatch the call.
                 (Origin::NeverSent, None | Some(503)) => {
                     ExecutionResult::unreachable(kind, retry_after, rule)
                 }
@@ -238,6 +248,8 @@ impl Execution {
             },
         };
 
+        // Store which webhook body or JSON-RPC ids this response answers, so that a replay can be
+        // checked or adapted.
         if let Report::Complete(Outcome::Response(stored)) = &mut execution_result.report
             && let Some(recipient) = &self.request.recipient
         {
@@ -264,6 +276,7 @@ impl Execution {
         on_ambiguous: OnAmbiguous,
     ) -> Classified {
         let response = self.upstream_response(rule, result, arrival.is_whole);
+        // After an internal redirect, an earlier hop has reached an upstream in any case.
         let was_never_sent =
             matches!(result, CallResult::NotDispatched) && !self.internal_redirect.has_happened();
         let origin =
@@ -309,9 +322,8 @@ impl Execution {
         is_whole: bool,
     ) -> UpstreamResponse<'a> {
         let ending = result.rpc_ending(is_whole);
-        let mut response = result
-            .classified_for(&self.request.delivery, self.request.has_payment)
-            .with_ending(ending);
+        let mut response =
+            result.facts_for(&self.request.delivery, self.request.has_payment).with_ending(ending);
 
         if let CallResult::Ended { headers, body, .. } = result
             && let Some(status) = response.status

@@ -3,7 +3,7 @@
 //! A streaming service sends status 200 before it does the work, so the execution keeps running
 //! until the body has ended. Only then is there an outcome to report.
 
-use super::{CallResult, Command, Engine};
+use super::{CallResult, Command, Engine, WHOLE_BODY};
 
 /// The last chunk of a streamed response, paused until the outcome is stored so that an immediate
 /// retry gets a replay.
@@ -27,7 +27,7 @@ impl Engine {
         out: &mut Vec<Command>,
     ) {
         self.forget_stream(id);
-        self.on_upstream_response(id, result, true, now_us, out);
+        self.on_upstream_response(id, result, WHOLE_BODY, now_us, out);
 
         let release_by_us = now_us.saturating_add(self.client_wait_max_us());
         self.paused_ends.push(PausedEnd { execution: id, stream, release_by_us });

@@ -1,8 +1,11 @@
 //! The periodic tick: deadlines, timeouts, lease renewals and the end of backoffs.
+//!
+//! An *execution* is the filter's work on one request, from claiming its key to reporting its
+//! result. Its *operations* are its messages to the server.
 
 use super::execution::{Need, OperationState, Stage};
 use super::lanes::Ready;
-use super::{CallResult, Command, Engine};
+use super::{CallResult, Command, Engine, WHOLE_BODY};
 
 /// The executions that a timer tick has found to need an action.
 #[derive(Default)]
@@ -22,8 +25,8 @@ struct Due {
 impl Engine {
     pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.time_out_waiters(now_us, out);
-        // This comes before the timeouts: a request that only waits for its repeat has no unknown
-        // outcome.
+        // Repeat the upstream calls that never reached a host. Do this before the timeouts below,
+        // which would report the outcome of such an unsent request as unknown.
         self.repeat_paused_calls(now_us, out);
 
         let due = self.check_deadlines(now_us, out);
@@ -44,7 +47,7 @@ impl Engine {
             // The request has reached an upstream, so its outcome is unknown.
             let no_response =
                 CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
-            self.on_upstream_response(id, no_response, true, now_us, out);
+            self.on_upstream_response(id, no_response, WHOLE_BODY, now_us, out);
         }
     }
 

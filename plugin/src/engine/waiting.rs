@@ -40,6 +40,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{WaitResult, Waited};
 use latchkey_core::wire::{Message as _, encode_operation};
 
+use super::client::IN_PROGRESS;
 use super::execution::{Execution, FreshResponse, Listening, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::metric::Metric;
@@ -53,6 +54,9 @@ const PAUSE_MIN_US: u64 = 50_000;
 /// The longest backoff between polls. A waiting duplicate sees an outcome from another worker at
 /// most this late.
 const PAUSE_MAX_US: u64 = 1_000_000;
+
+/// More doublings of [`PAUSE_MIN_US`] would only exceed the cap, and could overflow the shift.
+const DOUBLINGS_MAX: u32 = 10;
 
 /// How many waiting requests of a login session retry their claim as soon as the session's running
 /// request ends. The others finish their backoff first.
@@ -88,7 +92,8 @@ struct WaitQueue {
 pub(super) enum Awaited {
     /// The duplicates wait for the outcome of the request that is running with their key.
     Execution,
-    /// The server is asking the service whether an earlier attempt took effect.
+    /// The server is asking the service whether an earlier attempt took effect. `has_open_call` is
+    /// true if a gateway also still waits for that attempt's late response.
     Answer { has_open_call: bool },
 }
 
@@ -140,7 +145,7 @@ impl Engine {
             execution.note_conflict(queue.map(|queue| queue.awaited), out);
         }
 
-        self.wait(id, Verdict::InProgress { age_us: 0, lease_left_us: 0 }, now_us, out);
+        self.wait(id, IN_PROGRESS, now_us, out);
         self.remove_if_finished(id);
     }
 
@@ -175,6 +180,7 @@ impl Engine {
         let fits_queue = queue.is_none_or(|queue| queue.accepts(execution));
         let fingerprint = match execution.fingerprint() {
             Some(fingerprint) if has_room && fits_queue => fingerprint.clone(),
+            // The request cannot wait, so its client gets the verdict now.
             Some(_) | None => {
                 let (response, metric) = HttpResponse::verdict(verdict.clone(), rule);
                 execution.report_waited(metric, response.status, out);
@@ -218,7 +224,8 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(queue) = self.waits.by_key.get_mut(&execution.queue_id()) else { return };
 
-        let pause_max_us = PAUSE_MIN_US.saturating_mul(1 << queue.tries.min(10)).min(PAUSE_MAX_US);
+        let pause_max_us =
+            PAUSE_MIN_US.saturating_mul(1 << queue.tries.min(DOUBLINGS_MAX)).min(PAUSE_MAX_US);
         queue.tries = queue.tries.saturating_add(1);
 
         // The pause is between 50 % and 100 % of `pause_max_us`.
@@ -306,9 +313,7 @@ impl Engine {
             Some(Awaited::Answer { .. }) => {
                 (Verdict::Asking { last_status: None, has_open_call: false }, Standing::Unknown)
             }
-            Some(Awaited::Execution) | None => {
-                (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, Standing::Running)
-            }
+            Some(Awaited::Execution) | None => (IN_PROGRESS, Standing::Running),
         };
 
         // If the request has waited for a different key of the same order, its own key is not
@@ -353,6 +358,7 @@ impl Engine {
     }
 
     fn wake_session(&mut self, session: Identity, now_us: u64) {
+        // The lowest and the highest execution id span all queues of this session.
         let first_id = session_queue_id(session, [0; 16]);
         let last_id = session_queue_id(session, [u8::MAX; 16]);
         let queues = self.waits.by_key.range(first_id..=last_id).take(WOKEN_MAX);
@@ -478,6 +484,8 @@ impl Execution {
     /// Reports what a waiting duplicate's client got, for the server's statistics. Only the gateway
     /// knows that result.
     fn report_waited(&self, metric: Metric, status: u16, out: &mut Vec<Command>) {
+        // The claim only tells the server which request this was. It is never applied to a record,
+        // so it needs no previous names and no deadline.
         let claim = Claim { previous: Vec::new(), omits_deliveries: false, ..self.claim.clone() };
         let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
         if let Some(operation) = encode_operation(Operation { identity: self.identity, event }) {
@@ -499,8 +507,9 @@ impl Execution {
         };
         self.tries = 0;
 
-        // An unauthenticated webhook event may still run if the request that it waits for fails,
-        // because that request may be forged.
+        // The server lets no claim with `waited` run after the failure that it has waited for. An
+        // unauthenticated webhook event must still run then, because the failed request may be
+        // forged.
         self.claim.waited = !self.claim.terms.allows_forged_events();
     }
 

@@ -25,6 +25,7 @@ pub(super) struct BodyWatchdog {
     /// Set once any body has reached the filter, which proves that Envoy does not withhold them.
     has_seen_body: Cell<bool>,
     watched: RefCell<Vec<Watched>>,
+    /// Until when requests are rejected after a withheld body. 0 if no body was ever withheld.
     rejected_until_us: Cell<u64>,
 }
 

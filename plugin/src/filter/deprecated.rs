@@ -1,4 +1,6 @@
-//! The released names of the callbacks, from before they got those of the proxy-wasm SDK.
+//! Deprecated aliases of Envoy's callbacks. Up to 0.8.0, the callbacks had the names below. They
+//! now have the same names as in the proxy-wasm SDK, and these aliases keep older callers
+//! compiling.
 
 use super::host::Turn;
 use super::{Root, Stream};

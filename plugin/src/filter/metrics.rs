@@ -14,12 +14,18 @@ use crate::metric::{
     Unguarded, WORKERS_REPORTING,
 };
 
+/// The value of the gauge [`REJECTED_CONFIGURATION`] if the latest configuration is valid. No
+/// checksum is 0.
+const NOTHING_REJECTED: u64 = 0;
+
 pub(super) struct Metrics {
     host: Rc<dyn Host>,
     /// Each counter, with its id in Envoy.
     counters: Vec<(Metric, u32)>,
     in_flight: Gauge,
+    /// Requests that have timed out, and only wait for the upstream's late response.
     listening: Gauge,
+    /// Workers that have reports which no server has taken yet.
     reporting: Gauge,
     state_reached_at: Option<u32>,
     /// Counts of requests that had no key, or could not claim it, for the next call to the server.
@@ -53,6 +59,8 @@ impl Metrics {
         }
     }
 
+    /// Increments the counter. A request that had no key, or could not claim it, is also added to
+    /// the counts for the server.
     pub(super) fn count(&self, metric: Metric) {
         self.unguarded.set(self.unguarded.get().with(metric));
         self.add(metric, 1);
@@ -111,8 +119,10 @@ impl Gauge {
 
 /// Publishes the checksum of a `rejected` configuration as a gauge. It tells `latchkey check` that
 /// the filter still runs an older configuration than the one in Envoy's config dump.
+///
+/// `None` means that the configuration was accepted, and resets the gauge.
 pub(super) fn publish_rejection(host: &dyn Host, rejected: Option<&[u8]>) {
     if let Some(id) = host.define_metric(MetricType::Gauge, REJECTED_CONFIGURATION) {
-        host.set_gauge(id, rejected.map_or(0, checksum));
+        host.set_gauge(id, rejected.map_or(NOTHING_REJECTED, checksum));
     }
 }

@@ -33,11 +33,15 @@ const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 #[derive(Default)]
 pub(super) struct Observations {
     observed: RefCell<Vec<Queued>>,
+    /// Webhook events that the gateway has rejected permanently.
     refused_events: RefCell<Vec<Queued>>,
+    /// Webhook events that got the replay of an earlier delivery with a different body.
     differing_events: RefCell<Vec<Queued>>,
+    /// What duplicates got after they had waited for their key's outcome.
     waited: RefCell<Vec<Waited>>,
     /// For each rule, how many reports of requests in observe mode never reached the server.
     lost: RefCell<BTreeMap<String, u64>>,
+    /// The bytes of all [`BodyCopy`] values of this worker.
     copied_bytes: Rc<Cell<usize>>,
 }
 

@@ -25,6 +25,7 @@ pub(super) fn send_with(
     before_send: impl FnOnce(&HttpResponse),
 ) {
     let request_headers = || host.map(Map::RequestHeaders);
+    // Copy the rule's `echo` headers from the request.
     response.repeat(request_headers);
     let common_headers = response
         .headers_for(request_headers)
@@ -51,6 +52,8 @@ pub(super) fn save_cors_origin(host: &dyn Host) {
 /// Replaces the active stream's paused response with `response`. No filter sees the replacement,
 /// so [`deduplicate_cors_headers`] cannot repair its CORS headers.
 pub(super) fn replace(host: &dyn Host, response: &mut HttpResponse) {
+    // Let the page that sent the request read the gateway's error, unless the paused response
+    // already has a CORS header for that.
     if let Some(origin) = host.property(&[CORS_ORIGIN])
         && !origin.is_empty()
         && response.is_problem

@@ -4,6 +4,9 @@
 //! Only the gateway knows the result: it rejects some requests alone, and a server's reply can get
 //! lost. The counts become reports, which wait here until a server has taken them. So they outlast
 //! an outage of all servers.
+//!
+//! A *miss* is a request that has passed unguarded, such as a POST without a rule or without a key.
+//! Operators use the misses to find gaps in their rules.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -56,6 +59,7 @@ pub(super) struct Attribution {
 struct MissKind {
     rule: Option<usize>,
     reason: Reason,
+    /// Whether the request may have been a payment.
     may_pay: bool,
 }
 
@@ -63,6 +67,7 @@ struct MissKind {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct ClientResult {
     result: &'static str,
+    /// The one word that says whether the payment went through, such as succeeded or declined.
     /// Empty unless the client has got a response of the service.
     headline: &'static str,
 }
@@ -91,6 +96,7 @@ pub(super) struct Results {
     /// By stream.
     open: RefCell<IdMap<OpenRequest>>,
     counts: RefCell<BTreeMap<(Attribution, ClientResult), Count>>,
+    /// One count for each kind of miss and each method and path.
     misses: RefCell<MissCounts<MissKind, 1>>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the
     /// server.
@@ -160,6 +166,7 @@ impl Results {
         let Some(OpenRequest { attribution, meaning, is_conflict }) = open else { return };
 
         let result = result();
+        // The request has passed unguarded because no server answered, which is a miss too.
         if result == BYPASSED {
             let reasons = vec![(attribution.rule, Reason::NoServer)];
             let missed = Missed { reasons, request: String::new(), resembles_payment: true };
@@ -217,7 +224,8 @@ impl Results {
             *requests = requests.saturating_add(1);
         }
 
-        // Each rule has its own counters for rare paths.
+        // Bound the memory: keep the most frequent paths, and sum up the others under an empty
+        // path. Those sums need room too: one for each rule, reason, and value of `may_pay`.
         let rare_counters = self.rule_names.len().saturating_mul(const { 2 * Reason::ALL.len() });
         if misses.len() > rare_counters.saturating_add(8 * PATHS_MAX) {
             keep_leading(&mut misses, PATHS_MAX);

@@ -25,7 +25,8 @@ use crate::responses::{HttpResponse, REPLAYED, Reader};
 /// The filter state that tells a redirected request from a new one.
 pub(super) const REDIRECT_MARKER: &str = "latchkey_pass";
 
-/// 2^64 and 2^128 divided by the golden ratio.
+/// 2^64 and 2^128 divided by the golden ratio: the steps between one jitter or execution id and the
+/// next. Both are odd, so a sequence repeats no value before it has had them all.
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 const GOLDEN_RATIO_LONG: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
@@ -57,13 +58,18 @@ pub(super) struct Sent {
 pub(super) struct Shared {
     pub(super) config: Config,
     pub(super) secrets: Vec<Secret>,
+    /// The name under which the server knows this Envoy.
     pub(super) gateway: String,
     pub(super) mailbox: Mailbox,
     pub(super) metrics: Metrics,
+    /// Background reports that wait for a call to the server.
     pub(super) observations: Observations,
+    /// Counts requests by what their clients got.
     pub(super) results: Results,
     pub(super) body_watchdog: BodyWatchdog,
+    /// The memory of request bodies that are not complete yet.
     pub(super) arriving: Arriving,
+    /// The beginnings of large uploads whose rule is not known yet.
     pub(super) uploads: Uploads,
     pub(super) timings: Timings,
     /// Whether any rule is in enforce mode, and so stops duplicates.
@@ -290,6 +296,10 @@ impl Shared {
 
     /// Encodes the filter state by which a forwarded request is recognised after an internal
     /// redirect.
+    ///
+    /// It has the worker's id (16 bytes), the execution's id and the limit of the response's body
+    /// (8 bytes each), and then `key_echo`: what is needed to give the client its own key back if
+    /// the response echoes the upstream's key.
     pub(super) fn encode_redirect_marker(&self, sent: Sent, key_echo: &KeyEcho) -> Vec<u8> {
         let execution = sent.execution.to_be_bytes();
         let body_max_bytes = (sent.response_body_max_bytes as u64).to_be_bytes();

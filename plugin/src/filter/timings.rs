@@ -25,7 +25,8 @@ impl Timings {
         }
     }
 
-    /// Starts timing the upstream's work. For a repeated call, that step goes on.
+    /// Starts timing the upstream's work. If the call is a repeat, the first call's start stays,
+    /// and the step of storing, which began when that call ended, is cancelled.
     pub(super) fn start_upstream(&self, host: &dyn Host, stream: u32) {
         if let Ok(mut streams) = self.0.try_borrow_mut()
             && let Some([_, upstream, store]) = streams.get_mut(&stream)

@@ -1,9 +1,10 @@
-//! The beginnings of large uploads that wait for their rule, and what happens to slow ones.
+//! The beginnings of large uploads whose rule is not known yet, because it depends on a field in
+//! the body, and what happens to slow ones.
 //!
 //! The filter cannot tell a client that pauses from an Envoy whose buffer is full. So a stalled
 //! upload goes on to the service, but the filter reads each piece first. If a rule turns out to
 //! guard the upload, the filter cuts it off, so the service never gets a complete request. The part
-//! that it has got can include the field.
+//! that the service has got can include the deciding field.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ const PER_TICK_MAX: usize = 4;
 pub(super) struct Upload {
     /// The filter's copy. Empty if Envoy buffers the body.
     pub(super) bytes: Vec<u8>,
+    /// The bytes that count towards the room for uploads. 0 once the copy is dropped.
     pub(super) size: usize,
     pub(super) rule: usize,
     pub(super) began_us: u64,
@@ -64,6 +66,7 @@ pub(super) struct Uploads {
 }
 
 impl Uploads {
+    /// Whether an upload of this size fits next to the others. A single upload always fits.
     pub(super) fn has_room(&self, bytes: usize, limits: &Limits) -> bool {
         let others = self.bytes.get();
         others == 0 || others.saturating_add(bytes) as u64 <= room(limits)
@@ -109,7 +112,7 @@ impl Uploads {
                 reads = reads.saturating_add(1);
             }
 
-            // An upload that no rule could guard loses nothing with its room.
+            // No rule could guard this upload, so it can go on without its copy.
             let is_unguardable = upload.may_pass && upload.is_too_long;
             if is_crowded && (is_unguardable || is_slow) {
                 self.drop_copy(upload);
@@ -141,7 +144,8 @@ impl Uploads {
     }
 }
 
-/// Both Envoy and the filter have these bytes, so they get only a quarter of the limit.
+/// The memory for all uploads, in bytes. Both Envoy and the filter have these bytes, so they get
+/// only a quarter of the limit.
 const fn room(limits: &Limits) -> u64 {
     limits.bytes_max / 4
 }

@@ -1,4 +1,8 @@
 //! Decides whether a request passes, is rejected or is guarded, before its key is claimed.
+//!
+//! A *guarded* request goes upstream only after the server has granted the claim of its idempotency
+//! key. A rule can list its *previous* versions, so that retries still find their keys after the
+//! rule has changed.
 
 use latchkey_core::config::{Config, KeyRule, Part, Rule, RuleMode};
 use latchkey_core::fingerprint::Secret;
@@ -31,7 +35,8 @@ pub struct Admission {
     pub rule: Option<usize>,
     /// What to do with the request, such as to pass or reject it.
     pub decision: Decision,
-    /// If the request is not guarded: how far the choice has come, and the request's headers.
+    /// If the request is not guarded: how close it came to a rule, and its headers. The statistics
+    /// use both to tell operators why.
     pub unguarded: Option<(Reached, Headers)>,
 }
 
@@ -99,7 +104,9 @@ pub fn admit_with(
     };
 
     let has_key = has_key_in_headers(rule, &headers);
-    // Observe mode still compares requests without a key, but not those without a session.
+    // Pass a request that has no key, needs none, and cannot have one in its body. In observe mode
+    // such a request goes on below, because equal content can still show a retry. That does not
+    // apply to a rule that locks login sessions.
     if matches!(has_key, Ok(false))
         && needs_no_key(rule)
         && !rule.keys().any(KeyRule::reads_body)
@@ -132,6 +139,9 @@ pub(super) fn decide(
 ) -> Result<Decision, Problem> {
     let key_may_be_in_body = rule.keys().any(KeyRule::reads_body);
 
+    // The responses of gRPC and upgrades cannot be replayed. Such a request passes only if its rule
+    // needs no key, and either it has none, or the rule may read keys from the body, which may
+    // never end.
     if !headers.is_guardable() {
         if (key_may_be_in_body || !has_key) && needs_no_key(rule) {
             return Ok(Decision::Unkeyed);
@@ -154,7 +164,8 @@ const fn needs_no_key(rule: &Rule) -> bool {
 fn has_key_in_headers(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     match rule.one_at_a_time() {
-        // Patterns are slow, so a session in the path is read only once, with the body.
+        // Assume that the path has the session. Patterns are slow, so it is read only once, later,
+        // together with the body.
         Some(Part::Path(_)) if headers.is_guardable() => return Ok(true),
         Some(part) => return Ok(!request.lacks_session(part)),
         None => {}
@@ -185,6 +196,7 @@ pub(super) fn make_plan(
         .iter()
         .map(|previous| client::name(&previous.client, &headers, attributes).ok().flatten())
         .collect();
+    // `Ok(None)` means that the rule finds no client, and lets such requests pass unguarded.
     let client = match client::name(&rule.client, &headers, attributes) {
         Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
         Ok(client) => Ok(client),

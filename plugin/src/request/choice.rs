@@ -1,4 +1,7 @@
 //! Chooses a request's rule: by its route, its target, `match.when`, and whether it has a session.
+//!
+//! `match.when` is a rule's condition on the request, which may need the body. A *session* is a
+//! customer's login, which a rule with `one_at_a_time` locks in place of a key.
 
 use latchkey_core::config::{
     Config, NO_RULE, OnUnmatched, Rule, RuleMode, Target, overrides_method,
@@ -56,7 +59,7 @@ impl Undecided {
 pub(super) struct NotChosen {
     pub(super) rule: Option<usize>,
     pub(super) decision: Decision,
-    /// Set if the request has missed all rules.
+    /// Set if the request has missed all rules: how close it came, for the statistics.
     pub(super) reached: Option<Reached>,
 }
 
@@ -104,6 +107,8 @@ pub(super) fn choose_rule<'a>(
         return Err(NotChosen::missed(no_rule, decide_unmatched(config, &target)));
     };
 
+    // The usual case: the first match has no condition, so no other rule needs a look. A single
+    // rule also gets the requests that lack its session, because no other rule could take them.
     let is_only_rule = config.rules.len() == 1;
     if rule.matches.when.is_none()
         && !rule.matches.is_path_too_long(&target)
@@ -112,6 +117,7 @@ pub(super) fn choose_rule<'a>(
         return Ok((index, rule));
     }
 
+    // Try the first match first, even if it is the route's rule and not the first in the list.
     let mut candidates = config.rules_for(&target);
     candidates.retain(|(other, _)| *other != index);
     candidates.insert(0, (index, rule));
@@ -158,6 +164,7 @@ fn select_by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Sel
     let Some(part) = rule.one_at_a_time() else { return Selection::Fits };
     let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
     match body.arrived {
+        // `part.path()` is set if the session is a field of the body.
         Arrived::Headers | Arrived::Beginning if part.path().is_some() => Selection::NeedsBody,
         Arrived::TooMuch if part.path().is_some() => Selection::Fits,
         _ if request.lacks_session(part) => Selection::Other,
@@ -176,6 +183,8 @@ fn choose_by_condition<'a>(
 ) -> Result<(usize, &'a Rule), NotChosen> {
     // The rules that may still apply once the body has arrived.
     let mut possible = Vec::new();
+    // The fallbacks if no rule fits: the first error of a rule in observe mode, and the first rule
+    // for which only the session is missing.
     let mut observed_refusal = None;
     let mut without_session = None;
     let mut reached = Reached::Condition(candidates.first().map_or(0, |(index, _)| *index));
@@ -190,6 +199,7 @@ fn choose_by_condition<'a>(
             }
         }
 
+        // Each arm either goes on with the search, ends it, or has an error for this rule.
         let problem = match selection {
             _ if rule.matches.is_path_too_long(target) => path_too_long(),
             Selection::Other => continue,

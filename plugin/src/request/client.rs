@@ -19,6 +19,9 @@ const JWT_METADATA: [&str; 3] = ["metadata", "filter_metadata", "envoy.filters.h
 const URI_SAN: [&str; 2] = ["connection", "uri_san_peer_certificate"];
 
 /// The client's name, `None` if the request passes unguarded.
+///
+/// A rule's *realm* is a prefix that keeps the clients of two issuers apart: `acme` in the realm
+/// `partners` has the name `partners:acme`.
 pub(super) fn name(
     rule: &ClientRule,
     headers: &Headers,

@@ -56,11 +56,15 @@ fn redact_path(rule: &Rule, path: &str) -> Option<String> {
 
 /// The hosts under which the client and the proxies before the gateway know the service, and those
 /// of `rule`.
+///
+/// A redirect's `Location` is compared with this list. Each host ends with a space, as in
+/// `"shop.example *.pay.example "`.
 pub(super) fn own_hosts(rule: &Rule, headers: &[(String, String)]) -> Box<str> {
     let mut list = String::new();
 
     for host in hosts_in_headers(headers).into_iter().take(NAMED_HOSTS_MAX) {
         let host = host.as_bytes().trim_ascii();
+        // Only a rule may add a wildcard to the list, and a client must not.
         if host.len() <= HOST_BYTES_MAX && !host.contains(&b'*') {
             append_host(&mut list, "", std::str::from_utf8(&plain_host(host)).unwrap_or_default());
         }
@@ -116,6 +120,7 @@ pub(super) fn request_id(rule: &Rule, headers: &[(String, String)]) -> String {
 
     let mut id = header(headers, "x-request-id");
     if id.is_empty() {
+        // The header has the form `<version>-<trace id>-<parent id>-<flags>`.
         id = header(headers, "traceparent").split('-').nth(1).unwrap_or_default();
     }
     truncate(id, ID_BYTES_MAX).to_owned()
@@ -123,6 +128,7 @@ pub(super) fn request_id(rule: &Rule, headers: &[(String, String)]) -> String {
 
 /// The first value of the header `wanted`, for display. Empty if the header is missing.
 fn header<'a>(headers: &'a [(String, String)], wanted: &str) -> &'a str {
+    // `MARK` is appended to values that were not UTF-8, and is not shown.
     headers
         .iter()
         .find(|(name, _)| name == wanted)
@@ -134,13 +140,13 @@ fn truncate(text: &str, bytes_max: usize) -> &str {
 }
 
 /// The header in which the service gets its key. `None` in the usual case: a derived key in
-/// `Idempotency-Key`.
+/// `Idempotency-Key`. Empty if no header has the key, or the key cannot be shown.
 pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Box<str>> {
     match (rule.mode, &rule.key.upstream) {
         (RuleMode::Enforce, UpstreamKey::Derived) => None,
         (RuleMode::Enforce, UpstreamKey::Operation) => Some(ours::OPERATION.into()),
         (RuleMode::Observe, _) | (_, UpstreamKey::Client) => {
-            // The record has only the mask of a credential.
+            // The record has only a digest of a credential, so it cannot show what the service got.
             if rule.key.is_credential {
                 return Some("".into());
             }

@@ -1,4 +1,8 @@
 //! The digests of a request, kept until its claim has been compared with the key's record.
+//!
+//! A *fingerprint* shows whether a retry is the same request. A *recipe* is the settings that say
+//! which parts of a request it covers. The record may have been stored under older settings, so a
+//! request is hashed with each recipe that it may have had.
 
 use std::borrow::Cow;
 
@@ -20,6 +24,9 @@ const FRAMED_BYTES_MAX: usize = 16 * 1024;
 /// The copy is needed to compute a fingerprint in the format of Latchkey's first version.
 const COPIED_BYTES_MAX: usize = 64 * 1024;
 
+/// Latchkey's first version stored no checksum of its recipe, so its records have 0 in that place.
+const FIRST_VERSION_RECIPE: u32 = 0;
+
 /// The hashes of a request's content, from which its fingerprints are computed.
 #[derive(Debug)]
 pub struct Digests {
@@ -28,6 +35,7 @@ pub struct Digests {
     /// The indexes into `digests` for each name under which the key may be stored: the current name
     /// first, and then those from before the rule changed.
     by_name: Vec<Vec<usize>>,
+    /// The request's host in its plain spelling: in lower case, and without a port.
     host: Vec<u8>,
     /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's
     /// record has a fingerprint in the format of Latchkey's first version.
@@ -41,6 +49,7 @@ struct Digest {
     /// The recipe's checksum.
     recipe: u32,
     value: RequestDigest,
+    /// The input of the hash, kept to hash it again for another host or format.
     framed: Framed,
     /// Whether `framed` can still compute the digest for another spelling of the host.
     has_body: bool,
@@ -80,6 +89,8 @@ impl Digests {
             }
         }
 
+        // `frames` has one entry for each recipe, and then perhaps another round for the normalised
+        // path.
         let digests: Vec<_> = recipes
             .iter()
             .cycle()
@@ -206,11 +217,12 @@ impl Digests {
             Send::Attached { .. } => self.body.as_ref()?,
         };
         let claimed_host = claimed_host.as_bytes();
+        // Keep the claim's spelling of the host only if it names the request's own host.
         let host = if plain_host(claimed_host) == self.host { claimed_host } else { &self.host };
 
         for digest in self.digests.iter_mut().filter(|digest| digest.framed.has_changed()) {
             digest.value = digest.framed.as_at_first(body)?.digest(host);
-            digest.recipe = 0;
+            digest.recipe = FIRST_VERSION_RECIPE;
             digest.has_body = false;
         }
         Some(())

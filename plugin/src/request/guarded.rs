@@ -1,4 +1,7 @@
 //! A guarded request whose body has arrived, and how it is sent upstream.
+//!
+//! A request is *guarded* if it may go upstream only after the server has granted the claim of its
+//! idempotency key.
 
 use latchkey_core::config::{Execute, Rule, UnkeyedRetries, UpstreamKey};
 use latchkey_core::fingerprint::Secret;
@@ -70,15 +73,19 @@ impl Guarded {
 
 /// Adds to `claim` the digests by which the server recognises a request that follows an HTTP
 /// redirect, or a webhook event with the same body. Does nothing if the claim already has them.
+///
+/// The claim calls these digests `deliveries`. A new claim omits them to save hashing, and says so
+/// in `omits_deliveries`. Each of the `secrets` gives its own digests.
 pub(crate) fn add_deliveries(
     claim: &mut Claim,
     delivery: &Delivery,
     recipient: Option<&Recipient>,
     secrets: &[Secret],
 ) {
-    if !std::mem::take(&mut claim.omits_deliveries) {
+    if !claim.omits_deliveries {
         return;
     }
+    claim.omits_deliveries = false;
 
     claim.deliveries = delivery.signed(secrets);
     if let Some(recipient) = recipient {
@@ -88,6 +95,9 @@ pub(crate) fn add_deliveries(
 
 /// Prepares a request for the upstream, without the headers that must not reach it.
 pub(super) fn prepare_send(rule: &Rule, mut headers: Vec<(String, String)>, body: Vec<u8>) -> Send {
+    // `forwarded` and `kept_attached` say which headers may reach the upstream in each mode. A
+    // lookalike is a name that an upstream could mistake for one that only the gateway sets, as
+    // with `_` in place of `-`.
     match rule.execute {
         Execute::Detached { .. } => {
             headers.retain(|(name, _)| {

@@ -1,4 +1,8 @@
 //! Replaces credentials with keyed digests, wherever operators would see them.
+//!
+//! Such a digest is a *mask*. It changes when the gateways' secret is rotated, so a request also
+//! carries *aliases*: its client and label under the other secrets. A *label* is the user's own
+//! name for an operation, such as an order number.
 
 use latchkey_core::config::{ClientRule, Rule};
 use latchkey_core::fingerprint::Secret;

@@ -3,6 +3,11 @@
 //!
 //! If a rule sets `orders`, the order is also looked up under the storage name that it has without
 //! that option.
+//!
+//! A record is stored under a digest of its `Subject`: namespace, client, and key or order. If a
+//! rule changes one of these, a retry must still find the old record, or it would run again. An
+//! *order* is what `once_per` lets be paid once, whatever the key is. A *spelling* says whether a
+//! cookie's value is written with or without escapes.
 
 use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target};
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
@@ -52,10 +57,12 @@ struct Naming<'a, 'r> {
 
 #[derive(Clone, Copy, Default)]
 struct OrderDigests {
+    /// The order id's digest under the rule's settings. `None` without `once_per`.
     own: Option<OrderDigest>,
     /// The order id's digest without the rule's `orders` setting. It finds orders stored before
     /// `orders` was set.
     unnamed: Option<OrderDigest>,
+    /// The digest with the id's UUID in lower case, if the id has one with capitals.
     lower_case: Option<OrderDigest>,
 }
 
@@ -88,6 +95,7 @@ impl Plan {
         };
         let mut names = finder.names()?;
 
+        // Add the names under a cookie's other spellings. A spelling that gives an error adds none.
         for &spelling in request.other_spellings(rule) {
             let finder = NameFinder { spelling, ..finder };
             for mut other in finder.names().unwrap_or_default() {
@@ -101,6 +109,7 @@ impl Plan {
             }
         }
 
+        // A claim has room for the current name and `PREVIOUS_MAX` others.
         names.truncate(PREVIOUS_MAX + 1);
         Ok(names)
     }

@@ -117,11 +117,14 @@ impl Plan {
 
         let mut observation = new_observation(rule, &self.headers);
         observation.client = self.first_shown_client(rule, secrets).unwrap_or_default();
+        // The rule's limits for unauthenticated senders, if they apply to this client.
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
 
-        // What the store would keep the request under: its key, order or session, also by earlier
-        // rules.
+        // Find the names under which the store would keep the request: those of its key, order or
+        // session, also under earlier versions of the rule.
         let relaxed_rule;
+        // Whether the request has a client, and no fault but a missing key. Only then is it
+        // compared by content below.
         let mut lacks_only_key = self.client.is_ok();
         let names = match self.storage_names(config, rule, body, secrets) {
             Ok(names) => names,

@@ -1,4 +1,7 @@
 //! A request that waits for its body, and how it becomes a guarded request with a claim.
+//!
+//! A *claim* asks the server for the right to run the request. It has the key's storage name, and
+//! the fingerprints (`candidates`) by which the server tells a retry from another request.
 
 use std::borrow::Cow;
 
@@ -103,6 +106,8 @@ impl Plan {
 
         let claim = Claim {
             execution,
+            // To save hashing, omit the digests that recognise a followed redirect. The server asks
+            // for them if it needs them.
             deliveries: Vec::new(),
             omits_deliveries: true,
             candidates: digests.candidates(&subject, identity, secrets),
@@ -111,6 +116,7 @@ impl Plan {
             subject,
             gateway: gateway.to_owned(),
             budget: rule.retry.budget,
+            // The engine sets these two later, if the request has to wait or belongs to a session.
             waited: false,
             age_us: 0,
             heeds_loss: rule.heeds_loss,

@@ -13,6 +13,7 @@ pub(super) const MARK: char = '\0';
 /// Converts a header value to its text form.
 pub(super) fn text(value: Vec<u8>) -> String {
     match String::from_utf8(value) {
+        // Escape this too, or `bytes` would take its last character for the mark.
         Ok(text) if text.ends_with(MARK) => escape(text.as_bytes()),
         Ok(text) => text,
         Err(error) => escape(error.as_bytes()),

@@ -1,5 +1,9 @@
 //! The status, text and `Retry-After` of the gateway's own errors, and which error a client gets
 //! for each refused claim.
+//!
+//! A *verdict* is the server's reason for not letting a request run, such as a stored outcome or a
+//! running duplicate. The texts vary with the rule: `once_per` guards an order with any key, and
+//! `one_at_a_time` guards a login session, whose requests have no key.
 
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{ResponseRule, Rule};
@@ -80,6 +84,8 @@ impl HttpResponse {
             .retry_after(RetryAfter::spread(seconds, window_s));
         let mut response = Self::problem(&problem, rule);
 
+        // The IETF's RateLimit headers: `q` is the quota, `w` the window in seconds, `r` what is
+        // left, and `t` the seconds until there is more.
         let quota = quota.min(SF_INTEGER_MAX);
         let policy = format!("\"retry\";q={quota};w={window_s}");
         let left = format!("\"retry\";r=0;t={seconds}");
@@ -88,6 +94,8 @@ impl HttpResponse {
         response
     }
 
+    /// The response to a retry whose request has run, but of whose response only the status and
+    /// `Location` were stored.
     fn tombstone(status: u16, location: Option<Vec<u8>>, rule: &ResponseRule) -> Self {
         if rule.errors == ErrorFormat::Events {
             // A sender of webhooks needs only the status, so replay that without a body.
@@ -217,8 +225,8 @@ pub fn too_many_held(backoff: Backoff) -> Problem {
 
 /// Another request with this key is being executed.
 fn in_progress(rule: &Rule) -> Problem {
-    // A session replays nothing to a retry that comes after the running request. It would pay
-    // again.
+    // Do not invite a retry in a session. It has no key, so a retry that comes after the running
+    // request has ended gets no replay, and would pay again.
     if rule.key.is_session {
         let detail = "This request was not sent, because an earlier request of this session may \
                       still be running. Check whether that one completed before you send it again.";

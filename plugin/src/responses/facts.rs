@@ -16,6 +16,7 @@ pub(crate) struct ResponseFacts {
     /// Whether something, such as a redirect or a retry by Envoy, suggests an effect that the
     /// response may hide.
     pub(crate) has_sign_of_work: bool,
+    /// Set if only the host in `Location` kept a condition of the rule's `outcomes` from fitting.
     /// See [`Sealed::missing_condition`].
     pub(crate) missing_condition: Option<Box<str>>,
     /// In a session: the cookies that the response sets or deletes.
@@ -38,6 +39,8 @@ impl ResponseFacts {
         recipient: Option<&Recipient>,
         secret: &Secret,
     ) -> Sealed {
+        // The refused webhook may be forged. So only a delivery with the same body gets this
+        // refusal as a replay, and the real event can still run.
         let only_for = match recipient {
             Some(recipient) if terms.refuses_event(sealed.status, self.kind) => {
                 recipient.signed_body(secret).map(Box::new)

@@ -70,6 +70,7 @@ impl HttpResponse {
         }
 
         if self.is_problem {
+            // A stranger is a sender whom nobody has authenticated.
             if !matches!(recipient, Recipient::Stranger(_)) {
                 return None;
             }
@@ -79,6 +80,7 @@ impl HttpResponse {
             return Some(Self { headers: headers.collect(), ..self.clone() });
         }
 
+        // `made_for` identifies the request that the service has answered: its body, or its ids.
         let made_for = self.made_for.as_deref();
         let is_refusal =
             rule.is_for_events() && is_event_refusal(self.status, self.has_key_succeeded);
@@ -91,6 +93,8 @@ impl HttpResponse {
         let response = match recipient.fit(made_for, self.status, &self.headers, &self.body) {
             Fit::Whole => return None,
             Fit::Changed(response) => response,
+            // `Refused` means that the response may belong to other JSON-RPC calls. A replay
+            // becomes an error, and a failure that duplicates share keeps only its status.
             Fit::Refused if self.outcome == REPLAYED => {
                 return Some(self.error_for_other_ids(rule));
             }

@@ -243,6 +243,8 @@ impl HttpResponse {
         &self,
         request: impl FnOnce() -> Vec<(Vec<u8>, Vec<u8>)>,
     ) -> Option<Vec<(String, Vec<u8>)>> {
+        // The gateway's error must be readable for the requesting origin. A replay has the CORS
+        // headers of the first request's origin, which may be another one.
         let adapt_cors = if self.is_problem {
             cors::allow_error
         } else if self.outcome != EXECUTED && self.headers.iter().any(cors::is_permission) {

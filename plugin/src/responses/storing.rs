@@ -48,6 +48,8 @@ pub fn outcome(
 }
 
 fn stored_headers(headers: &[(String, Vec<u8>)], rule: &StoreRule) -> Vec<(String, Vec<u8>)> {
+    // Store a header only if a client would get it (`answered`), and a replay may have it
+    // (`stored`). `MADE_AT_HEADER` is the gateway's own, from which a replay gets its `Age`.
     let connection = connection(headers);
     let is_kept = |name: &str| {
         answered(name) && stored(name, rule.set_cookie) && !is_hop_by_hop(name, &connection)
@@ -106,6 +108,7 @@ pub fn retry_after_us(
     requested_us.min(u64::from(max_s).saturating_mul(SECOND_US))
 }
 
+/// The header names that `Connection` lists, which apply only to this hop.
 fn connection(headers: &[(String, Vec<u8>)]) -> Vec<String> {
     headers
         .iter()

@@ -151,6 +151,7 @@ fn micros(time: Duration) -> u64 {
 /// parse by accident. So encode a real `GrpcService`: `envoy_grpc` (field 1) with `cluster_name`
 /// (1) and `authority` (2).
 fn encode_grpc_service(cluster: &str, authority: &str) -> Option<String> {
+    // Protobuf's tags for the fields 1 and 2, each with a length.
     const FIELD_1: char = '\x0a';
     const FIELD_2: char = '\x12';
 
@@ -257,6 +258,7 @@ impl Host for Envoy {
     }
 
     fn property(&self, path: &[&str]) -> Option<Vec<u8>> {
+        // The ABI separates the segments of a path with NUL.
         let path = path.join("\0");
         // SAFETY: the host reads live slices and writes to live variables, only during the call.
         read_from_host(|data, size| unsafe {
@@ -271,13 +273,16 @@ impl Host for Envoy {
 
     fn declare_for_request(&self, name: &str) {
         const FUNCTION: &str = "declare_property";
+        // Protobuf's tags: field 1 with a length, and field 5 with an integer.
+        const NAME_TAG: u8 = 0x0a;
+        const SPAN_TAG: u8 = 0x28;
 
         // Encode the protobuf `DeclarePropertyArguments`: field 1 is the name, and field 5 the life
         // span. The other fields keep their defaults (bytes, writable).
         let Ok(length) = u8::try_from(name.len()) else { return };
-        let mut arguments = vec![0x0a, length];
+        let mut arguments = vec![NAME_TAG, length];
         arguments.extend(name.as_bytes());
-        arguments.extend([0x28, SPAN_DOWNSTREAM_REQUEST]);
+        arguments.extend([SPAN_TAG, SPAN_DOWNSTREAM_REQUEST]);
 
         // SAFETY: the host reads live slices and writes to live variables, only during the call.
         let _ = read_from_host(|data, size| unsafe {
@@ -300,6 +305,7 @@ impl Host for Envoy {
     }
 
     fn enqueue(&self, queue: u32) -> bool {
+        // The message only wakes the root context, so its content does not matter.
         let message = [0_u8];
         // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_enqueue_shared_queue(queue, message.as_ptr(), message.len()) == OK }

@@ -97,6 +97,8 @@ fn action(turn: Turn) -> Action {
         Turn::Continue => Action::Continue,
         Turn::Pause => Action::Pause,
         Turn::Hold => {
+            // The SDK has no action for this, so `hold` replaces the return value on its way to
+            // Envoy.
             hold::HOLDS.set(Some(true));
             Action::Pause
         }

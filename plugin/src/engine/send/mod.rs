@@ -1,5 +1,9 @@
 //! Sends a request to the upstream once its claim is granted. No other code of the engine does
 //! that.
+//!
+//! In *detached* mode the filter calls the upstream itself. In *attached* mode it lets Envoy's
+//! router forward the paused request. A *ticket* is the granted claim. The upstream usually gets a
+//! *derived key*, which the gateway computes, in place of the client's idempotency key.
 
 mod repeats;
 
@@ -34,6 +38,7 @@ impl Engine {
             return;
         };
 
+        // Decide whether the call may stay open after the rule's timeout, to get a late response.
         execution.listening =
             self.allowance.admit(id, rule, self.config.limits.listening_max, now_us);
         execution.key_echo = execution.key_echo_for(&request, rule).map(Box::new);
@@ -51,7 +56,7 @@ impl Engine {
                 }
                 out.push(command);
             }
-            // Withdraw the claim: the client has hung up, so Envoy's router has no request to send.
+            // Nothing can be sent, so withdraw the claim. Usually the client has hung up.
             None => execution.abandon(),
         }
 
@@ -60,16 +65,22 @@ impl Engine {
 }
 
 impl Execution {
+    /// What is needed to give the client its own key back, if the upstream echoes the derived key
+    /// in a response header. `None` without a ticket.
     fn key_echo_for(&self, request: &Request, rule: &Rule) -> Option<KeyEcho> {
         let derived_key = &self.ticket()?.candidate.derived_key;
 
         let is_key_header = |name: &String| rule.keys().any(|key| key.headers.contains(name));
         let key_header = request.client_key.iter().find(|(name, _)| is_key_header(name));
         let sent = match key_header.or(request.client_key.first()) {
+            // Prefer a header that the rule reads. `client_key` can also have `Idempotency-Key`.
             Some((_, key)) => value::bytes(key).to_vec(),
+            // No header has a key. If the request has none at all, or the key is a credential, the
+            // response keeps the derived key.
             None if self.claim.subject.key.is_empty() || rule.key.is_credential => {
                 derived_key.clone().into_bytes()
             }
+            // The key came from elsewhere, such as the body.
             None => self.claim.subject.key.clone().into_bytes(),
         };
 
@@ -81,6 +92,10 @@ impl Execution {
     }
 
     /// The command that sends the client's request upstream, with Latchkey's headers added.
+    ///
+    /// `None` in attached mode if the client has hung up, because Envoy's router then has no
+    /// request to send. Also `None` in two cases that should not occur: there is no ticket, or the
+    /// request was prepared for the other mode.
     fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
         let ticket = self.ticket()?;
 
@@ -105,6 +120,7 @@ impl Execution {
                 headers.retain(|(name, _)| !has_header(&our_headers, name));
                 headers.extend(our_headers);
 
+                // Add `listen_ms` only if the call may wait for a late response.
                 let listen_ms = if let Listening::No = self.listening { 0 } else { *listen_ms };
                 let timeout_ms = timeout_ms.saturating_add(listen_ms);
                 let call = Call { cluster: request.cluster, headers, body, timeout_ms };
@@ -140,6 +156,7 @@ fn set_key_headers(
 ) {
     let client_key = &request.client_key;
     let rule_derives_key = derives_key(rule);
+    // Older records do not store this setting, and then the rule decides.
     let sends_derived_key = ticket.terms.derives_key.unwrap_or(rule_derives_key);
 
     // Rebuild the idempotency key headers, which were prepared for the current rule. They are wrong

@@ -74,11 +74,12 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // The status spares a success the reading of its headers.
+        // Check the status first, so that the headers of a success need not be read. The last two
+        // conditions fail if the request was dropped to free memory, or has had all its repeats.
         if matches!(result, CallResult::Ended { status: Some(500..), .. })
             && let Some(execution) = self.executions.get(&id)
             && let Some(rule) = self.config.rules.get(execution.rule)
-            && is_refused_by_host(route(rule), &result.classified())
+            && is_refused_by_host(route(rule), &result.facts())
             && let Some(kept) = self.kept_calls.by_execution.get_mut(&id)
             && let Some(pause_us) = PAUSES_US.get(kept.repeats)
         {
@@ -104,6 +105,7 @@ impl Engine {
         let Some(kept) = self.kept_calls.by_execution.get_mut(&id) else { return };
         let Some(paused_until_us) = kept.paused_until_us else { return };
         if !has_claim || now_us >= kept.last_start_us {
+            // Give up. No call has reached the upstream, so report that nothing was sent.
             self.on_upstream_call_ended(id, CallResult::NotDispatched, now_us, out);
         } else if now_us >= paused_until_us {
             kept.paused_until_us = None;

@@ -11,8 +11,11 @@ use crate::request::value;
 /// The purpose of a call in flight, which decides who handles its response.
 #[derive(Clone, Copy)]
 pub(super) enum Pending {
+    /// A batch of claims and results for the server.
     State { batch: u64 },
+    /// A client's request for the upstream.
     Upstream { execution: u64 },
+    /// Background reports for the server, such as statistics.
     Reports,
 }
 
@@ -103,6 +106,7 @@ impl Running {
         }
 
         if let Pending::Upstream { execution } = pending {
+            // Record when the response was made, so that a replay can say its `Age`.
             age::note_arrival(&mut headers, host.unix_s());
             if let Some(stream) = self.engine.stream_of(execution) {
                 self.shared.timings.start_next_step(host, stream);
@@ -146,7 +150,8 @@ impl Running {
     }
 }
 
-/// The `:authority` of calls to the server. A proxy in front of the server, such as its sidecar,
+/// The `:authority` of calls to the server: the cluster's name if that is a valid host with an
+/// optional port, and otherwise `latchkey`. A proxy in front of the server, such as its sidecar,
 /// rejects a name like Istio's `outbound|7070||latchkey.latchkey.svc.cluster.local`.
 pub(super) fn authority(cluster: &str) -> &str {
     let (host, port) = cluster.split_once(':').unwrap_or((cluster, "80"));

@@ -101,6 +101,7 @@ impl Running {
         if response.outcome == REPLAYED {
             age::set_age(&mut response.headers, self.host.unix_s());
         }
+        // Pick this client's `Retry-After`.
         response.draw(self.shared.next_jitter());
 
         let states = [RequestState::Waiting, RequestState::ResponsePaused];
@@ -155,6 +156,8 @@ impl Running {
 
             access_log::set_attempt(host, forward.attempt);
             self.shared.timings.start_next_step(host, stream);
+            // If Envoy follows a redirect itself, it starts a new stream. That stream finds its
+            // execution by this filter state.
             host.declare_for_request(REDIRECT_MARKER);
             let marker = self.shared.encode_redirect_marker(sent, &forward.key_echo);
             host.set_property(REDIRECT_MARKER, &marker);
@@ -166,7 +169,8 @@ impl Running {
         (!is_forwarded).then_some(Input::NotForwarded { execution })
     }
 
-    /// Lets the upstream's response, which `stream` has paused, go on to the client.
+    /// Lets the upstream's response, which `stream` has paused, go on to the client. At most one of
+    /// the two blocks runs, depending on the request's state.
     fn release(&self, stream: u32, marks: FreshMarks, hint: Option<Hint>) {
         // Resume a streamed response without changing its headers, because the client already has
         // them.

@@ -5,8 +5,9 @@ use std::mem::take;
 
 use latchkey_core::wire::state_v1::Observations;
 
-/// Takes out of a failed `call` what such a server may get again: results, which have their own id,
-/// and refused events, which must not be lost.
+/// Takes the parts of a failed `call` that are sent again even to such a server. `results` have ids
+/// of their own, so they are not counted twice. `refusals` are rejected webhook events, which must
+/// not be lost. The other reports stay in `call`, and the caller gives them up.
 pub(super) fn take_repeatable(call: &mut Observations) -> Observations {
     Observations {
         namespace: take(&mut call.namespace),

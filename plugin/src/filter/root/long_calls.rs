@@ -64,6 +64,8 @@ impl LongCalls {
             .retain(|entry| entry.root != own.root && entry.unix_s.abs_diff(own.unix_s) < EXPIRY_S);
         let elsewhere = entries.iter().fold(0, |sum, entry| entry.calls.saturating_add(sum));
 
+        // Skip the write if it would say nothing new. An entry has the time in seconds, so one with
+        // calls is rewritten each second. Without calls, the entry is removed once.
         let is_current = if calls > 0 { stored.contains(&own) } else { self.published.calls == 0 };
         if is_current {
             self.published = own;

@@ -58,7 +58,9 @@ struct Running {
     authorization: Option<String>,
     /// The HTTP calls in flight, by their token.
     pending: IdMap<Pending>,
+    /// The gRPC streams to the server.
     state_streams: StateStreams,
+    /// Tells the other workers how many upstream calls may stay open after their timeout.
     long_calls: LongCalls,
     reports: Reports,
     /// Queued actions on streams and calls to upstreams, oldest first.

@@ -1,5 +1,8 @@
 //! Delivers all background reports in one way: a call has an id, and is sent again until a server
 //! has taken it.
+//!
+//! A *sign of life* is such a call without reports. It tells the server that a worker which has
+//! recently had requests can still reach it.
 
 use latchkey_core::time::SECOND_US;
 use latchkey_core::wire::state_v1::{Observations, ObservationsReply};
@@ -15,6 +18,7 @@ const CALL_INTERVAL_US: u64 = SECOND_US;
 /// One worker's calls with reports. At most one is in flight.
 #[derive(Default)]
 pub(super) struct Reports {
+    /// The worker's random id. A call's id is this id, followed by the call's number.
     worker: [u8; 16],
     /// How many calls have got an id.
     calls: u64,
@@ -51,6 +55,7 @@ impl Reports {
     pub(super) fn next_call(&mut self, shared: &Shared, now_us: u64) -> Option<Vec<u8>> {
         let Shared { observations, results, .. } = shared;
         let quiet_us = now_us.saturating_sub(self.last_call_us);
+        // A backlog skips the interval, unless an earlier call still has to be sent again.
         let has_backlog =
             self.is_empty() && (observations.fills_a_call() || results.queued_reports() > 1);
         if self.is_in_flight || (quiet_us < CALL_INTERVAL_US && !has_backlog) {

@@ -41,6 +41,8 @@ impl Running {
         for (stream, action) in actions {
             match action {
                 UploadAction::Resume if host.set_effective_context(stream) => {
+                    // The upload goes on to the service, so stop counting it under its provisional
+                    // rule.
                     shared.results.cancel(stream);
                     host.resume_request();
                 }

@@ -37,6 +37,7 @@ impl Running {
         let token = read_token(host.as_ref(), &config)?;
 
         let worker = random_id(host.as_ref())?;
+        // Each request gets an id for its claim. The worker's sequence of these ids starts here.
         let first_execution = random_id(host.as_ref())?;
         let queue = host.register_queue(&format!("latchkey-{}", hex::encode(&worker)));
         let node = node_id(host.as_ref());

@@ -117,6 +117,8 @@ impl StateStreams {
             self.open.iter_mut().find(|stream| stream.is_free() && stream.accepts_calls(now_us));
         let Some(stream) = free else { return false };
 
+        // A call's message is one byte for its kind, and then the body that it would have over
+        // HTTP.
         let is_sent = host.send_message(stream.token, &[&[kind], body].concat());
         if is_sent {
             let timeout_us = u64::from(timeout_ms).saturating_mul(1_000);
@@ -164,12 +166,14 @@ impl StateStreams {
         now_us: u64,
     ) -> Option<EndedCall> {
         let stream = self.open.iter_mut().find(|stream| stream.token == token)?;
+        // A reply is an HTTP status in two bytes, big-endian, and then the body.
         let (status, body) = match message.split_first_chunk() {
             Some((status, body)) => (Some(u16::from_be_bytes(*status)), body),
             None => (None, &[][..]),
         };
 
         let phase = stream.phase;
+        // `GO_AWAY` answers no call: the server asks to end the stream after its current call.
         if status == Some(GO_AWAY) || matches!(phase, Phase::Closing) {
             stream.retires_at_us = RETIRED_EARLY;
             return None;
@@ -207,6 +211,7 @@ impl StateStreams {
         let stream = self.open.swap_remove(index);
 
         if !stream.is_retired(host.now_us()) {
+            // The obstacle only chooses the text for the log.
             let obstacle = if stream.is_proven {
                 Obstacle::Cut
             } else if status == UNIMPLEMENTED {
@@ -251,6 +256,7 @@ impl StateStreams {
             self.open_stream(host, cluster, authorization);
         }
 
+        // Over HTTP, Envoy would have answered these calls with 504.
         timed_out.iter().filter_map(|stream| stream.phase.ended(without_reply(Some(504)))).collect()
     }
 

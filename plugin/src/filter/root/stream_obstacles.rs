@@ -18,6 +18,7 @@ impl Obstacle {
     /// Logs why gRPC streams are not used, once per Envoy. This is not a warning, because HTTP
     /// works too.
     pub(super) fn log_once(self, host: &dyn Host) {
+        // All workers share this flag, and only the one that sets it logs.
         let name = format!("latchkey-logged-{self:?}");
         let (logged, version) = host.shared_data(&name);
         if !logged.is_empty() || !host.set_shared_data(&name, b"1", version) {

@@ -30,6 +30,7 @@ impl Stream {
 
     pub(super) fn response_status(&self) -> Option<u16> {
         let code = integer_property(self.host.as_ref(), &["response", "code"])?;
+        // 0 is no HTTP status, so it counts as no response.
         u16::try_from(code).ok().filter(|status| *status > 0)
     }
 

@@ -5,6 +5,10 @@
 //! | one enforces | is read whole | buffers it, and answers 413 above its limit | reads Envoy's buffer at the end |
 //! | one enforces | may be an upload | holds it, and stops reading above its limit | copies each piece |
 //! | all observe | any | passes it on | copies each piece |
+//!
+//! An upload that stalls before its rule is known goes on to the service. The filter then still
+//! reads each piece first, and cuts the request off if a rule turns out to guard it. Such an upload
+//! is *watched*. It is *unwatched* once the filter has dropped its copy to free memory.
 
 use std::borrow::Cow;
 
@@ -181,6 +185,7 @@ impl Stream {
                     self.state = StreamState::Answered(None);
                     return Turn::Pause;
                 }
+                // Without its copy, the upload may go on only if no rule could guard it anyway.
                 UploadState::Unwatched if upload.is_too_long && upload.may_pass => {
                     is_unwatched = true
                 }
@@ -197,6 +202,7 @@ impl Stream {
             if choosing.request.must_wait {
                 return self.reject_overloaded(&shared, rule);
             }
+            // The rules only observe, so the request goes on, and just its report is lost.
             shared.observations.count_lost(&shared.metrics, &rule.name);
             return Turn::Continue;
         }
@@ -229,6 +235,8 @@ impl Stream {
         choosing: &mut Choosing,
         arrived: Arrived,
     ) -> Option<Admission> {
+        // Read at most one byte above the limit, which is enough to show that the body is too
+        // large.
         let size = choosing.size().min(choosing.request.bytes_max.saturating_add(1));
         let bytes = match &choosing.body {
             Body::Buffered(_) => Cow::Owned(self.read_request_body(size)?),
@@ -280,7 +288,10 @@ impl Stream {
             Body::Held(held) => {
                 let Some(piece) = self.read_request_body(size) else { return false };
 
-                // If an earlier filter has buffered meanwhile, Envoy shows the held bytes again.
+                // Envoy usually shows only the new piece. If an earlier filter has buffered
+                // meanwhile, it shows the held bytes again, followed by the new ones. A piece that
+                // begins like the held bytes is such a repeat if Envoy has received fewer bytes
+                // than both have together.
                 let size_if_new = held.len().saturating_add(size) as u64;
                 let includes_held = held.is_empty()
                     || (piece.starts_with(held) && self.received_bytes() < size_if_new);
@@ -315,6 +326,7 @@ impl Stream {
 
         let turn = match choosing.body {
             Body::Passed(_) => Turn::Continue,
+            // A stalled upload: let the next piece go to the service, unless a rule now guards it.
             Body::Held(ref bytes) if let Some(forwarded) = choosing.forwarded => {
                 let Undecided { headers, length, .. } = &*choosing.request;
                 if size < forwarded.saturating_add(FORWARDED_PIECE_BYTES) {
@@ -326,7 +338,8 @@ impl Stream {
                     return self.reject_overloaded(shared, rule);
                 }
             }
-            // Beyond the beginning, Envoy may have stopped reading, and the request would hang.
+            // Hold at most `BEGINNING_BYTES`. Above that, Envoy may stop reading, and the request
+            // would hang.
             Body::Held(_) if size <= BEGINNING_BYTES && self.host.can_hold() => Turn::Hold,
             Body::Held(_) | Body::Buffered(_) => {
                 choosing.body = Body::Buffered(size);
@@ -334,6 +347,8 @@ impl Stream {
             }
         };
 
+        // Charge the body's memory: an upload to the room for uploads, and any other large body to
+        // the limit for incomplete bodies.
         if choosing.request.must_wait && choosing.is_upload() && size > UNCOUNTED_BYTES {
             if !shared.uploads.has_room(size, limits) {
                 return self.reject_overloaded(shared, rule);
@@ -351,8 +366,10 @@ impl Stream {
     }
 }
 
-/// A short body is read after each piece, and a longer one whenever it has doubled. So the work
-/// grows like the body.
+/// The size at which a body of `size` bytes is next searched for the fields that decide its rule.
+///
+/// A short body is searched after each piece, and a longer one whenever it has doubled. So the work
+/// grows like the body. Above `BEGINNING_BYTES`, no size makes another search due (`usize::MAX`).
 fn next_read_size(size: usize) -> usize {
     match size {
         ..2048 => size.saturating_add(1),

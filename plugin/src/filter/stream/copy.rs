@@ -39,15 +39,15 @@ impl Stream {
         if let Some(status) = response.status
             && let Some(rule) = self.rule.and_then(|index| shared.config.rules.get(index))
         {
-            let meaning =
-                rule.meaning_under(&rule.terms, Origin::Upstream(status), &head.classified());
+            let meaning = rule.meaning_under(&rule.terms, Origin::Upstream(status), &head.facts());
             shared.results.note_meaning(self.id, meaning);
         }
         shared.results.end(self.id, || EXECUTED);
 
         access_log::set_outcome(host, EXECUTED, None);
+        // The headers leave before anything is stored, so the response is marked `unstored`.
         mark_fresh(host, &shared.config, FreshMarks { unstored: true, expose: true });
-        set_hint(host, Hint::for_stream(&head.classified()));
+        set_hint(host, Hint::for_stream(&head.facts()));
 
         let body = match keep {
             Keep::Body => Some(shared.observations.new_body_copy()),

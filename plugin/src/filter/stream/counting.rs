@@ -60,6 +60,7 @@ impl Stream {
         let Some(rule) = shared.config.rules.get(index) else { return Turn::Continue };
 
         let headers = headers.unwrap_or_else(|| Headers(self.host.map(Map::RequestHeaders)));
+        // Note why the request is not guarded. It is counted when its stream ends.
         let reached = match missing {
             Missing::Key => Reached::NoKey(index),
             Missing::Client => Reached::NoClient(index),

@@ -83,13 +83,15 @@ impl Stream {
             return Input::Redirected { execution };
         }
 
+        // No status means that the outcome is unknown.
         let answer = CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
         Input::Responded { execution, answer, whole: true, is_paused: false }
     }
 
     /// Handles a stream that has ended while Envoy buffered its response.
     fn ended_while_buffering(&self, sent: Sent, mut response: Response) -> Input {
-        // If the response only overflowed Envoy's buffers, its status is still known.
+        // If the response only overflowed Envoy's buffers, its status still decides the outcome.
+        // Otherwise drop the status, which makes the outcome unknown.
         if self.response_code_details() != b"response_payload_too_large" {
             response.status = None;
         }

@@ -88,6 +88,7 @@ fn rejection_kind(details: &[u8]) -> Option<Kind> {
     let outcome = match details {
         // The body has overflowed Envoy's buffer before it reached the rule's limit.
         b"request_payload_too_large" => Kind::PayloadTooLarge.outcome().as_bytes(),
+        // The filter's own errors have the details `latchkey_` and the outcome's name.
         _ => details.strip_prefix(b"latchkey_")?,
     };
     Kind::ALL.into_iter().find(|kind| kind.outcome().as_bytes() == outcome)

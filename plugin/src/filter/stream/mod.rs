@@ -88,6 +88,8 @@ pub struct Stream {
     has_origin: bool,
     /// Whether the request's rule uses attached mode, in which Envoy's router sends the request.
     is_attached: bool,
+    /// Set for a webhook event: the report to send if it is rejected, or is replayed for another
+    /// body.
     event: Option<Box<events::Event>>,
     /// Set if the client needs errors as gRPC-Web, Connect or HTML, and not as problem details.
     reader: Option<Reader>,

@@ -54,6 +54,7 @@ impl Observed {
         let (status, mut headers) = split_response(host.map(Map::ResponseHeaders));
         headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
 
+        // A demand for credentials or payment, or an RPC failure, may show only in the body.
         self.needs_body = status.is_some_and(|status| {
             challenge::depends_on_body(status, &headers) || rpc::depends_on_body(status, &headers)
         });
@@ -153,8 +154,9 @@ impl Stream {
         let Some(rule) = shared.config.rules.get(rule) else { return };
 
         headers.extend(self.origin_headers());
-        // Envoy shows a rewritten host only now, which would be too late for an attached rule that
-        // enforces.
+        // The rule's `outcomes` may need the host to which the route has rewritten the request.
+        // Envoy shows that only now. In attached mode (Envoy's router sends the request), an
+        // enforcing rule would not get it in time, so observe mode does without it too.
         if rule.statuses.needs_hosts()
             && rule.execute != Execute::Attached
             && let Some(host) = self.host.property(&["request", "host"])
@@ -165,6 +167,7 @@ impl Stream {
         let status = self.response_status();
         let own_hosts = request.claim.as_ref().and_then(|claim| claim.subject.own_hosts.as_deref());
         let raw_body = body.as_ref().map(|body| body.bytes.as_slice());
+        // Find the conditions in the rule's `outcomes` that fit the response.
         let described =
             rule.statuses.describe_at(own_hosts, status.unwrap_or(0), &headers, raw_body);
 
@@ -185,10 +188,12 @@ impl Stream {
 
         let call = CallResult::Ended { status, headers, body: body.unwrap_or_default() };
         let response = call
-            .classified_for(&request.delivery, request.has_payment)
+            .facts_for(&request.delivery, request.has_payment)
             .with_ending(call.rpc_ending(has_body));
         let response = UpstreamResponse { described, ..response };
 
+        // A condition's unreadable body does not matter if the service has named the outcome in a
+        // header (`word`).
         let needs_body = needs_body || (described.is_unreadable() && response.word().is_none());
         let unreadable_body = (needs_body && !has_body).then_some(CannotTell::UnreadableBody);
         let cannot_tell =
@@ -237,6 +242,8 @@ impl Exchange<'_> {
         self.note_whether_it_ran(&mut observation);
 
         let is_rejected = !observation.rejected.is_empty();
+        // There is no claim to simulate, as for a request without a key. Report only whether
+        // enforce mode would have left Envoy's retries on.
         let (Some(mut claim), Some(result)) = (claim, result) else {
             observation.may_resend =
                 !is_rejected && self.rule.unkeyed_retries == UnkeyedRetries::Keep;
@@ -253,6 +260,8 @@ impl Exchange<'_> {
         }
         observation.strangers = claim.terms.strangers.map(Into::into);
 
+        // Some responses, such as 409, mean "still running" only after an attempt with an unknown
+        // outcome. Only the server knows of earlier attempts, so tell it whether they would matter.
         let after_unknown = UpstreamResponse { follows_unknown: true, ..self.response };
         let run = ObservedRun {
             claim,
@@ -295,14 +304,17 @@ impl Exchange<'_> {
         observation.ran = match meaning {
             Meaning::Final(kind) => kind.may_be_receipt() || kind == FinalKind::Moved,
             Meaning::Failed(FailKind::Ambiguous) => self.status().is_none(),
+            // The request has neither a result nor an unknown outcome, so it counts as neither run
+            // nor failed.
             Meaning::Failed(_) => return,
         };
         observation.failed = !observation.ran;
         observation.resent = observe::is_resent(&self.response);
     }
 
-    /// The outcome that the gateway would have reported in enforce mode. Only the response's status
-    /// is stored.
+    /// The outcome that the gateway would have reported in enforce mode: `Ok` for a final response,
+    /// of which only the status is stored, and `Err` for a failure. `None` if the outcome cannot be
+    /// encrypted.
     fn result(
         &self,
         claim: &Claim,

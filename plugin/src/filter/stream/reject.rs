@@ -21,9 +21,11 @@ impl Stream {
         let format = rule.map_or(&default_format, |rule| &rule.responses);
         let mut response = HttpResponse::problem(problem, format).exposed();
         self.count_rejection(response.result());
+        // Pick this client's `Retry-After`. Without a valid configuration, there is no jitter.
         let jitter = self.shared.as_ref().map_or(0, |shared| shared.next_jitter());
         response.draw(jitter);
 
+        // The client needs errors as gRPC-Web, Connect or HTML.
         if let Some(reader) = self.reader
             && let Some(translated) = response.for_reader(reader)
         {

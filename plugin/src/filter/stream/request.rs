@@ -23,6 +23,7 @@ use crate::responses::{self, Reader};
 impl Stream {
     /// The request's headers are here.
     pub fn on_http_request_headers(&mut self, end_of_stream: bool) -> Turn {
+        // Without a valid configuration, nothing may pass unguarded.
         let Some(shared) = self.shared.clone() else {
             return self.reject(&responses::overloaded(Backoff::default()), None);
         };
@@ -156,6 +157,7 @@ impl Stream {
             (Decision::Unmatched, _) => self.pass_unmatched(shared, headers.as_ref()),
             (Decision::Unkeyed, _) => self.pass_unguarded(shared, Missing::Key, headers),
             (Decision::Bypass, _) => self.pass_unguarded(shared, Missing::Client, None),
+            // A configuration that only observes never rejects a request.
             (Decision::Reject(_), None) if !shared.has_enforcing_rule => self.pass(),
             (Decision::Reject(problem), rule) => self.reject(&problem, rule),
             (Decision::Observe(plan), _) => self.start_observing(plan, progress),
@@ -165,6 +167,7 @@ impl Stream {
                 }
                 self.pass()
             }
+            // A guarded request always has a rule. If not, reject it rather than panic.
             (Decision::Guard(_), None) => {
                 self.reject(&responses::overloaded(Backoff::default()), None)
             }
@@ -198,6 +201,8 @@ impl Stream {
         rule: &Rule,
         progress: &BodyProgress,
     ) -> Turn {
+        // Only a rule whose own call goes straight to the route's cluster needs that cluster's
+        // name.
         let cluster = match &rule.execute {
             Execute::Detached { to: ExecuteTo::Direct, .. } => {
                 let Some(cluster) = route_cluster(self.host.as_ref()) else {

@@ -1,4 +1,7 @@
 //! Envoy's callbacks for a response. In `attached` mode, pauses it until its outcome is stored.
+//!
+//! In that mode Envoy's router sends the request, so the upstream's response passes through these
+//! callbacks. So do the filter's own replays and errors, whose headers may need repairs.
 
 use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES};
 use latchkey_core::request::age;
@@ -46,6 +49,7 @@ impl Stream {
             match shared.request_state(self.id) {
                 Some(RequestState::Sent(sent)) => return self.start_response(sent, end_of_stream),
                 Some(RequestState::Unguarded) => self.state = StreamState::Bypassed,
+                // No upstream's response is due, so this is a local reply, such as a replay.
                 Some(
                     RequestState::Waiting | RequestState::ResponsePaused | RequestState::Ending,
                 )
@@ -60,6 +64,7 @@ impl Stream {
             if let StreamState::Observed(observed) = &mut self.state {
                 observed.note_headers(self.host.as_ref(), shared);
             }
+            // The response may be an error that was converted to gRPC-Web, Connect or HTML.
             if self.reader.is_some() {
                 self.restore_content_type(shared);
             }
@@ -158,6 +163,7 @@ impl Stream {
                 response.size = size;
                 if size > sent.response_body_max_bytes {
                     self.start_streaming(Keep::StatusOnly);
+                    // No copy is kept, so no bytes need to be read.
                     self.stream_response_body(0, end_of_stream)
                 } else if end_of_stream {
                     self.pause_response()
