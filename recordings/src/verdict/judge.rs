@@ -127,7 +127,7 @@ impl Findings {
                 return;
             }
             if step.counts_as_paid() {
-                // Allow for the changes between two purchases: receipt, sign-out and sign-in.
+                // Allow a few changes between two purchases, as after a sign-out and a sign-in.
                 values_max = values.len() + 3;
             }
         }
