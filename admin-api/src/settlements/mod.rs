@@ -8,6 +8,10 @@
 //! This file has the handlers. Its modules are in layers: `file` reads the cells, `upload` limits
 //! their memory, `plan` decides, and `run` stores the decisions and carries them out. `selection`
 //! makes such decisions from selected keys instead. Keys change only through `keys::operations`.
+//!
+//! A settlement stores its lines in batches (`Part`), and a line that changes a key has a *step*.
+//! In the handlers, `_room` is the request body's share of the server's memory, held until the
+//! handler ends.
 
 use std::sync::Arc;
 
@@ -63,6 +67,7 @@ const NAME_MAX: usize = 100;
 pub(crate) struct Settlements {
     uploads: Uploads,
     downloads: Slots,
+    /// Wakes this server's worker when a settlement may have new work.
     started: Notify,
 }
 
@@ -210,10 +215,12 @@ async fn save(
 ) -> ApiResult<Settlement> {
     let steps = || parts.iter().flat_map(Part::steps);
 
-    // Without the right to record responses, the settlement should not begin.
+    // A step with `paid` records a response. Without the right to do that, the settlement should
+    // not begin.
     if let Some(step) = steps().find(|step| step.paid.is_some()) {
         operations::check_secret(admin, actor, step.identity()?).await?;
     }
+    // The settlement counts towards the quota of its first key's namespace.
     if let Some(first) = steps().next() {
         let record = admin.driver.get(first.identity()?).await?;
         progress.namespace = record.map(|record| record.subject.namespace);
@@ -230,7 +237,8 @@ async fn save(
     Ok(progress.shown())
 }
 
-/// Makes `change` between its intent and its outcome in the audit log.
+/// Runs `change` between two entries of the audit log, its intent and its outcome. Then it wakes
+/// the worker.
 async fn audited<T>(
     admin: &Admin,
     actor: &Actor,
@@ -313,6 +321,7 @@ async fn switch(
         return Ok(Json(before.shown()));
     }
 
+    // The closure returns whether to save its change. Nothing runs until `audited` awaits it.
     let switching = run::progress::update(admin, id, |progress, _| {
         if !applies(progress) || progress.is_being_deleted {
             return false;

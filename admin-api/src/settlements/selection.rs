@@ -1,5 +1,8 @@
 //! Turns the keys that an operator has selected into the batches of a background job (a
 //! settlement), so that they change without the operator's browser.
+//!
+//! A batch is a `Part`. Each key gets a line in a part, and the line's `Step` says what to do:
+//! release the key so that its retry runs, resolve it with a response, or keep it for longer.
 
 use latchkey_api::keys::operations::{BULK_MAX, Selected};
 use latchkey_api::selections::{SELECTION_MAX, SelectionChange};
@@ -17,7 +20,9 @@ const RESPONSES_BYTES_MAX: usize = 32 << 20;
 /// What the steps of all keys have in common.
 struct Template {
     verdict: LineVerdict,
+    /// The response to record. `None` unless the keys are resolved.
     paid: Option<Paid>,
+    /// Whether a key also changes while its request is running.
     force: bool,
     keep_days: Option<u32>,
 }
@@ -55,7 +60,8 @@ impl Template {
     }
 }
 
-/// The parts that make `change` to each of `keys`.
+/// The number of lines with each planned verdict, and the parts that make `change` to each of
+/// `keys`.
 pub(super) fn split(keys: &[Selected], change: SelectionChange) -> ApiResult<(Tally, Vec<Part>)> {
     if keys.is_empty() || keys.len() > SELECTION_MAX {
         let number = count(keys.len());

@@ -1,8 +1,10 @@
 //! Limits the concurrency and the memory for parsing the payment providers' exports that operators
-//! upload. A lane is a semaphore permit to process one file, with a budget of memory and processor
-//! time.
+//! upload.
 //!
-//! Payments need the same server, which the chart limits to 512 MiB. So a file is read in [a
+//! A *lane* is a semaphore permit to process one file, with a budget of memory and processor time.
+//! A *turn* is an operator's permit to have one file in the server.
+//!
+//! Payments need the same server, which the Helm chart limits to 512 MiB. So a file is read in [a
 //! process of its own](super::file::reader), and only in a lane. Every file begins in one of the
 //! small lanes. A file that needs more memory or time than these allow waits for the only large
 //! lane, and is read again. So a slow file holds a small lane for a second, and then delays only
@@ -119,8 +121,10 @@ impl Uploads {
                     let large_lane = Some(Arc::clone(&self.large_lane));
                     return Ok((records, Lane { permit, large_lane, file_bytes }));
                 }
+                // The file was read, but its table needs the large lane.
                 Some(records)
             }
+            // The file must be read again, with the large lane's limits.
             Err(ReadError::Memory | ReadError::Time) => None,
             Err(error) => return Err(not_read(error)),
         };

@@ -19,7 +19,8 @@ const LINES_MAX: usize = 100_000 + super::TITLE_LINES_MAX;
 /// What the cells may cost, in bytes: [`CELL_BYTES`] for each, and all copies of their texts.
 pub(crate) const TABLE_BYTES_MAX: usize = 96 << 20;
 pub(crate) const CELL_BYTES: usize = 48;
-/// For how many copies of a cell's text the limit makes room.
+/// The server copies a cell's text while it works on the table, so the limit counts each text this
+/// often.
 const COPIES: usize = 4;
 
 /// No file within the limits has longer records. The longest are those of lines with one short
@@ -171,7 +172,8 @@ impl<'a> CellWriter<'a> {
     }
 
     fn write(&mut self, tag: u8, number: usize, text: &str) -> Result<(), String> {
-        // Only a line of an ods file can have a higher number, and no spreadsheet shows that line.
+        // Only a line of an ods file can have a number over `u32::MAX`, and no spreadsheet shows
+        // that line.
         let number = u32::try_from(number).unwrap_or(u32::MAX);
         let length = u32::try_from(text.len()).map_err(|why| why.to_string())?;
         for bytes in [&[tag][..], &number.to_le_bytes(), &length.to_le_bytes(), text.as_bytes()] {
@@ -242,7 +244,7 @@ pub(crate) fn read(records: &[u8]) -> Result<Content, String> {
                 size.add_line()?;
                 let lines = &mut sheets.last_mut().ok_or_else(invalid)?.lines;
                 if let Some(previous) = lines.last_mut() {
-                    // The limits count only real cells, so a line keeps no spare ones.
+                    // Free the vector's spare capacity, because the limits count only real cells.
                     previous.cells = previous.cells.drain(..).collect();
                 }
                 lines.push(Line { number, cells: Vec::new() });

@@ -1,6 +1,9 @@
 //! Parses an uploaded CSV file or spreadsheet into a table with named columns.
 //!
 //! This folder knows neither keys nor the store, and not what a value means for a payment.
+//!
+//! Parsing has two halves. [`write_cells`] runs in a child process (the *reader*) and encodes the
+//! file's cells as *records*. In the server, [`table`] builds the table from these records.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
@@ -76,7 +79,8 @@ pub(crate) fn write_cells(base64: Vec<u8>, output: &mut dyn Write) -> Result<(),
     }
 }
 
-/// Libraries pass a failed allocation in `read_to_end` on as an error like any other.
+/// Whether `error` is about a failed allocation. Libraries pass one in `read_to_end` on like any
+/// other error, so only its text shows it.
 pub(crate) fn is_out_of_memory(error: &str) -> bool {
     error.contains(&ErrorKind::OutOfMemory.to_string())
 }
@@ -165,7 +169,8 @@ fn width(lines: &[Line]) -> usize {
     lines.iter().map(|line| line.cells.len()).max().unwrap_or(0)
 }
 
-/// Gives all rows the same width. Unlike a line of a CSV file, a row cannot be cut off.
+/// Gives all rows of a workbook the same width. A short line of a CSV file may have been cut off,
+/// but a short row only ends with empty cells.
 fn fill_rows(rows: &mut [Line]) -> Result<(), String> {
     let width = width(rows);
     if width * rows.len() * CELL_BYTES > TABLE_BYTES_MAX {
@@ -188,10 +193,12 @@ fn too_large(why: &str) -> String {
     format!("The file {why}. Remove what you do not need, or split it.")
 }
 
-/// The line with the most words and the fewest numbers, unless it looks like the lines below it.
+/// The index of the header: among the first lines, the one with the most words and the fewest
+/// numbers. `None` if that line looks like the data below it.
 fn header(lines: &[Line]) -> Option<usize> {
     let rank = |(index, line): &(usize, &Line)| {
-        // Titles end with an empty line.
+        // Of lines with the same score, prefer one after an empty line, because a title above the
+        // table ends with one. Then prefer the first.
         let follows_gap = *index > 0 && lines[index - 1].number + 1 < line.number;
         (header_score(line), follows_gap, std::cmp::Reverse(*index))
     };

@@ -25,7 +25,8 @@ pub(crate) fn is_zero(cell: &str) -> bool {
     cell.contains('0') && !cell.contains(|c| ('1'..='9').contains(&c))
 }
 
-/// The numbers that a spreadsheet can have rounded or cut to `text`, if that is like `1.23457E+15`.
+/// The range of the numbers that a spreadsheet can have shortened to `text`, by rounding or by
+/// cutting off digits. `None` unless `text` is like `1.23457E+15`.
 pub(crate) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
     if !is_rounded(text) {
         return None;
@@ -37,7 +38,8 @@ pub(crate) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
     let number = text.parse::<f64>().ok()?;
     let last_digit = 10_f64.powi(exponent);
 
-    // Cutting takes away less than the last digit, and rounding adds half of it at most.
+    // `last_digit` is what a 1 in the last shown place is worth. Rounding up has added half of that
+    // at most, and cutting off has taken away less than all of it.
     Some(number - last_digit / 2.0..=number + (last_digit - 1.0).max(0.0))
 }
 
@@ -65,6 +67,7 @@ pub(crate) fn decimal_mark<'a>(cells: impl Iterator<Item = &'a str>) -> Option<c
 /// `cell` as a JSON number or boolean: `1.234,50 €` becomes `1234.50`. The digits stay as they are.
 /// `mark` is the column's decimal mark, which decides whether `1,234` is 1234 or 1.234.
 pub(crate) fn json(cell: &str, mark: Option<char>) -> Result<String, String> {
+    // Read the cell with each decimal mark. If both readings are valid, the column's mark decides.
     match (read(cell, '.'), read(cell, ','), mark) {
         (Some(point), Some(comma), None) if point != comma => Err(format!(
             "{cell} can mean {point} or {comma}. Remove the separators of thousands, or write \
@@ -96,7 +99,8 @@ pub(crate) fn whole(cell: &str) -> Option<String> {
     }
 }
 
-/// The number, if `text` is valid with this decimal mark.
+/// `text` as a plain number with a point, if it is valid with this decimal mark. With a comma,
+/// `1.234,50 €` is `1234.50`.
 fn read(text: &str, mark: char) -> Option<String> {
     // The minus can stand on either side of a currency sign.
     let text = without_currency_sign(text);

@@ -1,5 +1,9 @@
-//! The cells of the visible sheets of an ods file. Calamine would fill in all repeated cells first:
-//! gigabytes for a file of a few hundred bytes.
+//! Reads the cells of the visible sheets of an ods file (an `OpenDocument` spreadsheet), which is
+//! XML.
+//!
+//! Such a file writes equal neighbouring cells or rows once, with a number of repeats. Calamine,
+//! the library for Excel files, would fill in all repeats first: gigabytes for a file of a few
+//! hundred bytes.
 
 use std::collections::HashMap;
 
@@ -83,10 +87,12 @@ fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result
                 }
                 // A comment, or a table in a drawing.
                 "office:annotation" | "table:table" => skip(&tag, reader)?,
+                // A further paragraph, or a run of spaces, becomes one space.
                 "text:p" | "text:s" if !cell.text.is_empty() => cell.text.push(' '),
                 _ => {}
             },
             Event::Text(text) => cell.text.push_str(&text),
+            // An entity such as `&amp;`.
             Event::GeneralRef(name) => {
                 cell.text.push_str(&unescape(&format!("&{};", &*name)).unwrap_or_default());
             }
@@ -106,7 +112,8 @@ fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result
                 }
                 "table:table-row" => {
                     let end = line.saturating_add(row_repeats);
-                    // An empty row can be repeated a million times.
+                    // The row's first line is written already, so add only its repeats. Skip those
+                    // of an empty row, which can be repeated a million times.
                     if !row.is_empty() {
                         for repeated_line in (line..end).skip(1) {
                             for (column, text) in &row {

@@ -11,12 +11,15 @@ const BRACES_MAX: usize = 500;
 pub(crate) struct Template {
     /// Each column, with the text before it.
     pub(crate) slots: Vec<(String, Slot)>,
+    /// The text after the last slot.
     pub(crate) end: String,
 }
 
+/// A column in braces, which is replaced by a line's cell.
 pub(crate) struct Slot {
     pub(crate) column: usize,
-    /// If it is not 0, a whole number loses its format, and gets leading zeros up to this length.
+    /// If it is not 0, a whole number loses its format, and gets leading zeros up to this length:
+    /// with `{order:06}`, `7,012` becomes `007012`.
     digits: usize,
 }
 
@@ -51,7 +54,8 @@ impl Template {
         Ok(Self { slots, end: before + rest })
     }
 
-    /// The text for `line`. `write` gets the index of each slot, and its cell.
+    /// The text for `line`. `write` gets the index of each slot and its cell, and returns the text
+    /// to insert, for example with escapes.
     pub(crate) fn fill_with(
         &self,
         line: &Line,

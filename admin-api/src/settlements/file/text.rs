@@ -1,4 +1,4 @@
-//! CSV files, in any common encoding and with any common separator.
+//! Reads the cells of an uploaded CSV file, in any common encoding and with any common separator.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -22,6 +22,7 @@ const DOS_END_OF_FILE: char = '\u{1a}';
 pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, String> {
     let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
     let text = text.trim_start_matches(BYTE_ORDER_MARK).trim_end_matches([DOS_END_OF_FILE, '\0']);
+    // Reject binary files, XML, HTML, JSON and PDF.
     if text.contains('\0') || text.trim_start().starts_with(['<', '{']) || text.starts_with("%PDF")
     {
         return Err(damaged(&"it is not CSV, xlsx, xls or ods"));
@@ -55,6 +56,7 @@ pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, Stri
         for (column, cell) in record.iter().enumerate() {
             writer.add(line, column, cell)?;
         }
+        // Empty cells are not written, so note how many cells the line has.
         writer.widen(line, record.len().min(COLUMNS_MAX))?;
         line += content.matches('\n').count();
         start = end;
@@ -79,8 +81,11 @@ fn reader(text: &str, separator: u8) -> Reader<&[u8]> {
     builder.has_headers(false).flexible(true).delimiter(separator).from_reader(text.as_bytes())
 }
 
-/// The one that splits the most lines into the same number of cells.
+/// The separator that splits the most lines into the same number of cells. It is a comma if none
+/// splits any line.
 fn separator(text: &str) -> u8 {
+    // The size of the largest group of equally wide lines, and then their width. Lines with one
+    // cell do not count.
     let fit = |separator: &u8| {
         let mut lines = BTreeMap::<usize, usize>::new();
         for record in reader(text, *separator).into_records().take(SAMPLE).flatten() {

@@ -22,7 +22,8 @@ pub(crate) fn has_letter_and_digit(text: &str) -> bool {
     text.contains(char::is_alphabetic) && text.contains(char::is_numeric)
 }
 
-/// What names of one kind have in common: `a-9` for both `ab-77` and `X-1`.
+/// The pattern of `name`, with `a` for each run of letters and `9` for each run of digits. Both
+/// `ab-77` and `X-1` have the shape `a-9`.
 pub(crate) fn shape(name: &str) -> String {
     let mut shape = String::new();
     for character in name.chars() {

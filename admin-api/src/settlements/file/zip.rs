@@ -1,5 +1,5 @@
-//! Unpacks a zip file within a limit. The sizes that a file declares can be false, and
-//! calamine has no limit.
+//! Unpacks an uploaded zip file, such as an xlsx or ods spreadsheet, within a limit. The sizes that
+//! a file declares can be false, and calamine, the library that reads xlsx, has no limit.
 
 use std::borrow::Cow;
 use std::io::{self, Read as _};
@@ -46,7 +46,8 @@ impl<'a> Archive<'a> {
     pub(super) fn open(bytes: &'a [u8]) -> Result<Self, String> {
         let mut bytes_left = UNPACKED_BYTES_MAX;
         let mut entries = Vec::new();
-        // Whatever the directory says, an entry can only begin at one of these places.
+        // The file's own directory can be false too. But an entry can only begin with this
+        // signature, so each place that has it counts as an entry.
         let starts = (0..bytes.len()).filter(|start| bytes[*start..].starts_with(ENTRY));
         for entry in starts.map(|start| &bytes[start..]) {
             // The 16-bit fields of the entry's header are little-endian.
@@ -62,6 +63,8 @@ impl<'a> Archive<'a> {
             // Unpack the entry without keeping it, to learn its real size.
             let mut stream = DeflateDecoder::new(input);
             let unpacked = io::copy(&mut stream.by_ref().take(bytes_left), &mut io::sink());
+            // The input counts too, because the entries of a crafted file can all read the same
+            // bytes.
             let cost = stream.total_out() + stream.total_in();
             if cost >= bytes_left || entries.len() >= ENTRIES_MAX {
                 return Err(too_large("is larger than 64 MiB when it is unpacked"));

@@ -49,8 +49,10 @@ pub(super) fn is_first_step(entry: &Entry<'_>) -> bool {
     FIRST_STEPS.contains(&&*plain(entry.value))
 }
 
-/// When the payment of `failure` began. `has_creation_times` is whether each line has the time of
-/// its payment, and not that of a step.
+/// When the payment of the line `failure` began. `entries` are all lines about its key.
+///
+/// `has_creation_times` is whether each line has the time at which its payment was created, and not
+/// the time of its own step, such as an expiry.
 pub(super) fn of(
     failure: &Entry<'_>,
     entries: &[&Entry<'_>],
@@ -72,6 +74,8 @@ pub(super) fn of(
         return Beginning::Missing;
     }
 
+    // Without a time of creation or a first step, only the failure's own value is left. `Declined`
+    // happens at once, so its time is the beginning. `Expired` happens much later.
     let is_dated_by_creation = has_creation_times && failure.time.is_some();
     if !is_dated_by_creation && !steps.iter().copied().any(is_first_step) {
         let value = plain(failure.value);

@@ -24,11 +24,16 @@ const FACTS_MAX: usize = 3;
 
 /// A change whose doubts are still to be found.
 struct Candidate {
+    /// The line's index in the plan's table and rulings.
     line: usize,
+    /// The index in the plan's keys.
     key: usize,
 }
 
-/// Takes each change with a doubt out of `plan`. Other keys count as far as `scope` sees them.
+/// Takes each change with a doubt out of `plan`.
+///
+/// Some doubts come from *other keys*: those with the same label or value, which the line could
+/// mean too. They count only in the namespaces of `scope`.
 pub(crate) async fn drop_doubted_changes(admin: &Admin, scope: &Scope, plan: &mut Plan) {
     let mut candidates = Vec::new();
     for (line, ruling) in plan.rulings.iter().enumerate() {
@@ -49,6 +54,7 @@ pub(crate) async fn drop_doubted_changes(admin: &Admin, scope: &Scope, plan: &mu
     }
 }
 
+/// If the change has doubts, marks its line as `Unsafe`, and notes which choices could help.
 fn drop_if_doubted(admin: &Admin, plan: &mut Plan, candidate: &Candidate, others: &OtherKeys) {
     let ruling = &plan.rulings[candidate.line];
     let decision = match &ruling.paid {
@@ -71,7 +77,8 @@ fn drop_if_doubted(admin: &Admin, plan: &mut Plan, candidate: &Candidate, others
     plan.rulings[candidate.line].key = Some(candidate.key);
 }
 
-/// The choices that could end one of `doubts`.
+/// What the operator could state about the file to end one of `doubts`. `lacks_zone` is whether the
+/// line has a time whose zone is unknown.
 fn remedies(case: &Case<'_>, doubts: &[Doubt], lacks_zone: bool) -> Vec<MissingChoice> {
     let has = |kind| doubts.iter().any(|doubt| doubt.kind == kind);
     let mut remedies = Vec::new();

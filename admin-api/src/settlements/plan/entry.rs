@@ -12,16 +12,20 @@ pub(crate) struct Entry<'a> {
     /// Its index in the table.
     pub(crate) index: usize,
     pub(crate) line: &'a Line,
+    /// Whether it counts as paid, as not paid, or not at all.
     pub(crate) role: Role,
     /// Its cell in the column with the result.
     pub(crate) value: &'a str,
+    /// The earliest and the latest moment that its time can mean. `None` if it has no usable time.
     pub(crate) time: Option<TimeRange>,
     pub(crate) has_unreadable_time: bool,
-    /// Set if the line's zone is disputed: its time in the zone that makes it earliest.
+    /// Set if the file names an unknown zone, or another one than the operator does: the line's
+    /// time in the zone that makes it earliest.
     pub(crate) earliest_reading: Option<TimeRange>,
     /// The provider's id in this line. Empty if the file has none.
     pub(crate) own_id: &'a str,
-    /// The id of an earlier step that the line refers to. Can be empty.
+    /// The id of an earlier step of the same payment, as when a capture refers to its
+    /// authorisation. Can be empty.
     pub(crate) referred_id: &'a str,
     /// The id of the first step that the file has of the line's payment. Empty if the file has no
     /// ids.
@@ -31,7 +35,8 @@ pub(crate) struct Entry<'a> {
 }
 
 impl Entry<'_> {
-    /// The lines of one file have the same zone, so this orders them even if that zone is unknown.
+    /// The earliest moment that the line's time can mean. The lines of one file have the same zone,
+    /// so this orders them even if that zone is unknown.
     pub(super) fn at(&self) -> Option<StoreTime> {
         self.time.map(|range| range.earliest)
     }

@@ -1,6 +1,9 @@
 //! Builds the evidence by which `core` checks whether a payment provider's export may decide a key:
 //! facts of the line, such as its time, and what the operator states about the file, such as when
 //! it was exported.
+//!
+//! A line *resolves* a stuck key by recording it as paid, or *releases* it so that its retry runs.
+//! `core` answers with *doubts*: facts that speak against such a decision.
 
 use latchkey_api::settlements::{MatchBy, SettleChoices};
 use latchkey_core::doubt::{self, Case, Decision, Evidence, NamedBy, OtherKeys, TimeRange};
@@ -13,11 +16,14 @@ use crate::settlements::file::time;
 /// What the operator states about all lines of a file.
 #[derive(Clone, Copy)]
 pub(super) struct Statements {
+    /// Which name of a key the lines have.
     pub(super) by: MatchBy,
     exported_at: Option<StoreTime>,
     /// Whether the operator has said "now", and not a time.
     is_exported_now: bool,
+    /// Whether the operator has named the client that the lines are about.
     is_limited_to_client: bool,
+    /// Whether the operator has named their rule.
     is_limited_to_rule: bool,
 }
 
@@ -32,6 +38,8 @@ impl Statements {
         }
     }
 
+    /// The evidence of a line with this time. What only the key's other lines can show, such as
+    /// `payment_began`, is left for the caller to fill in.
     pub(super) const fn evidence(&self, line_time: Option<TimeRange>) -> Evidence {
         Evidence {
             names_key_by: named_by(self.by),

@@ -1,7 +1,8 @@
 //! Guesses which columns of a provider's export have the key, the result, the type, the amount and
 //! the payment's id.
 //!
-//! What the values mean is never guessed.
+//! An operator uploads such a file to decide stuck keys, and need not name these columns. What the
+//! values mean, such as whether `Settled` is paid, is never guessed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -67,11 +68,18 @@ const KEYS_PER_TEXT_MAX: usize = 8;
 struct Form<'a> {
     prefix: &'a str,
     digits: usize,
+    /// Which name it is: the label, the key or the upstream key.
     by: MatchBy,
 }
 
-/// The template that finds the most keys, if no other one finds half as many in another way.
+/// Guesses how a line names its key: which of the key's names it has, and a template such as
+/// `order-{id}` that builds this name from a column.
+///
+/// The template that finds the most stuck keys wins. `None` if none finds a key, or if another one
+/// finds half as many in other lines.
 pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, String)> {
+    // For each text that a cell could have: the index of each key that it would name, and in which
+    // form.
     let mut by_text = HashMap::<&str, Vec<(Form<'_>, usize)>>::new();
     for (index, key) in keys.iter().enumerate().filter(|(_, key)| key.is_stuck()) {
         for by in [MatchBy::Label, MatchBy::Key, MatchBy::UpstreamKey] {
@@ -90,6 +98,8 @@ pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, Stri
         for column in 0..table.columns.len() {
             let cell = line.cell(column);
             let exact = by_text.get(cell).into_iter().flatten();
+            // A spreadsheet can show the number 7012 as `7,012`. Only a form with `digits` undoes
+            // that.
             let is_formatted = cell.contains(['.', ',', ' ', '\u{a0}', '\u{202f}']);
             let digits = if is_formatted { number::whole(cell) } else { None };
             let numbers = digits.and_then(|digits| by_text.get(&*digits)).into_iter().flatten();
@@ -130,8 +140,8 @@ fn forms(name: &str, by: MatchBy) -> Vec<(&str, Form<'_>)> {
     forms
 }
 
-/// The only column with the values that you decided about, or else the only one with a fitting
-/// name.
+/// The name of the column with the result. It is the only column with values that the operator
+/// calls paid or unpaid, or else the only one with a name such as `Status`.
 pub(super) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
     let decided: Vec<_> =
         choices.paid.iter().chain(&choices.unpaid).map(|value| plain(value)).collect();

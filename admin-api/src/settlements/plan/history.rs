@@ -7,6 +7,10 @@
 //!
 //! A line *resolves* a key by recording it as paid, or *releases* it so that its retry runs. "You"
 //! is the operator, who says which values mean paid, and can select the types of lines that count.
+//!
+//! A rule can use one label for several payments, called *instalments*. The lines with that label
+//! can then be about earlier payments than the stuck one. A key also has an *upstream key*, which
+//! its service gets. A file that has it names exactly one request.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -37,6 +41,7 @@ const FAILURES_MAX: usize = 16;
 /// Decides the histories of one file.
 pub(super) struct LineHistories<'a> {
     pub(super) meanings: &'a Meanings,
+    /// What the operator states about the whole file, such as when it was exported.
     pub(super) statements: Statements,
     /// Whether each line has the time at which its payment began.
     pub(super) has_creation_times: bool,
@@ -50,23 +55,19 @@ pub(super) struct LineHistories<'a> {
 /// What a history comes to.
 enum Conclusion<'a> {
     /// This line resolves the key with `paid`, or else releases it.
-    Change {
-        entry: &'a Entry<'a>,
-        paid: Option<Paid>,
-        evidence: Evidence,
-    },
+    Change { entry: &'a Entry<'a>, paid: Option<Paid>, evidence: Evidence },
     /// This line would change the key, but something speaks against it.
-    Objection {
-        entry: &'a Entry<'a>,
-        verdict: LineVerdict,
-        why: String,
-    },
+    Objection { entry: &'a Entry<'a>, verdict: LineVerdict, why: String },
+    /// The lines show two payments for one order. The text says which lines.
     PaidTwice(String),
+    /// No line says paid or not paid.
     Nothing,
 }
 
 impl LineHistories<'_> {
-    /// One ruling for each of `entries`. `blocked` says why the key must not change.
+    /// Decides `key` from its lines, `entries`, and returns for each line what it does and why.
+    ///
+    /// `blocked` says why the key must not change, if it must not. An error rejects the whole file.
     pub(super) fn decide(
         &mut self,
         key: &OpenKey,
@@ -100,7 +101,7 @@ impl LineHistories<'_> {
         }
     }
 
-    /// Decides without the lines of earlier instalments.
+    /// Decides a key whose label has instalments, without the lines of the earlier ones.
     fn conclude_instalment<'a>(
         &mut self,
         key: &OpenKey,
@@ -108,6 +109,7 @@ impl LineHistories<'_> {
         first_paid: &'a Entry<'a>,
     ) -> Conclusion<'a> {
         let earlier = Earlier::new(&key.record, entries);
+        // The lines that cannot belong to an earlier instalment.
         let own: Vec<_> =
             entries.iter().copied().filter(|entry| !earlier.may_have(entry)).collect();
         if own.iter().any(|entry| entry.role == Role::Paid) {
@@ -118,6 +120,8 @@ impl LineHistories<'_> {
             return conclusion;
         }
 
+        // Each paid line may belong to an earlier instalment. A release needs more: each must
+        // surely do so, and the request must have a failed line of its own.
         let rest: Vec<_> =
             entries.iter().copied().filter(|entry| !earlier.has_surely_paid(entry)).collect();
         let has_own_failure = own.iter().any(|entry| entry.role == Role::Unpaid);
@@ -134,7 +138,8 @@ impl LineHistories<'_> {
         }
     }
 
-    /// None of `entries` is paid.
+    /// Decides a key without a paid line. If it has no failed line either, this only explains why a
+    /// line such as a refund does not count.
     fn conclude_unpaid<'a>(&mut self, key: &OpenKey, entries: &[&'a Entry<'a>]) -> Conclusion<'a> {
         let mut unpaid = with_role(entries, &Role::Unpaid);
         if !unpaid.is_empty() {
@@ -162,6 +167,9 @@ impl LineHistories<'_> {
         Conclusion::Nothing
     }
 
+    /// Releases the key by its latest failure whose beginning is not missing from the file, unless
+    /// money may have moved.
+    ///
     /// `failures` are the unpaid lines of `entries`, the latest first. There is at least one.
     fn conclude_failed<'a>(
         &self,
@@ -204,7 +212,8 @@ impl LineHistories<'_> {
         Conclusion::Change { entry: failure, paid: None, evidence }
     }
 
-    /// What it comes to if the `paid` lines are not clearly one payment.
+    /// Why the key stays as it is if the `paid` lines are, or may be, two payments. `None` if they
+    /// are clearly one payment.
     fn conclude_several<'a>(
         &mut self,
         key: &OpenKey,
@@ -258,7 +267,8 @@ impl LineHistories<'_> {
             .find(|entry| is_failure(entry) && payments::may_undo(entry, latest_paid))
     }
 
-    /// At least one of `entries` is paid.
+    /// Resolves the key by its earliest paid line, unless another line or a time speaks against
+    /// that. At least one of `entries` is paid.
     fn conclude_paid<'a>(&mut self, key: &OpenKey, entries: &[&'a Entry<'a>]) -> Conclusion<'a> {
         let mut paid = with_role(entries, &Role::Paid);
         // Lines without a time come last, so that an old payment cannot hide behind one.
@@ -349,6 +359,7 @@ impl LineHistories<'_> {
         key.record.terms.label_repeats && self.statements.by == MatchBy::Label
     }
 
+    /// Builds the response that `entry` would record, and counts its size towards the file's limit.
     fn fill(&mut self, entry: &Entry<'_>) -> Result<Paid, String> {
         if self.response_bytes > RESPONSES_BYTES_MAX {
             // Nobody sees this error, because `decide` then rejects the whole file.
@@ -361,7 +372,8 @@ impl LineHistories<'_> {
 
     /// Why money may have moved although `failure` says that it has not.
     fn objection_to_release(&self, entries: &[&Entry<'_>], failure: &Entry<'_>) -> Option<String> {
-        // The payment of an order says nothing about its refund.
+        // If `failure` is a failed refund or the like, the stuck request is that refund. The
+        // payment of the order then says nothing about it.
         let is_about_refund = self.meanings.kind(failure.line).is_other_operation();
         let unpaid = entries.iter().filter(|entry| self.meanings.of(entry.line) == Meaning::Unpaid);
         let failed_ids: HashSet<&str> =
@@ -410,6 +422,7 @@ impl LineHistories<'_> {
         None
     }
 
+    /// What one line does and why, given the `conclusion` about its key.
     fn ruling(entry: &Entry<'_>, conclusion: &Conclusion<'_>) -> Ruling {
         // The lines that the conclusion is about get its verdict. All others say why they do not
         // count.
@@ -463,7 +476,7 @@ fn with_role<'a>(entries: &[&'a Entry<'a>], role: &Role) -> Vec<&'a Entry<'a>> {
     entries.iter().copied().filter(|entry| entry.role == *role).collect()
 }
 
-/// A line whose time is not understood may be older than the request.
+/// An objection if a line's time is not understood, because it may be older than the request.
 fn unreadable_time(entries: &[&Entry<'_>]) -> Option<String> {
     let entry = entries.iter().find(|entry| entry.has_unreadable_time)?;
     Some(format!(
@@ -473,7 +486,7 @@ fn unreadable_time(entries: &[&Entry<'_>]) -> Option<String> {
     ))
 }
 
-/// A paid line that is older than the request in one of the zones that it may be in.
+/// An objection if a paid line is older than the request in one of the zones that it may be in.
 fn disputed_time(paid: &[&Entry<'_>], record: &Record) -> Option<String> {
     let entry = paid.iter().find(|entry| is_before_request(entry.earliest_reading, record))?;
     Some(format!(

@@ -2,6 +2,9 @@
 //! about a stuck request.
 //!
 //! A line's time is not enough for that: an earlier payment can be `Settled` days after it began.
+//!
+//! *Instalments* are several payments with one label, such as the monthly charges of a
+//! subscription. The file has that label in the lines of all of them.
 
 use std::collections::HashSet;
 
@@ -42,7 +45,8 @@ impl<'a> Earlier<'a> {
         Self { record, begun_ids, paid_ids, paid_values }
     }
 
-    /// Whether `entry` may belong to an earlier instalment, so that it cannot resolve the key.
+    /// Whether `entry` may belong to an earlier instalment, so that it cannot show that the stuck
+    /// request was paid.
     pub(super) fn may_have(&self, entry: &Entry<'_>) -> bool {
         // Take an earlier instalment that says `Authorised`, in a file without ids. A later
         // `Settled` can be its next step, but a second `Authorised` is a new payment.
@@ -61,7 +65,8 @@ impl<'a> Earlier<'a> {
             || (entry.role == Role::Paid && is_before_request(entry.time, self.record))
     }
 
-    /// How many earlier payments of `entries` have another id than `own`.
+    /// How many paid payments in `entries` had begun before the request. They are counted by id, so
+    /// it is 0 if `own`, the line that paid the request, has no id.
     pub(super) fn payments_besides(&self, own: &Entry<'_>, entries: &[&Entry<'_>]) -> usize {
         if own.payment_id.is_empty() {
             return 0;

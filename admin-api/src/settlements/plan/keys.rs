@@ -16,11 +16,14 @@ use crate::settlements::file::words::clipped;
 use crate::settlements::upload::Lane;
 use crate::{Admin, OPEN_READ_MAX};
 
-/// A file decides stuck keys, and can be about keys that may have had an effect. The other waiting
-/// keys only explain why a line changes nothing.
+/// How many keys of each sort are read. A file decides stuck keys. Of the keys that wait for a
+/// retry, it can be about the `unconfirmed` ones, which may have had an effect.
+///
+/// The other waiting keys only explain why a line changes nothing, so fewer are read.
 const LIMITS: ReadLimits =
     ReadLimits { unconfirmed: OPEN_READ_MAX, without_effect: SOME_WAITING, ..ReadLimits::STUCK };
 
+/// A key without a final result: it is running, stuck, or waits for a retry.
 pub(crate) struct OpenKey {
     pub(crate) identity: Identity,
     pub(crate) state: KeyState,
@@ -28,7 +31,10 @@ pub(crate) struct OpenKey {
     pub(crate) record: Record,
 }
 
-/// The open keys of `rule`, or of all rules if it is empty.
+/// The open keys of `rule`, or of all rules if it is empty, in the namespaces of `scope`.
+///
+/// `lane` is the upload's share of the server's memory. With many keys, this waits for a larger
+/// one.
 pub(crate) async fn open(
     admin: &Admin,
     scope: &Scope,
@@ -93,11 +99,13 @@ impl OpenKey {
         &self.record.subject.rule
     }
 
+    /// The key's present version. A later change is skipped if the key no longer has it.
     pub(crate) const fn seen(&self) -> SeenKey {
         SeenKey { fence: self.record.fence.0, revision: self.record.revision }
     }
 
-    /// Whether it waits for a decision. A request that runs for too long can still end.
+    /// Whether it waits for an operator's decision. A request that runs for too long is not stuck,
+    /// because it can still end.
     pub(crate) const fn is_stuck(&self) -> bool {
         matches!(self.state, KeyState::Held | KeyState::Lost | KeyState::Exhausted)
     }

@@ -3,6 +3,10 @@
 //!
 //! Take the lines `ab-77,Failed` and `AB-77,Paid`. Only the first one names the key `ab-77`, but a
 //! release would charge twice. So a line that may mean a stuck key blocks every change of that key.
+//!
+//! A *release* lets the retry of a stuck key run. A key is *open* while it has no final result. An
+//! order can have several *tries*, each with its own key, and only the last one can be stuck. A
+//! line's *name* comes from the operator's template, such as `order-{id}`.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
@@ -59,7 +63,8 @@ pub(super) struct Matches {
     pub(super) name_columns: Vec<usize>,
 }
 
-/// A name without its spelling, and the same of a client. An empty client stands for all clients.
+/// A key's name and its client, each reduced by [`outline`], so that `AB-007` equals `ab7`. An
+/// empty client stands for all clients.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Outline {
     name: String,
@@ -71,7 +76,7 @@ struct Outline {
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Similar {
     Spelling(Outline),
-    /// These indexes into the list of numbers.
+    /// These indexes into [`Matcher::by_number`].
     Rounding(Range<usize>),
 }
 
@@ -86,15 +91,19 @@ struct Matcher<'a> {
     keys: &'a [OpenKey],
     choices: &'a SettleChoices,
     meanings: &'a Meanings,
+    /// Detects lines with too many or too few cells.
     widths: Widths,
+    /// Builds a key's name from a line.
     name: Template,
+    /// Builds the line's client. That is empty if the operator has chosen none.
     client: Template,
     /// The open keys by name and, if a client is chosen, by client.
     by_name: HashMap<(&'a str, &'a str), Vec<usize>>,
     /// The same for the earlier tries of orders.
     by_earlier_name: HashMap<(&'a str, &'a str), Vec<usize>>,
+    /// The stuck keys, for lines that spell a name differently.
     by_outline: HashMap<Outline, Vec<usize>>,
-    /// In ascending order.
+    /// The stuck keys with digits, for cells that a spreadsheet has rounded. In ascending order.
     by_number: Vec<NumberedKey>,
     /// A longer text does not resemble any stuck key's name.
     name_bytes_max: usize,
@@ -107,6 +116,7 @@ struct Matcher<'a> {
     matches: Matches,
 }
 
+/// Finds each line's key, and the stuck keys that must not change. Fails if a template is invalid.
 pub(super) fn match_lines(
     table: &Table,
     keys: &[OpenKey],
@@ -197,6 +207,8 @@ impl<'a> Matcher<'a> {
         self.name_bytes_max = self.name_bytes_max.max(3 * name.len() + 32);
     }
 
+    /// Finds the key of `line`, and blocks the stuck keys that the line may mean. `name` is the
+    /// filled template, or why it cannot be filled, as with a rounded number.
     fn match_line(&mut self, line: &Line, name: Result<String, String>) -> Match {
         if self.widths.is_wrong(line, self.meanings) {
             return self.match_damaged_line(line);
@@ -237,7 +249,8 @@ impl<'a> Matcher<'a> {
         if has_name { Match::NoKey } else { Match::NoName("The cell with the key is empty.") }
     }
 
-    /// Any cell of a line with the wrong width can be the one with the key.
+    /// Blocks each stuck key that any cell of `line` resembles. The line has the wrong width, so
+    /// any cell can be the one with the key.
     fn match_damaged_line(&mut self, line: &Line) -> Match {
         if has_totals(line) && line.cells.len() <= self.table.columns.len() {
             return Match::NoName("This line has totals.");
@@ -422,6 +435,7 @@ impl<'a> Matcher<'a> {
         similar
     }
 
+    /// The stuck keys whose name is `name` in any spelling. An empty `client` means any client.
     fn by_spelling(&self, name: &str, client: &str) -> Option<Similar> {
         if name.len() > self.name_bytes_max {
             return None;
@@ -431,6 +445,7 @@ impl<'a> Matcher<'a> {
         has_keys.then_some(Similar::Spelling(similar))
     }
 
+    /// The stuck keys whose number a spreadsheet can have rounded to `cell`.
     fn by_rounding(&self, cell: &str) -> Option<Similar> {
         let numbers = number::before_rounding(cell)?;
         let start = self.by_number.partition_point(|key| key.number < *numbers.start());
@@ -438,6 +453,8 @@ impl<'a> Matcher<'a> {
         (start < end).then_some(Similar::Rounding(start..end))
     }
 
+    /// Blocks these keys because `line` may mean them, and returns the first. `None` if there is
+    /// none.
     fn block_for_line(&mut self, similar: Vec<Similar>, line: &Line) -> Option<usize> {
         self.block(similar, || {
             format!("Line {} may be about this key too. Correct that line.", line.number)

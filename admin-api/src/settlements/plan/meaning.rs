@@ -1,8 +1,15 @@
 //! Classifies a line of a payment provider's export: whether it is about a payment at all, and with
 //! which result.
 //!
-//! "You" is the operator, who says which values mean paid or not paid, and can select the types of
-//! lines that count.
+//! An operator uploads such a file to decide stuck keys, whose outcome is unknown. A paid line
+//! records its key as paid, and an unpaid line lets the key's retry run. Other lines about that key
+//! can prevent both: a refund, for example, suggests that the order was paid.
+//!
+//! "You" is the operator. You say which values of the result column mean paid or not paid. You can
+//! also make a *selection*, such as "only lines whose `Type` is `Charge`".
+//!
+//! Each line has a [`Meaning`] from your choices, and a [`Kind`] that is guessed from its cells.
+//! Its [`Role`] combines these two with your selection.
 
 use latchkey_api::settlements::{ALL_LINES, SettleChoices};
 
@@ -71,7 +78,7 @@ impl Kind {
     }
 }
 
-/// What a line can do for its key.
+/// What a line can do for its key. Only `Paid` and `Unpaid` lines can change the key.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Role {
     Paid,
@@ -84,20 +91,23 @@ pub(crate) enum Role {
     OtherKind(String),
 }
 
-/// Reads the lines of one file.
+/// Your choices and the guessed columns, by which the lines of one file are classified.
 pub(crate) struct Meanings {
     /// The column with the result.
     result_column: Option<usize>,
+    /// The values of that column that mean paid. These and the other values here are [`plain`].
     paid: Vec<String>,
     unpaid: Vec<String>,
     ignored: Vec<String>,
     /// The column of your selection, even if you have not selected a value yet.
     pub(crate) selection_column: Option<usize>,
-    /// Empty if all lines count.
+    /// The values that you selected in that column. Empty if all lines count.
     selected: Vec<String>,
     type_columns: Vec<TypeColumn>,
     amount_column: Option<usize>,
-    /// Whether you chose a rule, and selected only refunds and the like.
+    /// Whether the stuck requests are themselves refunds or the like, so that such lines may decide
+    /// keys. We assume so if you chose a rule, such as one for `POST /refunds`, and selected only
+    /// such lines.
     expects_other_operations: bool,
 }
 
@@ -105,8 +115,10 @@ pub(crate) struct Meanings {
 struct TypeColumn {
     column: usize,
     name: String,
+    /// Whether it says how the customer pays, as `Card type` does.
     is_about_cards: bool,
-    /// As a result, `Voided` says what became of a payment.
+    /// Whether it is also the column with the result. There, `Voided` says what became of a
+    /// payment, and is not the type of a line.
     has_results: bool,
 }
 
@@ -156,7 +168,8 @@ impl Meanings {
         Ok(meanings)
     }
 
-    /// What the provider says in `line`.
+    /// The cell of `line` in the result column, such as `Settled`. Without such a column, all lines
+    /// have the value [`ALL_LINES`].
     pub(crate) fn value<'a>(&self, line: &'a Line) -> &'a str {
         self.result_column.map_or(ALL_LINES, |column| line.cell(column))
     }
@@ -187,7 +200,8 @@ impl Meanings {
         }
     }
 
-    /// Whether `line` could neither decide its key nor speak against a decision.
+    /// Whether `line` says nothing about whether its order was paid: it is a fee of the provider,
+    /// or a payment with a value that you ignore. A refund or the like is never harmless.
     pub(super) fn is_harmless(&self, line: &Line) -> bool {
         match self.kind(line) {
             // A `Membership fee` that is paid can be the order's payment.
@@ -247,8 +261,21 @@ impl Meanings {
         columns.map(|type_column| line.cell(type_column.column)).collect()
     }
 
-    /// Why `line` does not look like a payment, unless your choices show that you mean such lines.
+    /// Why `line` does not look like a payment, as the end of a sentence: "its amount is zero".
+    /// `None` if it looks like one, or if your choices show that you mean such lines.
     fn sign_of_another_kind(&self, line: &Line) -> Option<String> {
+        if let Some(sign) = self.sign_in_type(line) {
+            return Some(sign);
+        }
+        // A line about a refund is expected to have a negative amount, or to say `Refunded`.
+        if self.expects_other_operations {
+            return None;
+        }
+        self.sign_in_amount_or_result(line)
+    }
+
+    /// Names the first type column by which `line` is another kind than you mean.
+    fn sign_in_type(&self, line: &Line) -> Option<String> {
         for type_column in &self.type_columns {
             let column = Some(type_column.column);
             // Any other kind than a payment counts only if you have selected lines by this very
@@ -265,10 +292,11 @@ impl Meanings {
                 return Some(format!("its {} is {cell:?}", clipped(&type_column.name)));
             }
         }
+        None
+    }
 
-        if self.expects_other_operations {
-            return None;
-        }
+    /// Why the amount or the result of `line` does not fit a payment.
+    fn sign_in_amount_or_result(&self, line: &Line) -> Option<String> {
         if self.is_negative(line) {
             return Some("its amount is negative".to_owned());
         }
@@ -315,6 +343,7 @@ impl TypeColumn {
     }
 }
 
+/// Whether `cell` has a word for money that goes back, such as `Refund` or `Disputed`.
 fn is_reversal(cell: &str) -> bool {
     let cell = cell.to_lowercase();
     if REVERSAL_PARTS.iter().any(|part| cell.contains(*part)) {

@@ -5,6 +5,9 @@
 //! of a new plan are only candidates until `doubts` has checked them.
 //!
 //! A plan only reads the store. It knows nothing of how a settlement is stored or carried out.
+//!
+//! A key is *open* while it has no final result, and *stuck* if it also waits for an operator. A
+//! line's *ruling* says what the line does and why.
 
 mod beginning;
 pub(super) mod doubts;
@@ -48,24 +51,28 @@ use verdict::{LineVerdict, Tally};
 /// What paid keys get unless the operator chooses another status.
 pub(super) const DEFAULT_STATUS: u16 = 201;
 
+/// What each line of one file would do. Rulings and matches refer to a key by its index in `keys`.
 pub(crate) struct Plan {
     pub(crate) table: Table,
     pub(crate) keys: Vec<OpenKey>,
     /// The operator's choices, and our guesses for those that were left open.
     pub(crate) choices: SettleChoices,
     pub(crate) meanings: Meanings,
+    /// Reads the lines' times. `None` if the file has no column with times.
     pub(crate) times: Option<LineTimes>,
     matches: Matches,
     /// One for each line. Empty if no column names the keys.
     pub(crate) rulings: Vec<Ruling>,
     /// The choices with which the operator could decide more keys.
     pub(crate) missing: BTreeSet<MissingChoice>,
-    /// The names that have several payments, but no open key whose rule could say whether that is
-    /// right.
+    /// The names that the file shows as paid several times, and that no open key has. These may be
+    /// instalments, but only a key's rule could say so.
     pub(crate) paid_twice_without_key: Vec<String>,
 }
 
 impl Plan {
+    /// Guesses the choices that the operator has left open, and rules on each line. The error is
+    /// for the operator.
     pub(crate) fn new(
         table: Table,
         keys: Vec<OpenKey>,
@@ -113,6 +120,7 @@ impl Plan {
     /// The indexes of the stuck keys that no line of the table is about.
     pub(super) fn keys_without_line(&self) -> Vec<usize> {
         let client = &self.choices.client;
+        // A client with braces is a template such as `{merchant}`, which differs from line to line.
         let is_any_client = client.is_empty() || client.contains('{');
         let mut indexes = Vec::new();
         for (index, key) in self.keys.iter().enumerate() {
@@ -224,7 +232,8 @@ impl Plan {
         }
     }
 
-    /// What a line does unless it is part of a stuck key's history.
+    /// The ruling for a line by its match alone. It changes no key. For the lines of a stuck key,
+    /// [`Self::rule_lines`] replaces it.
     fn ruling_on_its_own(&self, found: &Match, role: &Role) -> Ruling {
         match found {
             Match::Key(key) => {

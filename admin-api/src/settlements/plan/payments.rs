@@ -48,8 +48,10 @@ pub(super) fn may_be_one_payment(one: &Entry<'_>, other: &Entry<'_>) -> bool {
         || one.line_type != other.line_type
 }
 
-/// Two lines are two payments if they say the same about different payments: one payment can be
-/// `Authorised` and `Settled`, but not `Authorised` twice.
+/// Whether the `paid` lines about one key are one payment or two.
+///
+/// Two lines are two payments if they have the same value and type, and are not about the same
+/// payment: one payment can be `Authorised` and `Settled`, but not `Authorised` twice.
 pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
     let mut conclusion = PaidLines::OnePayment;
     let mut first_with_id = None;
@@ -68,6 +70,8 @@ pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
             // One authorisation can be captured in parts, or twice.
             conclusion = PaidLines::Unclear(same_step, entry);
         } else if !entry.payment_id.is_empty() {
+            // Different steps with unrelated ids, such as `Authorised` for A and `Settled` for B,
+            // can still be one payment.
             let first = *first_with_id.get_or_insert(entry);
             if first.payment_id != entry.payment_id {
                 conclusion = PaidLines::Unclear(first, entry);

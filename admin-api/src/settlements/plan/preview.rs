@@ -1,5 +1,8 @@
 //! Shows an operator what a payment provider's export would do to stuck keys, and restricts a later
 //! run to the changes that this preview showed.
+//!
+//! Each line has a *ruling*, which can *resolve* its key (record it as paid) or *release* it (let
+//! its retry run). The plan's `choices` are the operator's options, such as which values mean paid.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -24,6 +27,7 @@ const EXAMPLES_MAX: usize = 10;
 
 const DIGEST_BYTES: usize = 8;
 
+/// The preview of `plan`. `with_csv` adds the whole table as a file.
 pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
     let rows = Rows::of(&plan);
     let keys_without_line = plan.keys_without_line();
@@ -66,13 +70,16 @@ pub(crate) fn keep_seen(plan: &mut Plan, seen: &str) {
     }
 }
 
-/// Stands for a change: the key, its version, and what is recorded.
+/// A digest of a line's change: the key, its version, and what is recorded. `None` if the line
+/// changes no key.
 fn digest(plan: &Plan, ruling: &Ruling) -> Option<[u8; DIGEST_BYTES]> {
     let key = &plan.keys[ruling.changed_key()?];
     let change = serde_json::to_vec(&(key.identity.to_hex(), key.seen(), &ruling.paid)).ok()?;
     Sha256::digest(change).first_chunk().copied()
 }
 
+/// A sentence for each verdict with its number of lines, and one about the stuck keys that the file
+/// does not have.
 fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
     let status = plan.choices.status.unwrap_or(DEFAULT_STATUS);
     let with =
@@ -121,11 +128,13 @@ fn named_lines(plan: &Plan) -> impl Iterator<Item = &Line> {
         .map(|(_, line)| line)
 }
 
+/// The values that the operator must call paid or not paid, each with its number of lines.
 fn result_values(plan: &Plan) -> Vec<(String, usize)> {
     let relevant = named_lines(plan).filter(|line| plan.meanings.is_relevant(line));
     most_common(relevant.map(|line| plan.meanings.value(line)))
 }
 
+/// The column that tells payments from refunds and fees, so that the operator can select by it.
 fn type_column(plan: &Plan) -> Option<TypeColumn> {
     let column = plan.meanings.type_column(&plan.table)?;
     let values = most_common(named_lines(plan).map(|line| line.cell(column)));
@@ -143,6 +152,8 @@ fn most_common<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<(String, usize)>
     values
 }
 
+/// What the operator should check before confirming: the choices, warnings, and the first lines
+/// with a problem. `keys_without_line` are indexes into the plan's keys.
 fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
     let SettleChoices { by, paid, unpaid, ignore, only, .. } = &plan.choices;
     let mut notes = Vec::from_iter(plan.table.note.clone());

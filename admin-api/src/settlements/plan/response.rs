@@ -1,5 +1,8 @@
 //! Builds the response that retries get once a provider's export shows their key as paid, from the
 //! operator's template.
+//!
+//! In a template such as `{"id": "{Charge}"}`, each column in braces is a *slot*, which gets the
+//! cell of the paid line.
 
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
@@ -30,7 +33,7 @@ pub(crate) struct ResponseTemplate {
 #[derive(Clone, Copy)]
 enum Escape {
     JsonText,
-    /// With the decimal mark of its column.
+    /// Outside of quotes. It has the decimal mark of its column, if the cells show one.
     JsonNumber(Option<char>),
     Xml,
     Form,
@@ -38,11 +41,14 @@ enum Escape {
 }
 
 impl ResponseTemplate {
+    /// Checks the operator's response, and finds how each slot must be escaped for its content
+    /// type.
     pub(crate) fn parse(
         status: u16,
         response: Option<&SuppliedResponse>,
         table: &Table,
     ) -> Result<Self, String> {
+        // Only a check, as for a response that an operator enters for one key.
         supplied::outcome(status, response.cloned()).map_err(|error| error.detail)?;
 
         let lines = response.map_or(&[][..], |response| &response.headers);
@@ -59,6 +65,8 @@ impl ResponseTemplate {
         let mut escapes = Vec::new();
         let mut is_quoted = false;
         let mut is_escaped = false;
+        // The decimal mark of each column, once it has been looked up. That takes a pass over all
+        // lines.
         let mut marks = vec![None; table.columns.len()];
         for (before, slot) in body.iter().flat_map(|body| &body.slots) {
             // Follow the quotes of the template, to know whether this slot is within a JSON string.
@@ -86,6 +94,7 @@ impl ResponseTemplate {
         Ok(Self { status, headers, body, escapes, is_json })
     }
 
+    /// The response for `line`. Fails if its cells make the response invalid.
     pub(crate) fn fill(&self, line: &Line) -> Result<Paid, String> {
         let Some(body) = &self.body else {
             return Ok(Paid { status: self.status, response: None });
@@ -127,7 +136,7 @@ impl Escape {
 }
 
 impl Paid {
-    /// As a retry gets it.
+    /// The response as a retry would get it, for the preview.
     pub(crate) fn text(&self) -> String {
         let Some(SuppliedResponse { headers, body }) = &self.response else {
             return format!(

@@ -37,11 +37,13 @@ pub(super) struct Rows<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct PendingRow {
     action: RowAction,
-    /// A month's export has thousands of lines about orders that were never stuck.
+    /// Such rows are only in the CSV file, and not on the screen. A month's export has thousands of
+    /// lines about orders that were never stuck.
     is_about_no_stuck_key: bool,
     source: Source,
 }
 
+/// What a row is about. `Line` has an index into the plan's lines, and `key` is one into its keys.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Source {
     Line(usize),
@@ -75,10 +77,12 @@ impl<'a> Rows<'a> {
         self.for_screen().take(PREVIEW_ROWS_MAX).map(|pending| self.row(pending)).collect()
     }
 
+    /// How many rows for a screen are beyond the limit of [`Self::first`].
     pub(super) fn left_out(&self) -> usize {
         self.for_screen().count().saturating_sub(PREVIEW_ROWS_MAX)
     }
 
+    /// How many rows for a screen have each action, including those beyond the limit.
     pub(super) fn actions(&self) -> Vec<ActionCount> {
         let mut counts = BTreeMap::<RowAction, usize>::new();
         for pending in self.for_screen() {

@@ -1,12 +1,17 @@
 //! The verdicts for the lines of a payment provider's export, such as `resolved` or `ignored`, and
 //! their counts.
+//!
+//! An operator uploads such a file to decide stuck keys, in a job called a settlement. It
+//! *resolves* a key by recording it as paid, *releases* it so that its retry runs, or *keeps* it
+//! for longer. A verdict such as `ToResolve` is a plan, which the job replaces with the result.
 
 use std::collections::BTreeMap;
 
 use latchkey_api::keys::operations::OperationOutcome;
 use serde::{Deserialize, Serialize};
 
-/// The names are those in the column `latchkey_result`.
+/// What a line does, or why it does nothing. The result file has these names in its column
+/// `latchkey_result`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum LineVerdict {
@@ -29,8 +34,8 @@ pub(crate) enum LineVerdict {
     Ignored,
     NeedsApproval,
     PaidTwice,
-    /// Older servers cannot read a settlement with this verdict. So they leave it alone, and do not
-    /// take its steps for releases.
+    /// Older servers cannot read a settlement with this verdict, so they leave it alone. That is
+    /// wanted: they would release the keys that it should only keep.
     ToKeep,
     Kept,
 }
@@ -40,6 +45,7 @@ pub(crate) enum LineVerdict {
 pub(crate) struct Tally(pub(crate) BTreeMap<LineVerdict, usize>);
 
 impl LineVerdict {
+    /// The verdict of a line whose change of its key has had this `outcome`.
     pub(crate) const fn of(outcome: OperationOutcome) -> Self {
         match outcome {
             OperationOutcome::Resolved => Self::Resolved,
@@ -83,6 +89,7 @@ impl LineVerdict {
 
     /// What this many lines have in common.
     pub(super) fn sentence(self, lines: usize) -> String {
+        // The words for one line, and for several if these differ.
         let (one, many) = match self {
             Self::Resolved => ("resolved", None),
             Self::Released => ("released", None),

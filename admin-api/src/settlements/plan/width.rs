@@ -9,11 +9,12 @@ use crate::settlements::file::{Line, Table};
 
 /// How wide the lines of one table should be.
 pub(super) struct Widths {
+    /// How many cells the header has.
     header: usize,
     /// What most lines have. Some exports end each line with a separator, but not the header.
     usual: usize,
-    /// Without the last columns if they have no name and are mostly empty. A spreadsheet makes such
-    /// a column for a line that is too long.
+    /// The header's width without the last columns if they have no name and are mostly empty. A
+    /// spreadsheet makes such a column for a line that is too long.
     named: usize,
 }
 
@@ -47,6 +48,7 @@ impl Widths {
         // line is intact if its cells make sense.
         let is_unusual =
             line.cells.len() < self.usual.min(self.header) || filled_width(line) > self.named;
+        // The cells with the line's type and its result have values that the operator has named.
         let makes_sense = meanings.is_selected(line) && meanings.of(line) != Meaning::Unstated;
         is_too_long || meanings.is_cut_off(line) || (is_unusual && !makes_sense)
     }
@@ -61,6 +63,7 @@ impl Widths {
     }
 }
 
+/// The number of cells up to the last one that is not empty.
 fn filled_width(line: &Line) -> usize {
     line.cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1)
 }

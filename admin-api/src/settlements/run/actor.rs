@@ -10,15 +10,18 @@ use crate::auth::Actor;
 use crate::auth::author::Author;
 use crate::http::problem::{ApiError, ApiResult};
 
-/// The actor with the rights that they have now. Fails if these are not enough for `part`.
+/// The operator of the settlement, with the rights that they have now. Fails if these are not
+/// enough for the batch `part`.
 pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) -> ApiResult<Actor> {
-    // In the two seconds for which servers cache tokens, a settlement changes thousands of keys.
+    // Bypass the cache of tokens. In the two seconds for which it still has a revoked token, a
+    // settlement would change thousands of keys.
     admin.access.read_tokens(&admin.driver).await?;
 
     let StoredActor { name, address, request } = progress.actor.clone();
     let author =
         Author { name: &name, proof: progress.proof.as_ref(), since_us: progress.started_at_us };
     let actor = admin.access.author(&admin.driver, author).await?;
+    // They must still be allowed to change keys in all namespaces of the settlement.
     let Some(mut actor) = actor.filter(|actor| actor.changes().covers(&progress.scope)) else {
         let why = format!(
             "It has stopped because the token or the rights of {name} have ended. Check the file. \
@@ -31,6 +34,7 @@ pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) ->
     if part.steps().any(|step| step.paid.is_some()) {
         actor.check_signed()?;
     }
+    // The audit log names the request that started or continued the settlement.
     actor.address = address;
     actor.request = request;
     Ok(actor)

@@ -2,7 +2,8 @@
 //! settlement).
 //!
 //! A provider's export has names, addresses and more that a settlement does not need. So the store
-//! keeps only the columns that the choices name. The other columns stay in their places, but empty.
+//! keeps only the columns that the operator's options (the *choices*) name. The other columns stay
+//! in their places, but empty.
 
 use csv::ReaderBuilder;
 use latchkey_api::csv::csv_line;
@@ -55,9 +56,11 @@ fn needed(plan: &Plan) -> Vec<bool> {
     needed
 }
 
-/// A settlement's `result` with all cells of the file in Base64 that it was started with, or `None`
-/// if the result is not about that file. It reads the file in this process, so it is not for a
-/// server.
+/// Fills the emptied columns of a settlement's CSV `result` from the original file, which is in
+/// `base64`. `None` if the result is not about that file.
+///
+/// This parses the file in the calling process, without limits on memory, so a server must not call
+/// it.
 #[must_use]
 pub fn restore_columns(result: &str, base64: String, sheet: &str) -> Option<String> {
     let mut records = Vec::new();
@@ -78,7 +81,7 @@ pub fn restore_columns(result: &str, base64: String, sheet: &str) -> Option<Stri
         let mut cells: Vec<_> = row.iter().collect();
         for (column, original) in line.cells.iter().enumerate() {
             let kept = cells.get_mut(column)?;
-            // The result has a `'` before a formula.
+            // The result has a `'` before each cell that a spreadsheet would run as a formula.
             let is_same = *kept == original || kept.strip_prefix('\'') == Some(original);
             if !kept.is_empty() && !is_same {
                 return None;

@@ -1,5 +1,5 @@
-//! Streams the CSV result of a settlement (a bulk decision of stuck keys) one part at a time, so
-//! that a slow download holds little memory.
+//! Streams the CSV result of a settlement (a bulk decision of stuck keys) one part (a stored batch
+//! of lines) at a time, so that a slow download holds little memory.
 
 use std::io;
 use std::sync::Arc;
@@ -25,6 +25,7 @@ struct Download {
     /// How the reader signed in.
     proof: Option<Proof>,
     next_part: usize,
+    /// Counts towards [`DOWNLOADS_MAX`] until it is dropped.
     _slot: Slot,
 }
 
@@ -33,7 +34,8 @@ pub(crate) async fn start(admin: Arc<Admin>, actor: &Actor, progress: Progress) 
         let why = "Your other downloads are still running. Wait until one ends, or cancel it.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     };
-    // Once the response has begun, it can only break off, and cannot say that a part is missing.
+    // Check first that all parts can be read. Once the response has begun, it can only break off,
+    // and cannot say that a part is missing.
     for number in 0..progress.parts {
         parts::read(&admin, &progress, number).await?;
     }
@@ -43,6 +45,8 @@ pub(crate) async fn start(admin: Arc<Admin>, actor: &Actor, progress: Progress) 
 }
 
 impl Download {
+    /// The CSV lines of the next part, or `None` after the last one. It breaks off if the reader's
+    /// token or session has ended.
     async fn next_text(mut self) -> io::Result<Option<(String, Self)>> {
         if self.next_part >= self.progress.parts {
             return Ok(None);

@@ -6,6 +6,10 @@
 //!
 //! `is_signed` says whether the operator's token was signed with the gateways' secret. Only then
 //! may a part record responses.
+//!
+//! A line that is to change a key has a *step*. A step *resolves* its key by recording a response,
+//! *releases* it so that its retry runs, or keeps it for longer. In a *selection*, the operator has
+//! picked keys from a list, and each key is a line.
 
 use latchkey_api::csv::csv_line;
 use latchkey_api::keys::operations::{BULK_MAX, SeenKey};
@@ -66,14 +70,15 @@ impl Encoding<StoredPart> for PartText {
     }
 }
 
+/// A batch of lines. The parts in their order make up the CSV file with the settlement's result.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Part {
     separator: char,
     /// The file's header, in the first part.
     header: Option<String>,
     pub(crate) lines: Vec<SavedLine>,
-    /// Whole lines of the result, as CSV. They are in parts without steps, which no server writes
-    /// again.
+    /// For stuck keys that the file does not mention: whole lines of the result, as CSV. They are
+    /// in parts without steps, which no server writes again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     keys_without_line: Vec<String>,
 }
@@ -94,6 +99,7 @@ pub(crate) struct SavedLine {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Step {
     pub(crate) identity: String,
+    /// The key's version at that time. The step is skipped if the key has changed since.
     pub(crate) seen: SeenKey,
     /// The response that resolves the key. Without it and without `keep_days`, the key is released.
     pub(crate) paid: Option<Paid>,
@@ -111,6 +117,8 @@ pub(crate) struct Step {
     pub(crate) keep_days: Option<u32>,
 }
 
+/// Cuts a plan's lines into parts, each limited in its bytes and steps. The last parts name the
+/// stuck keys that the file does not mention.
 pub(crate) fn split(plan: Plan) -> Vec<Part> {
     let absent = describe_keys_without_line(&plan);
     let Plan { table, keys, rulings, .. } = plan;
@@ -202,8 +210,9 @@ impl Part {
         self.lines.iter().filter_map(|line| line.step.as_ref())
     }
 
-    /// Appends its lines with their results.
+    /// Appends its lines to the CSV `file`, each with two more cells for its result.
     pub(crate) fn print(&self, file: &mut String) {
+        // The empty first cell only adds a separator after `text`.
         let mut print = |text: &str, result: &str, detail: &str| {
             file.extend([text, &csv_line(&["", result, detail], self.separator), "\r\n"]);
         };
@@ -220,7 +229,8 @@ impl Part {
 }
 
 impl SavedLine {
-    /// The key's name follows with its result.
+    /// The line of a selected key. Its cell for the key's name stays empty until the step has run:
+    /// see [`Self::name_key`].
     pub(crate) fn of_selected_key(step: Step, verdict: LineVerdict) -> Self {
         let text = csv_line(&["", &step.identity], SELECTION_SEPARATOR);
         Self { text, verdict, detail: String::new(), step: Some(step), planned: None }
@@ -287,7 +297,7 @@ async fn to_stored(
     Ok(StoredPart { is_open: part.steps().next().is_some(), content })
 }
 
-/// A part, and whether it may record responses.
+/// Reads and decrypts a part. The boolean is its `is_signed`: whether it may record responses.
 pub(crate) async fn read(
     admin: &Admin,
     progress: &Progress,

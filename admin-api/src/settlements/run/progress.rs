@@ -1,5 +1,9 @@
 //! Stores how far each settlement (a background job that decides many stuck keys) is, and which
-//! server runs it. The store lists only these entries, and not a settlement's lines.
+//! server runs it.
+//!
+//! A settlement's work consists of *lines*: one for each line of the operator's file, or for each
+//! selected key. They are stored in batches, called *parts*, under names of their own. A list of
+//! the store returns only the progress of each settlement, and not its parts.
 
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::{Settlement, SettlementState};
@@ -53,6 +57,7 @@ impl From<StoredActor> for (String, String, String) {
     }
 }
 
+/// One settlement, without its lines.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) id: String,
@@ -65,7 +70,7 @@ pub(crate) struct Progress {
     /// How they signed in.
     #[serde(default)]
     pub(crate) proof: Option<Proof>,
-    /// Where the operator who started it could change keys.
+    /// The namespaces in which the operator who started it could change keys.
     pub(crate) scope: Scope,
     /// The namespace of its first key. It counts towards the limit of that namespace.
     #[serde(default)]
@@ -77,16 +82,19 @@ pub(crate) struct Progress {
     pub(crate) problem: Option<String>,
     /// How many keys it was to change when it started.
     changes: usize,
+    /// How many lines have each verdict, such as "still to release" or "released".
     pub(crate) tally: Tally,
     /// In how many batches, called parts, its lines are stored.
     pub(crate) parts: usize,
     /// The first part without results.
     pub(crate) next: usize,
-    /// How often a server has begun that part, and when first, in µs.
+    /// How often a server has begun that part.
     pub(crate) tries: u32,
+    /// When a server first began that part, in µs.
     pub(crate) begun_at_us: u64,
-    /// The server that runs it. Others take over after the lease's end, in µs.
+    /// The id of the worker that has run it last. Empty until one has.
     pub(crate) runner: String,
+    /// From when other workers may take over, in µs.
     pub(crate) lease_until_us: u64,
     /// Whether a server has begun to delete its parts. Nobody can continue it then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -136,6 +144,7 @@ impl Progress {
         StoreTime(self.started_at_us).plus(SETTLEMENT_KEPT_US)
     }
 
+    /// The settlement as the API returns it.
     pub(crate) fn shown(&self) -> Settlement {
         let problem =
             self.problem.as_ref().map(|problem| format!(" {problem}")).unwrap_or_default();
@@ -160,7 +169,7 @@ fn table(admin: &Admin) -> Table<Progress> {
     Table::new(admin.driver.side_data(), Collection::Settlements)
 }
 
-/// The name of a settlement's progress, or of one of its parts.
+/// The name in the store of a settlement's `part`, or with `None` of its progress.
 pub(crate) fn name(id: &str, part: Option<usize>) -> Name {
     let part = part.map(|number| number.to_string()).unwrap_or_default();
     Name(Sha256::digest(format!("{id}/{part}")).into())
@@ -185,7 +194,8 @@ pub(crate) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
 pub(crate) async fn get(admin: &Admin, actor: &Actor, id: &str) -> ApiResult<Progress> {
     // An update that changes nothing only reads.
     let (progress, _) = update(admin, id, |_, _| false).await?;
-    actor.changes().covers(&progress.scope).then_some(progress).ok_or_else(not_found)
+    let changeable_namespaces = actor.changes();
+    changeable_namespaces.covers(&progress.scope).then_some(progress).ok_or_else(not_found)
 }
 
 pub(crate) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {
@@ -198,14 +208,19 @@ pub(crate) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {
     })
 }
 
-/// Saves what `change` does if it returns true. Returns the result, and whether it was saved.
+/// Applies `change` to the stored progress, and saves the result if `change` returns true. Returns
+/// the changed progress, and whether it was saved. Fails if the settlement does not exist.
 pub(crate) async fn update(
     admin: &Admin,
     id: &str,
     change: impl Fn(&mut Progress, StoreTime) -> bool,
 ) -> ApiResult<(Progress, bool)> {
+    // Returns the write for the store, if any, and the result for our caller.
     let decide = |stored: Option<Progress>, moment: Moment| {
-        let Some(mut progress) = stored else { return (None, None) };
+        let Some(mut progress) = stored else {
+            let (no_write, missing) = (None, None);
+            return (no_write, missing);
+        };
         let is_changed = change(&mut progress, moment.now);
         let put = is_changed.then(|| RowChange::Put(progress.clone(), Kept::Listed));
         (put, Some((progress, is_changed)))
@@ -213,16 +228,20 @@ pub(crate) async fn update(
     table(admin).update(name(id, None), decide).await?.ok_or_else(not_found)
 }
 
-/// Notes that a settlement is being deleted. Returns false, and changes nothing, if it is running
-/// now.
+/// Notes that a settlement is being deleted, and returns whether the deletion may go on. If it is
+/// running now, this returns false and changes nothing.
 pub(super) async fn begin_deletion(admin: &Admin, progress: &Progress) -> ApiResult<bool> {
-    let mark = |stored: Option<Progress>, _| match stored {
-        Some(stored) if stored.state == SettlementState::Running => (None, false),
-        Some(stored) => (
-            Some(RowChange::Put(Progress { is_being_deleted: true, ..stored }, Kept::Listed)),
-            true,
-        ),
-        None => (None, true),
+    let mark = |stored: Option<Progress>, _| {
+        // A settlement that is already gone needs no mark, and its deletion may go on.
+        let may_delete =
+            stored.as_ref().is_none_or(|stored| stored.state != SettlementState::Running);
+        let write = match stored {
+            Some(stored) if may_delete => {
+                Some(RowChange::Put(Progress { is_being_deleted: true, ..stored }, Kept::Listed))
+            }
+            Some(_) | None => None,
+        };
+        (write, may_delete)
     };
     Ok(table(admin).update(name(&progress.id, None), mark).await?)
 }

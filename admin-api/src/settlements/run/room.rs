@@ -50,8 +50,8 @@ impl Amount {
 /// ones. If that cannot be enough, it deletes nothing.
 pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
     let all = progress::all(admin).await?;
-    // An operator of one namespace cannot see the settlements of those who have more, and must not
-    // delete them either.
+    // `scope` has the namespaces of the operator who started a settlement. An operator of one
+    // namespace cannot see the settlements of those who have more, and must not delete them either.
     let is_same_share = |old: &&Progress| {
         old.namespace == new.namespace
             && old.scope == new.scope
@@ -88,7 +88,8 @@ pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
     }
 
     for old in to_delete {
-        // A settlement that somebody has just continued stays. The next new one makes up for that.
+        // A settlement that somebody has just continued stays, and the share is then too large
+        // until the next new settlement makes room.
         delete(admin, old).await?;
     }
     Ok(())

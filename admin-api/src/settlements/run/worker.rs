@@ -4,6 +4,10 @@
 //! A worker takes a lease on a settlement, so that other servers leave it alone. `taken` is the
 //! settlement's progress at that moment. The lease only saves work. If a part runs twice, its keys
 //! are no longer as the preview saw them, so the second run changes nothing.
+//!
+//! A part has lines, and a line that is to change a key has a *step*. A step *resolves* its key by
+//! recording a response, *releases* it so that its retry runs, or keeps it for longer. The operator
+//! has either uploaded a file and seen its *preview*, or *selected* the keys in a list.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -126,6 +130,8 @@ fn take_lease(progress: &mut Progress, worker_id: &str, now: StoreTime) -> bool 
     true
 }
 
+/// Runs the settlement's next part: changes its keys, stores their results, and moves on. Stops the
+/// settlement if the part is unreadable, or if its operator has lost the rights.
 async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
     let (mut part, is_signed) = match parts::read(admin, taken, taken.next).await {
         Ok(read) => read,
@@ -172,7 +178,8 @@ fn advance(progress: &mut Progress, number: usize, part: &Part) -> bool {
     true
 }
 
-/// Stops the settlement before it has begun its part, unless waiting for the store is enough.
+/// Stops the settlement because of `error`, before any key of its part has changed. If the store is
+/// only unavailable, this returns the error instead, so that the part is tried again.
 async fn stop(admin: &Admin, taken: &Progress, error: ApiError) -> ApiResult<()> {
     if error.code == Code::StoreUnavailable {
         return Err(error);
@@ -186,6 +193,7 @@ async fn stop(admin: &Admin, taken: &Progress, error: ApiError) -> ApiResult<()>
 
         progress.state = SettlementState::Stopped;
         progress.problem = Some(error.detail.clone());
+        // The run that `take_lease` has counted did not take place.
         progress.tries = progress.tries.saturating_sub(1);
         true
     };
@@ -217,14 +225,15 @@ async fn change(
     let prepared: Vec<_> =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).collect().await;
 
+    // The prepared changes, and in the same order the step and the line of each.
     let mut changes = Vec::new();
-    let mut changed = Vec::new();
+    let mut lines_of_changes = Vec::new();
     for ((step, line), prepared) in lines.iter_mut().zip(prepared) {
         line.planned = Some(line.verdict);
         match prepared {
             Ok(change) => {
                 changes.push(change);
-                changed.push((&*step, line));
+                lines_of_changes.push((&*step, line));
             }
             Err(error) if error.code == Code::StoreUnavailable && taken.tries < TRIES_MAX => {
                 return Err(error);
@@ -242,7 +251,7 @@ async fn change(
 
     // While this server was slow, another one may have taken over and changed the keys.
     let has_other_try = taken.tries > 1 || is_taken_over(admin, taken).await;
-    for ((step, line), result) in changed.into_iter().zip(results) {
+    for ((step, line), result) in lines_of_changes.into_iter().zip(results) {
         if result.outcome == OperationOutcome::Unknown && taken.tries < TRIES_MAX {
             return Err(ApiError::new(Code::StoreUnavailable, result.detail));
         }
@@ -256,8 +265,10 @@ async fn change(
             }
         }
 
-        let is_new = matches!(line.verdict, LineVerdict::Resolved | LineVerdict::Released);
-        if has_other_try && !is_new && was_changed_before(admin, taken, step).await {
+        // If another run of this part has made the change, this run has skipped the key. The line
+        // must still say what the settlement has done.
+        let has_changed_now = matches!(line.verdict, LineVerdict::Resolved | LineVerdict::Released);
+        if has_other_try && !has_changed_now && was_changed_before(admin, taken, step).await {
             line.verdict =
                 if step.paid.is_some() { LineVerdict::Resolved } else { LineVerdict::Released };
             "The key was changed just before an interruption.".clone_into(&mut line.detail);
@@ -272,8 +283,8 @@ async fn is_taken_over(admin: &Admin, taken: &Progress) -> bool {
     current.is_ok_and(|(current, _)| current.runner != taken.runner)
 }
 
-/// Finds, in one batch, the keys that share a label with the selected keys in `part`. A file's plan
-/// has done that.
+/// For each selected key in `part`, finds the keys that share its label, in one batch. One of these
+/// may have paid already, which speaks against a change. A file's plan has done this search.
 async fn search_others(admin: &Admin, actor: &Actor, part: &Part) -> HashMap<Identity, OtherKeys> {
     let mut keys = Vec::new();
     for step in part.steps() {
@@ -288,6 +299,8 @@ async fn search_others(admin: &Admin, actor: &Actor, part: &Part) -> HashMap<Ide
     operations::search_others(admin, actor, &keys).await
 }
 
+/// Checks `step` and builds its change, which is not stored yet. `others` is what [`search_others`]
+/// has found for its key.
 async fn prepare(
     admin: &Admin,
     by: Requester<'_>,

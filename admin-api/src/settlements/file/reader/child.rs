@@ -1,4 +1,7 @@
-//! The entry point of the child process that parses an upload.
+//! The entry point of the child process (the *reader*) that parses an uploaded file for the server.
+//!
+//! It limits its own resources, reads the file from standard input, and writes its cells to
+//! standard output.
 
 use std::io::{self, BufWriter, Read as _};
 use std::process::ExitCode;
@@ -26,7 +29,7 @@ pub fn run_as_file_reader() -> Option<ExitCode> {
 
 fn limit_self(memory_mib: u64, processor_s: u64) -> io::Result<()> {
     // If the machine runs out of memory anyway, Linux should end this process and not the server.
-    let _not_linux = std::fs::write("/proc/self/oom_score_adj", "1000");
+    let _fails_on_other_systems = std::fs::write("/proc/self/oom_score_adj", "1000");
     // A core dump would put the file's content on the disk.
     lower(Resource::Core, 0, 0)?;
     // The first limit sends SIGXCPU, which tells the server the cause. The second one kills.
@@ -38,7 +41,8 @@ fn limit_self(memory_mib: u64, processor_s: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Sets a limit, unless the server already had a lower one.
+/// Sets the soft limit `current` and the hard limit `maximum`, but neither above the hard limit
+/// that this process has inherited from the server.
 fn lower(resource: Resource, current: u64, maximum: u64) -> io::Result<()> {
     let inherited = getrlimit(resource).maximum.unwrap_or(u64::MAX);
     let limit =

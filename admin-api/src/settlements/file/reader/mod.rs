@@ -28,12 +28,14 @@ const COMMAND: &str = "read-upload";
 /// The exit code of a Rust program that panics.
 const EXIT_PANIC: i32 = 101;
 
-/// Ends a reader that gets no processor. The limit for a file is its processor time, so that a
-/// busy machine does not reject an ordinary file.
+/// Ends a reader that waits too long for a processor. The real limit for a file is its processor
+/// time, so that a busy machine does not reject an ordinary file.
 const WALL_TIME_MAX: Duration = Duration::from_secs(40);
 
-/// The programs of this crate's tests and of the simulation are not `latchkey`, so they cannot
-/// start a reader. The tests of the command line do.
+/// Whether files are parsed without a child process. The programs of this crate's tests and of the
+/// simulation are not `latchkey`, so they cannot start a reader.
+///
+/// The tests of the command line do start one.
 static IS_READ_IN_THIS_PROCESS: AtomicBool = AtomicBool::new(cfg!(test));
 
 #[cfg(feature = "simulated")]

@@ -35,6 +35,7 @@ pub(super) enum DateOrder {
 
 /// A time whose order of day and month, and whose zone, are still open.
 pub(super) struct WrittenTime {
+    /// Year, month and day, in the order of the text.
     parts: [DatePart; 3],
     clock: Time,
     /// A day for a date alone, a minute for `14:30`, and so on.
@@ -104,7 +105,7 @@ impl WrittenTime {
         }
     }
 
-    /// Seconds or milliseconds, as APIs have them.
+    /// Parses a Unix time in seconds (10 digits) or milliseconds (13 digits), as APIs have them.
     fn since_unix_epoch(digits: &str) -> Option<Self> {
         let precision = match digits.len() {
             10 => SignedDuration::from_secs(1),
@@ -125,7 +126,8 @@ impl WrittenTime {
         })
     }
 
-    /// Takes `2026-03-01 2` and `30:15.250 PM CET`, which stand around the first colon.
+    /// Parses a date with a time of day. It gets the text before and after the first colon, such as
+    /// `2026-03-01 2` and `30:15.250 PM CET`.
     fn with_clock(up_to_hour: &str, after_hour: &str) -> Option<Self> {
         let date = up_to_hour.trim_end_matches(|c: char| c.is_ascii_digit());
         let mut hour: i8 = up_to_hour[date.len()..].parse().ok()?;

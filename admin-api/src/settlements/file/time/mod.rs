@@ -3,6 +3,10 @@
 //!
 //! Nothing here is guessed in the line's favour. Whatever a cell leaves open, such as the zone or
 //! the order of day and month, widens the range in which its time can lie.
+//!
+//! The operator uploads the file to decide stuck keys, and can choose the column and the zone of
+//! its times. A line's zone is *disputed* if the file names an unknown zone, or another one than
+//! the operator does. A *reading* is one way to understand a time.
 
 use std::collections::HashMap;
 
@@ -96,8 +100,8 @@ const STATED_RANGE_US_MAX: u64 = 25 * HOUR_US;
 /// Reads the time of each line.
 pub(crate) struct LineTimes {
     date_column: usize,
-    /// Whether the column is a guess such as `Paid at`, whose times count only for paid lines. An
-    /// old failure could look new by it.
+    /// Whether the column is a guess such as `Paid at`, whose times count only for paid lines. A
+    /// failed line's time in such a column may be much later than its attempt.
     pub(crate) dates_only_payments: bool,
     clock_column: Option<usize>,
     zone_column: Option<usize>,
@@ -106,7 +110,7 @@ pub(crate) struct LineTimes {
     /// Whether the column's name seems to have a zone that is not known.
     has_unknown_header_zone: bool,
     chosen_zone: Option<Zone>,
-    /// The orders in which all dates of the column are valid.
+    /// The orders of year, month and day in which all dates of the column are valid.
     orders: Vec<DateOrder>,
     now: StoreTime,
 }
@@ -188,6 +192,7 @@ impl LineTimes {
         ranges.min_by_key(|range| range.latest)
     }
 
+    /// The range that has all readings of `written` in `zone`, except those in the future.
     fn range_in(&self, zone: &Zone, written: &WrittenTime) -> Option<TimeRange> {
         let readings = readings(written, &self.orders, zone).into_iter();
         readings.filter(|reading| reading.earliest <= self.now).reduce(union)
@@ -237,6 +242,7 @@ impl LineTimes {
         [Some(self.date_column), self.clock_column, self.zone_column].into_iter().flatten()
     }
 
+    /// The column with an example, so that the operator can check it in the preview.
     pub(crate) fn shown(&self, table: &Table) -> TimeColumn {
         let readable = table.lines.iter().find(|line| self.written(line).is_some());
         let first = readable.or_else(|| table.lines.iter().find(|line| self.is_unreadable(line)));
@@ -298,10 +304,13 @@ pub(crate) fn is_exported_now(choices: &SettleChoices) -> bool {
     choices.exported_at.trim().eq_ignore_ascii_case(EXPORTED_NOW)
 }
 
-/// Returns when the operator says that the file was exported, and writes that time back to
-/// `choices` in UTC. The word `now` stays in `choices`, because it proves less than a time: it does
-/// not count for a key that has run again. `now` is later when the settlement starts than in its
-/// preview, but a start makes only the changes of its preview.
+/// Returns when the operator says that the file was exported, or `None` if they do not say. It also
+/// writes that time back to `choices` in UTC.
+///
+/// The word `now` stays in `choices`, because it proves less than a time: it does not count for a
+/// key that has run again, which this same file may have released. `now` is later when the operator
+/// confirms the changes than in their preview. That is safe, because only the changes of the
+/// preview are made.
 pub(crate) fn fix_export_time(
     choices: &mut SettleChoices,
     now: StoreTime,

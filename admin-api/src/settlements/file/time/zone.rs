@@ -57,7 +57,8 @@ const SUMMER_TIME_S: i32 = 3_600;
 pub(super) struct Zone(Vec<TimeZone>);
 
 impl Zone {
-    /// For a time without a zone: the two ends of the world.
+    /// For a time without a zone: UTC+14 and UTC-12, which give the earliest and the latest moment
+    /// that it can mean.
     pub(super) fn anywhere() -> Self {
         Self(vec![TimeZone::fixed(Offset::constant(14)), TimeZone::fixed(Offset::constant(-12))])
     }
