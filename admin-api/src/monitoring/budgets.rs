@@ -1,4 +1,8 @@
 //! The handlers that list retry budgets and raise them, with the limits for a raise.
+//!
+//! A retry budget limits how many retries may run within a window of time, so that they cannot
+//! overload a failing service. A rule has one budget of its own, and one for each client. A *raise*
+//! allows `per_s` more retries a second for a while.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +31,9 @@ use crate::statistics::add_counted;
 /// The most budgets on a page.
 const LIMIT_MAX: usize = 1024;
 
-/// The highest and the longest raise.
+/// The highest raise, in retries a second.
 const PER_S_MAX: u32 = 10_000;
+/// The longest raise.
 const MINUTES_MAX: usize = 1440;
 
 /// List the retry budgets
@@ -46,7 +51,8 @@ pub(crate) async fn list(
     Ok(Json(read(&admin, &actor.sees(), &query).await?.0))
 }
 
-/// The list, and the rule of each budget that rejects retries.
+/// One page of the budgets in `scope`. The second value names the rule of each budget that rejects
+/// retries, on any page.
 pub(super) async fn read(
     admin: &Admin,
     scope: &Scope,
@@ -82,8 +88,9 @@ pub(super) async fn read(
     let now = admin.driver.moment().now;
     let view = |((id, limits), account): ((AccountId, Limits), Account)| {
         let (first_executions, spent) = account.sums(&limits, now);
-        // A retry stays in the window for longer than the first attempts, or the raise, that
-        // allowed it. So `spent` can exceed the quota, which is then shown as `spent`.
+        // The quota comes from first attempts and from a raise. These can leave the window before
+        // the retries that they allowed. So `spent` can exceed the quota, which is then shown as
+        // `spent`.
         let quota = raises.applied(&id, limits, now).quota(first_executions).max(spent);
         BudgetView {
             shed_in_a_minute: rejected_by(&id),
@@ -107,12 +114,14 @@ pub(super) async fn read(
 /// A budget's namespace, rule and client. The rule's own budget has no client.
 type Owner = (String, String, Option<String>);
 
-/// How many retries each budget has rejected in the last minute. A rejection counts for one budget only.
+/// How many retries each budget has rejected in the last minute. A rejection counts for one budget
+/// only.
 async fn rejections(admin: &Admin) -> Result<BTreeMap<Owner, u64>, StoreError> {
     let mut rejected = BTreeMap::new();
     let add = |counted: Counted<'_>| {
         let mut sums = Sums::default();
         add_counted(&mut sums, &counted);
+        // `over_budget` has all rejections, and `over_rule_budget` those by the rule's own budget.
         let by_client = sums.over_budget.saturating_sub(sums.over_rule_budget);
         for (client, retries) in [(None, sums.over_rule_budget), (Some(counted.client), by_client)]
         {
@@ -126,7 +135,8 @@ async fn rejections(admin: &Admin) -> Result<BTreeMap<Owner, u64>, StoreError> {
             }
         }
     };
-    each(&admin.driver, admin.statistics.window(1).1, add).await?;
+    let (_, last_minute) = admin.statistics.window(1);
+    each(&admin.driver, last_minute, add).await?;
     Ok(rejected)
 }
 

@@ -1,5 +1,9 @@
 //! The handlers that show whether the store has lost data, and that let an operator acknowledge the
 //! loss.
+//!
+//! A store loses data when it comes back empty or older, as after a failover. Retries of the
+//! missing keys can then run again. Servers note such a loss in the store's *stamps*, and it is
+//! shown until an operator acknowledges it.
 
 use std::sync::Arc;
 
@@ -41,6 +45,7 @@ pub(crate) async fn acknowledge_loss(
     Operator(actor): Operator,
     Body(Acknowledge { until_us, reason }, _room): Body<Acknowledge>,
 ) -> ApiResult<Json<StoreStatus>> {
+    // A loss concerns all namespaces, so the operator must have all.
     actor.check_everywhere()?;
     Ok(Json(
         acknowledge(&admin.driver, &admin.log, &actor, until_us, audit::reason(&reason)?).await?,

@@ -1,6 +1,8 @@
-//! The gateways of all servers. Behind a load balancer each server hears only some workers, so
-//! servers share them in one entry of the store. The status then does not depend on which server
-//! answers.
+//! The fleet: the gateways of all servers. A gateway (an Envoy, or `node`) has several workers, and
+//! each worker calls the servers on its own.
+//!
+//! Behind a load balancer each server hears only some workers, so servers share them in one entry
+//! of the store. The status then does not depend on which server answers.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -23,8 +25,8 @@ const FLEET: Name = Name([3; 32]);
 /// Gateways do not sign off. After this time, a silent one counts as removed.
 pub(super) const REMOVED_AFTER_S: u64 = 15 * MINUTE_S;
 
-/// Even an empty entry tells an admin-only server that there were gateways, and that they are
-/// missing.
+/// How long the entry stays after its last change. Even an empty entry tells an admin-only server
+/// that there were gateways, and that they are missing.
 const KEPT_US: u64 = 90 * DAY_US;
 
 const GROUPS_MAX: usize = 64;
@@ -36,18 +38,22 @@ struct Group {
     namespace: String,
     configuration_hash: String,
     filter_version: String,
+    /// Whether the filter is new enough to report what each request got.
     reports_results: bool,
+    /// Which rules enforce, and which only observe. `None` until a worker has said so.
     rules: Option<RuleModes>,
     /// By their ids, which are random.
     workers: BTreeMap<String, Worker>,
 }
 
-/// Its first and last call to any server are on the store's clock.
+/// One worker. `first_s` and `last_s` are its first and last call to any server, on the store's
+/// clock.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Worker {
     node: String,
     first_s: u64,
     last_s: u64,
+    /// How many requests it was running at its last call.
     executions: u32,
 }
 
@@ -102,7 +108,8 @@ pub(super) async fn read(
 /// The stored `groups` with this server's `own` workers. Within the limits, it keeps the workers
 /// and groups that have called last.
 fn merged(mut groups: Vec<Group>, own: &[GatewaySeen], now_s: u64) -> Vec<Group> {
-    // A call lies in the future if the store's clock has gone back.
+    // Drop the workers whose last call lies in the future, as after the store's clock has gone
+    // back. They would not expire in time.
     for group in &mut groups {
         group.workers.retain(|_, worker| worker.last_s <= now_s + MINUTE_S);
     }
@@ -127,6 +134,8 @@ fn merged(mut groups: Vec<Group>, own: &[GatewaySeen], now_s: u64) -> Vec<Group>
     groups
 }
 
+/// Adds a worker to its group, which is created if necessary. Of a known worker, it keeps the
+/// earliest first call and the latest last one.
 fn add(groups: &mut Vec<Group>, seen: &GatewaySeen, now_s: u64) {
     let is_own = |group: &Group| {
         group.namespace == seen.namespace

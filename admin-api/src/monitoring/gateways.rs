@@ -1,5 +1,8 @@
-//! The gateways that have called this server, which needs no store, and what a list of workers says
-//! about rollouts.
+//! Lists the gateways that have called this server, which needs no store. It also tells the status
+//! page whether a rollout is stuck, and which gateways have ended without a successor.
+//!
+//! A gateway is an Envoy, and `node` is its name. Each of its workers calls the servers on its own,
+//! and is *live* if it has called lately.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +60,7 @@ fn describe_worker(seen: GatewaySeen) -> GatewayWorker {
     }
 }
 
+/// How many live workers enforce each rule, and how many only observe it.
 fn rules(seen: &[GatewaySeen]) -> Vec<GatewayRule> {
     let mut workers = BTreeMap::<(&str, bool), usize>::new();
     for modes in
@@ -76,7 +80,8 @@ fn rules(seen: &[GatewaySeen]) -> Vec<GatewayRule> {
     workers.into_iter().map(rule).collect()
 }
 
-/// Whether two configurations or versions each have a live worker that is older than a rollout takes.
+/// Whether two configurations or versions each have a live worker that is older than a rollout
+/// takes.
 pub(super) fn is_rollout_stuck(seen: &[GatewaySeen]) -> bool {
     let old = seen.iter().filter(|worker| {
         is_live(worker) && worker.last_seen.duration_since(worker.first_seen) >= ROLLOUT_MAX
@@ -86,10 +91,13 @@ pub(super) fn is_rollout_stuck(seen: &[GatewaySeen]) -> bool {
     variants.len() > 1
 }
 
-/// The gateways of these `ended` workers, unless a new one has started in their place.
+/// The gateways of these `ended` workers, each with its workers' joined activity, unless a
+/// successor in `fleet` has started in its place. A successor is one of these:
 ///
-/// A live worker with the same name is not enough, because replicas often share a name. And a new name replaces only
-/// one gateway, so that one good pod does not hide the others of its rollout. It needs one of that gateway's rules.
+/// * A live worker with the same name that started at about the time of the end, or later. An older
+///   one is not enough, because replicas often share a name.
+/// * A gateway with another name that started then, and has one of the same rules. It replaces only
+///   one gateway, so that one good pod does not hide the others of its rollout.
 pub(super) fn without_successor<'a, 'b>(
     ended: impl Iterator<Item = (&'a str, WorkerActivity)>,
     fleet: impl Iterator<Item = &'b GatewaySeen>,
@@ -120,6 +128,7 @@ pub(super) fn without_successor<'a, 'b>(
     let follows = |start_s: u64, calls: &WorkerActivity| {
         start_s >= calls.first_s && start_s + HANDOVER_S >= calls.last_request_s
     };
+    // First, drop the workers that have a successor with the same name.
     let mut gateways = BTreeMap::<&str, WorkerActivity>::new();
     for (node, calls) in ended {
         if !live_starts.get(node).is_some_and(|start_s| follows(*start_s, &calls)) {
@@ -127,8 +136,10 @@ pub(super) fn without_successor<'a, 'b>(
         }
     }
 
-    // A successor that has ended too needs a successor of its own.
+    // A gateway that has ended too counts as a successor only if it is among `gateways`, so that it
+    // needs a successor of its own.
     first_starts.retain(|node, _| live_starts.contains_key(node) || gateways.contains_key(node));
+    // Then drop the gateways that have a successor with another name, and use that successor up.
     let mut gateways = Vec::from_iter(gateways);
     gateways.sort_by_key(|(_, calls)| Reverse(calls.last_request_s));
 

@@ -1,4 +1,5 @@
-//! Server-sent events: the current state, sent again whenever it changes.
+//! Server-sent events for the dashboard: the current state, such as the numbers of open keys, sent
+//! again whenever it changes.
 //!
 //! While there are listeners, a task looks once a second. Each event is a whole state, so slow
 //! readers and those that reconnect with `Last-Event-ID` get only the latest. Ids are the server's
@@ -34,7 +35,8 @@ use crate::keys::open::count_open_keys;
 /// How often the task checks for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Under steady traffic, the numbers of running keys change all the time, and each event makes pages load.
+/// The rate limit for events that only change the numbers of keys that need nobody. Under steady
+/// traffic, these change all the time, and each event makes pages load.
 const BUSY: Limit = Limit { every: Duration::from_secs(60), at_once: 20 };
 
 /// Proxies close idle connections after a minute.
@@ -53,8 +55,11 @@ const AUTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(crate) struct Events {
     last: Sender<Option<(u64, Event)>>,
+    /// Set once the polling task has been started.
     poller: OnceLock<()>,
+    /// Counts the listeners of each token.
     slots: Slots,
+    /// Counts events against [`BUSY`].
     busy: Limited,
 }
 
@@ -111,7 +116,8 @@ pub(crate) async fn listen(
     Ok(([(CACHE_CONTROL, "no-store")], sse))
 }
 
-/// The event for a listener with `scope`.
+/// The event for a listener with `scope`. `event` counts the keys and workers of all namespaces, so
+/// they are counted again for a listener who sees only some.
 async fn within(
     admin: Arc<Admin>,
     scope: Scope,
@@ -135,6 +141,7 @@ async fn signed_out(admin: Arc<Admin>, headers: HeaderMap, visitor: Visitor) {
     loop {
         let is_valid = match authenticate(&admin, &headers, &visitor, Use::Check).await {
             Ok(actor) => actor.is_some(),
+            // Other errors, such as an unavailable store, say nothing about the token.
             Err(error) => error.code != Code::Unauthenticated,
         };
         if !is_valid {
@@ -155,7 +162,8 @@ async fn poll_for_changes(admin: Arc<Admin>) {
     }
 }
 
-/// Sends the current state, if it has changed.
+/// Sends the current state, if anything but its time has changed. A new listener needs that state
+/// at once, so [`BUSY`] does not apply then.
 async fn publish_changes(admin: &Arc<Admin>, has_new_listener: bool) {
     let last = admin.live_updates.last.borrow().clone().map(|(_, event)| event);
     let event = current_state(admin, last.as_ref()).await;
@@ -188,6 +196,8 @@ async fn publish_changes(admin: &Arc<Admin>, has_new_listener: bool) {
     });
 }
 
+/// The state of all namespaces. If the store is unavailable, the event says so with `store: false`,
+/// and repeats the numbers of the `last` one.
 async fn current_state(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let workers = admin.endpoint.gateways().live(Instant::now()).workers;
     let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);

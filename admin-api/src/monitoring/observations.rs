@@ -1,4 +1,7 @@
 //! The results of observe mode: what each rule would have done if it were enforced.
+//!
+//! A rule in observe mode lets all requests pass, and only records what it sees. `cannot_tell`
+//! counts the requests for which that does not show what enforcing would have done.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -20,6 +23,8 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::statistics::MINUTES_MAX;
 
 const CLIENTS_MAX: usize = 20;
+/// The [`severity`] of a day on which observing has found nothing.
+const NOTHING_FOUND: (u64, u64) = (0, 0);
 
 /// List requests that rules only observed
 ///
@@ -45,6 +50,7 @@ pub(crate) async fn list(
     listed.retain(|request| scope.has(&request.namespace));
     orders.retain(|order| scope.has(&order.namespace));
     unclear.retain(|request| scope.has(&request.namespace));
+    // `By::Total` gives at most one row, with the sums of the last day.
     let day = day.pop().map(|whole| whole.sums.observed).unwrap_or_default();
     let mut list = ObservationList {
         day,
@@ -55,12 +61,12 @@ pub(crate) async fn list(
     };
 
     // Read the details only if observing has found anything.
-    if severity(&day) != (0, 0) {
+    if severity(&day) != NOTHING_FOUND {
         let (mut clients, hours) = try_join!(
             admin.statistics.wholes(&scope, By::Client, MINUTES_MAX),
             admin.statistics.hours(&scope, |span| span.sums.observed.ran_twice()),
         )?;
-        clients.retain(|whole| severity(&whole.sums.observed) != (0, 0));
+        clients.retain(|whole| severity(&whole.sums.observed) != NOTHING_FOUND);
         clients.sort_by_key(|whole| Reverse(severity(&whole.sums.observed)));
         let client = |whole: Whole| ObservedClient {
             rule: whole.rule,

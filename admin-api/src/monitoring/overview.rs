@@ -1,5 +1,7 @@
-//! The dashboard's first page in one request. It stays open all day, and headers cost more than
-//! most bodies.
+//! The handlers for the status, and for the dashboard's first page, the overview.
+//!
+//! The overview gets all its data in one request, because it polls all day, and the headers of
+//! separate requests would cost more than most of their bodies.
 
 use std::sync::Arc;
 
@@ -32,6 +34,8 @@ pub(crate) async fn show(
 ) -> ApiResult<Json<Overview>> {
     let state = || admin.clone();
     let viewer = || Viewer(actor.clone());
+    // `Facts` has only the outages of the last `OUTAGE_MINUTES`. A longer window needs its own
+    // read.
     let longer_window = query.0.minutes.filter(|minutes| *minutes > OUTAGE_MINUTES);
     let longer_outages = async {
         let Some(minutes) = longer_window else { return Ok(None) };

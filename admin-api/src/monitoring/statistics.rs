@@ -1,4 +1,7 @@
 //! The handlers for statistics, saved retries and conflicts.
+//!
+//! A *span* has the sums of a short time, such as a minute, for charts. A *whole* has those of the
+//! whole window.
 
 use std::sync::Arc;
 
@@ -20,6 +23,7 @@ use crate::http::query::{QueryParams, within};
 use crate::keys::open::count_open_keys;
 use crate::statistics::{MINUTES_MAX, Question, Wholes};
 
+/// The default window.
 const MINUTES: u64 = 15;
 
 /// The most spans in a response: a day of 70 clients, in 60 MB.
@@ -42,7 +46,8 @@ pub(crate) async fn show(
     let minutes = within("minutes", query.minutes.unwrap_or(MINUTES), HISTORY_MINUTES)?;
     let (width, range) = admin.statistics.window(minutes);
 
-    // Whoever has just sent a first request must not read that there were none.
+    // The server stores its counts in the background. If it has never done so, do it now: whoever
+    // has just sent a first request must not read that there were none.
     if admin.endpoint.statistics().awaits_first_flush() {
         let _flushed_later = admin.endpoint.statistics().flush(&admin.driver).await;
     }
@@ -56,6 +61,7 @@ pub(crate) async fn show(
     let mut wholes = Wholes::default();
     let take = |more: &[Span]| {
         wholes.add(more);
+        // Without `spans_from_s`, all spans pass, because `None` is less than any `Some`.
         let is_wanted = |span: &&Span| has_spans && Some(span.start_s) >= spans_from_s;
         spans.extend(more.iter().filter(is_wanted).cloned());
         if spans.len() > SPANS_MAX {
@@ -74,6 +80,8 @@ pub(crate) async fn show(
         admin.driver.counts().err_into(),
     )?;
 
+    // The server's own count of replays includes those with only a status. The API shows the
+    // corrected number.
     spans.iter_mut().for_each(|span: &mut Span| span.sums.replays = span.sums.true_replays());
     Ok(Json(Statistics {
         width_s: width.seconds(),
@@ -138,6 +146,7 @@ pub(crate) fn minutes(minutes: u64) -> ApiResult<u64> {
     within("minutes", minutes, MINUTES_MAX)
 }
 
+/// The store's counters for all time, not only for the window.
 fn ever(counts: &Counts) -> Ever {
     let Counts { restored, suspected_duplicates, take_overs, holds, expired_unresolved } = *counts;
     Ever { suspected_duplicates, take_overs, holds, restored, expired_unresolved }

@@ -1,21 +1,25 @@
-//! Why a client's requests are rejected, and what its developer can do.
+//! Why a client's requests are rejected, and what its developer can do. These are the texts of the
+//! report that operators can share with that developer.
 
 use latchkey_core::http::problem::Kind;
 use latchkey_state::statistics::{RequestResult, Statistic};
 
 /// A reason for rejections, in words for the client's developer.
 pub(super) struct Cause {
+    /// What counts these rejections.
     pub(super) statistic: Statistic,
+    /// The error that the client gets.
     pub(super) kind: Kind,
     pub(super) cause: &'static str,
     pub(super) fix: &'static str,
 }
 
-/// The server has counted requests with these errors as attempts, as replays or as early retries.
+/// These errors are no causes in the report. The server has already counted their requests as
+/// attempts, as replays or as early retries, so they would count twice.
 const COUNTED_OTHERWISE: [Kind; 3] =
     [Kind::UpstreamUnavailable, Kind::ReplayUnavailable, Kind::RuleChanged];
 
-/// The server counts the first causes itself, with examples. Gateways report the others.
+/// All causes. The server counts the first ones itself, with examples. Gateways report the others.
 pub(super) fn causes() -> impl Iterator<Item = Cause> {
     let is_reported = |kind: &Kind| {
         !COUNTED_OTHERWISE.contains(kind)
@@ -24,6 +28,7 @@ pub(super) fn causes() -> impl Iterator<Item = Cause> {
     COUNTED_BY_SERVER.into_iter().chain(Kind::ALL.into_iter().filter(is_reported).map(reported))
 }
 
+/// The cause for an error that gateways report. It has only a general text.
 fn reported(kind: Kind) -> Cause {
     let (cause, fix) = if kind.retryable() {
         (

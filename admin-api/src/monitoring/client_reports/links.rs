@@ -43,8 +43,8 @@ const NAME_BYTES_MAX: usize = 512;
 const NAMESPACE_LINKS_MAX: usize = 2_000;
 const LINKS_MAX: usize = 10_000;
 
-/// What takes the place of a revoked link, so that `store restore` does not add the link again. It is not JSON,
-/// so the table of links treats it as missing.
+/// What takes the place of a revoked link, so that `store restore` does not add the link again. It
+/// is not JSON, so the table of links treats it as missing.
 struct RevokedMarker;
 
 impl RevokedMarker {
@@ -64,9 +64,11 @@ impl Encoding<Self> for RevokedMarker {
 /// A link as the store has it.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredReportLink {
-    /// Without a namespace, which servers of 0.3.0 would reject. They go by `scope` too.
+    /// Which report it shows. Its `namespace` is always `None`, because servers of 0.3.0 would
+    /// reject that field. All servers take the namespace from `scope`.
     pub(super) query: ReportQuery,
-    /// Its namespace. If none was known, and in 0.3.0, all in which its author could change keys.
+    /// The link's namespace. If none was known, or if 0.3.0 made the link, it has all namespaces in
+    /// which its author could change keys.
     pub(super) scope: Scope,
     pub(super) expires_at_us: u64,
     /// Links of 0.3.0 have none, and are not listed.
@@ -96,6 +98,7 @@ impl StoredReportLink {
         }
     }
 
+    /// Whether the link has not expired, and its author may still change keys in its namespace.
     async fn works(&self, admin: &Admin) -> ApiResult<bool> {
         if self.expires_at_us <= admin.driver.moment().now.0 {
             return Ok(false);
@@ -177,7 +180,8 @@ pub(crate) async fn share(
     Ok(Json(ReportLink { id: id(&secret), path: format!("{PATH}?link={secret}"), expires_at_us }))
 }
 
-/// The namespace that `actor` has `asked` for, or else the only one that they can mean.
+/// The namespace for a new link: the one that `actor` has `asked` for, or else the only one that
+/// they can mean. Fails if they can mean several.
 async fn choose_namespace(
     admin: &Admin,
     actor: &Actor,

@@ -1,4 +1,5 @@
-//! A report for each client's developer, and links to it that need no account.
+//! The handlers for a client's report, which tells the developer of an API client why its requests
+//! were rejected. Operators read it in the API, and can share a link that needs no account.
 
 mod causes;
 mod document;
@@ -53,7 +54,8 @@ pub(crate) async fn page(
     Extension(visitor): Extension<Visitor>,
     address: Uri,
 ) -> ApiResult<(StatusCode, Html<String>)> {
-    // Anyone can ask, and each request reads the store. So it counts like an unknown session.
+    // Anyone can ask, and each request reads the store. So it uses up the same rate limit as a
+    // request with an unknown session does.
     if !admin.rates.sessions.allow(visitor.address) {
         return Err(ApiError::new(
             Code::TooManyRequests,
@@ -62,7 +64,7 @@ pub(crate) async fn page(
     }
     admin.rates.sessions.count(visitor.address);
 
-    // Mail programs add parameters of their own.
+    // Ignore other parameters than `link`, because mail programs add their own.
     let secret = Query::<Secret>::try_from_uri(&address)
         .map(|Query(secret)| secret.link)
         .unwrap_or_default();
@@ -83,6 +85,7 @@ pub(crate) async fn page(
     Ok((StatusCode::OK, framed(&admin, &format!("{html}<p>This link ends on {ends} UTC.</p>"))))
 }
 
+/// The report of the client in `query`, from the namespaces of `scope`.
 async fn read(admin: &Admin, scope: &Scope, query: &ReportQuery) -> ApiResult<ClientReport> {
     let namespaces = namespaces_of(admin, scope, &query.client).await?;
     let is_wanted = |namespace: &str| {

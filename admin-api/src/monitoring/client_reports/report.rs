@@ -16,11 +16,14 @@ use super::causes::{Cause, causes};
 use super::document::Document;
 use crate::time_text::date_and_time;
 
+/// The report from the client's stored `history`. `namespaces` are those that have a client with
+/// this name, and are only passed on.
 pub(super) fn report(
     ReportQuery { client, language, .. }: &ReportQuery,
     history: &History,
     namespaces: Vec<String>,
 ) -> ClientReport {
+    // Add up all days. The history names each statistic by its position in the list of statistics.
     let mut sums = Sums::default();
     for (position, requests) in history.days.values().flatten() {
         if let Some(statistic) = Statistic::at(*position)
@@ -30,6 +33,7 @@ pub(super) fn report(
         }
     }
 
+    // The causes that this client has met, each with its number of requests.
     let all_causes: Vec<_> = causes().collect();
     let mut causes: Vec<(&Cause, u64)> = Vec::new();
     for cause in &all_causes {
@@ -43,7 +47,7 @@ pub(super) fn report(
     // `sums.rejected()` has only the rejections that the server counts. `rejected` also has those
     // that gateways report.
     let requests = sums.requests() - sums.rejected() + rejected;
-    causes.sort_by_key(|(_, n)| Reverse(*n));
+    causes.sort_by_key(|(_, requests)| Reverse(*requests));
 
     let mut text = Document::default();
     let name = if client.is_empty() { "anonymous clients" } else { client };
@@ -122,6 +126,8 @@ fn worst_example(examples: &[Example]) -> String {
     format!(" One key{start} was rejected {} times.", count(worst.count))
 }
 
+/// Adds a table with a column for each cause, and a row for each day with rejections, the latest
+/// first.
 fn by_day(text: &mut Document, history: &History, causes: &[(&Cause, u64)]) {
     let heads: Vec<_> = ["Day (UTC)"]
         .into_iter()

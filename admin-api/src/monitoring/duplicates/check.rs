@@ -37,6 +37,7 @@ pub(crate) async fn check(
     let duplicates = &admin.driver.bookkeeping().duplicates;
     let stored = duplicates.get_all(&names).await?;
 
+    // The audit log gets an intent for each entry before the change, and an outcome after it.
     let mut result = CheckedDuplicates { checked: Vec::new(), checked_before: Vec::new() };
     let mut unchecked_names = Vec::new();
     let mut intents = Vec::new();
@@ -61,6 +62,7 @@ pub(crate) async fn check(
     let mut outcomes = Vec::new();
     let checks = unchecked_names.into_iter().zip(marked);
     for ((name, duplicate), (entry, number)) in checks.zip(intents.into_iter().zip(numbers)) {
+        // The audit log has an `outcome` only if the check was not stored.
         let outcome = match duplicate {
             Some(duplicate) if duplicate.check.as_ref() == Some(&own_check) => {
                 result.checked.push(view(name, duplicate));
@@ -88,7 +90,8 @@ pub(crate) async fn check(
     Ok(Json(result))
 }
 
-/// Each name once.
+/// The entries' names in the store, each once. Fails if an id is invalid, or if there are none or
+/// too many.
 fn names(ids: &[String]) -> ApiResult<Vec<Name>> {
     if !(1..=BULK_MAX).contains(&ids.len()) {
         return Err(ApiError::unprocessable(format!("ids: name 1 to {BULK_MAX} entries.")));

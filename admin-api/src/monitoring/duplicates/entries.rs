@@ -14,17 +14,21 @@ use crate::auth::scope::Scope;
 /// How many entries are read from the store at once.
 const CHUNK: usize = 500;
 
-/// The two lists that operators see.
+/// The stored lists that operators see as one list of requests that may have run twice.
 pub(super) const MAY_HAVE_RUN_TWICE: &[List] = &[List::Suspected, List::Sessions];
+/// Their second list: the retries that ran after a stuck key was released.
 pub(super) const AFTER_RELEASE: &[List] = &[List::AfterRelease];
 
-/// Reads stored lists as one, within a range of times, the latest entry first. An entry's name
-/// begins with its list and its time. `place_of` gives a name another list's first byte, so that
-/// entries of several lists sort by time.
+/// Reads several stored lists as one, within a range of times, the latest entry first.
+///
+/// An entry's name begins with its list, and then its time, so that a later entry has a smaller
+/// name. `place_of` gives a name another list's first byte. With the byte of `lists[0]`, the
+/// entries of all lists sort by time.
 pub(super) struct Reader {
     lists: &'static [List],
     start_us: u64,
-    /// `None` at the end.
+    /// The cursor: the next chunk has only greater names, which are older entries. `None` at the
+    /// end.
     after: Option<Name>,
 }
 
@@ -33,12 +37,12 @@ impl Reader {
         Self { lists, start_us: times.start, after: Some(lists[0].before(times.end)) }
     }
 
-    /// Leaves out the entry with this name, and all later ones.
+    /// Leaves out the entry with this name, and all newer ones.
     pub(super) fn skip_to(&mut self, name: Name) {
         self.after = self.after.map(|after| after.max(self.lists[0].place_of(name)));
     }
 
-    /// Some entries, unless there are no more.
+    /// The next entries, up to [`CHUNK`]. `None` if there are no more.
     pub(super) async fn next_chunk(
         &mut self,
         admin: &Admin,

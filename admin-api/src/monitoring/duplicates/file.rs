@@ -67,6 +67,7 @@ impl Parts for File {
         "Entry",
     ];
 
+    /// The next lines of the file, which can be none at all. `None` once all lists are finished.
     async fn next(&mut self, admin: &Admin) -> ApiResult<Option<String>> {
         let Some(reader) = self.readers.front_mut() else { return Ok(None) };
         let mut lines = String::new();
@@ -116,7 +117,7 @@ fn line(entry: &DuplicateEntry) -> String {
     ])
 }
 
-/// The file must not hide that an entry exists.
+/// A line for an entry that cannot be parsed. The file must not hide that the entry exists.
 fn unreadable_line(at_us: u64) -> String {
     let time = date_and_time(at_us);
     let why = "This entry is damaged, or a newer version wrote it";

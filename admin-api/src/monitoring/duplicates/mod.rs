@@ -1,4 +1,5 @@
-//! The requests that may have run twice: their list, their CSV file, and operators' checks.
+//! The list of requests that may have run twice, and its CSV file. An entry is *checked* once an
+//! operator has looked it up at the provider, and has marked it so.
 
 pub(crate) mod check;
 mod entries;
@@ -81,7 +82,8 @@ pub(crate) async fn unchecked(
     Ok(Unchecked { count: names.len() as u64, is_cut })
 }
 
-/// The names of their entries, and whether older entries were not read.
+/// The names of the unchecked entries of `lists` in `scope`. The boolean is true if the scan has
+/// stopped at [`SCAN_MAX`], so that older entries are missing.
 pub(crate) async fn unchecked_names(
     admin: &Admin,
     scope: &Scope,

@@ -1,4 +1,12 @@
-//! Turns a client's requests into its failed payments, and says how much they count.
+//! Counts the failed payments of one client under one rule, so that the status page can say whether
+//! payments fail.
+//!
+//! The statistics count requests, but one payment can have many retries. So each retry *takes back*
+//! one earlier failure ([`Series::without`]), and a payment counts once. A [`Series`] is a number
+//! of requests over time.
+//!
+//! Bots must not raise an alarm. A *stranger* is a client without successes: a scanner, a bot, or a
+//! new customer. A *shared* client is one name for many callers.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +18,8 @@ use super::series::Series;
 /// An impatient client may time out several times before it gets its answer.
 const HANG_UPS_PER_ANSWER: u64 = 5;
 
-/// The statistics that are no [`Setback`], but tell payments from their retries, or explain other
-/// findings.
+/// The statistics that a client keeps although they are no [`Setback`]. They tell payments from
+/// their retries, or explain other findings.
 pub(super) const ATTEMPTS: [Statistic; 7] = [
     Statistic::NotDone5xx,
     Statistic::Failures,
@@ -22,14 +30,15 @@ pub(super) const ATTEMPTS: [Statistic; 7] = [
     Statistic::Result(RequestResult::Replayed),
 ];
 
-/// A client without successes is a *stranger*: a scanner, a bot, or a new customer.
+/// What one client's requests under one rule got in the last day.
 #[derive(Default)]
 pub(crate) struct Client {
     pub(crate) name: String,
     /// Many callers have this name, and some have succeeded. A bot may be among them.
     pub(super) is_shared: bool,
-    /// Responses that show that payments work. Redirects count, because many shops
-    /// answer a payment with one. So does what ran behind a filter that reports no headlines.
+    /// Responses that show that payments work. Redirects count, because many shops answer a payment
+    /// with one. So do requests behind an older filter, which does not report whether they were
+    /// paid.
     pub(crate) successes: Series,
     /// Each [`Setback`], and the [`ATTEMPTS`].
     pub(super) counts: BTreeMap<Statistic, Series>,
@@ -44,6 +53,7 @@ pub(super) enum Setback {
     Rejection,
     /// The request was sent to the service, and has failed or lost its client.
     Attempt,
+    /// The service has declined the payment.
     Decline,
     /// A stopped duplicate or a redirect.
     Harmless,
@@ -65,9 +75,9 @@ impl Client {
         // `Failures` are attempts without a final outcome. One that ran again is not its key's
         // last. An `Unknown` response adds a key only if it is not among these attempts already.
         let attempts = self.of(&[Statistic::Failures]);
-        let open = attempts.without(&self.of(&[Statistic::ReExecutions]), 1);
-        let stored = self.of(&[Statistic::Unknown]).without(&attempts, 1);
-        Series::sum_of(&[open, stored, self.of(&[Statistic::RefusedByService])])
+        let not_retried = attempts.without(&self.of(&[Statistic::ReExecutions]), 1);
+        let other_unknown = self.of(&[Statistic::Unknown]).without(&attempts, 1);
+        Series::sum_of(&[not_retried, other_unknown, self.of(&[Statistic::RefusedByService])])
     }
 
     /// Its failed payments, without declines. A hang-up does not count if a replay has followed it,
@@ -79,6 +89,7 @@ impl Client {
         rejections
             .retain(|what| Setback::of(*what) == Some(Setback::Rejection) && !is_scanner(*what));
 
+        // These responses reach a client that had hung up, and has retried.
         let answers = self
             .of(&[Statistic::Result(RequestResult::Replayed), Statistic::Result(OrderCompleted)]);
         let abandoned =
@@ -109,12 +120,14 @@ impl Client {
         faults.without(&self.of(&[Statistic::ReExecutions, Statistic::Held]), 1)
     }
 
+    /// The sum of these statistics.
     pub(crate) fn of(&self, wanted: &[Statistic]) -> Series {
         Series::sum_of(wanted.iter().filter_map(|what| self.counts.get(what)))
     }
 }
 
 impl Setback {
+    /// `None` if `what` counts no setback, or none that is new.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other statistics count no setback")]
     pub(super) const fn of(what: Statistic) -> Option<Self> {
         use RequestResult::*;

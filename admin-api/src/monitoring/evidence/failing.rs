@@ -1,7 +1,13 @@
-//! The rules that say whether payments fail. `docs/status.md` has one sentence for each.
+//! The checks by which the status page says that the payments of a rule fail. `docs/status.md` has
+//! one sentence for each.
 //!
-//! A *shared* client is one name for many callers, and a *known* one has its own name and has had a
-//! success. Each check returns `None` if it finds nothing.
+//! Each check compares failures with successes, both as a [`Series`] of requests over time. It
+//! returns `None` if it finds nothing. A *setback* is any way not to succeed, also a decline or a
+//! stopped duplicate. A finding's [`Level`] is `Urgent`, `Act` or only a `Note`.
+//!
+//! Bots and single customers must not raise an alarm, so clients count differently. A *shared*
+//! client is one name for many callers. A *known* one has its own name and has had a success. A
+//! client without successes may be a bot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,21 +20,23 @@ use super::measures::{ENOUGH, Rise, high_share, in_a_row, rise};
 use super::series::{MINUTE_S, STEP_S, Series};
 use super::traffic::RuleTraffic;
 
-/// Scanners send fewer requests in a minute to a rule that nobody uses.
+/// This many failures in a minute without a client's name are real traffic. Scanners send fewer to
+/// a rule that nobody uses.
 const NAMELESS_IN_A_MINUTE: u64 = 20;
 
+/// What a check has found: `failed` requests have not succeeded from `since_s` on.
 pub(crate) struct Failing<'a> {
     pub(crate) level: Level,
     pub(crate) since_s: u64,
     pub(crate) failed: u64,
-    /// The most frequent result or headline.
+    /// What most of these requests got, such as an error's code or `Declined`.
     pub(crate) leading: Statistic,
     /// The client that has most of the failures. Empty if none has.
     pub(crate) client: &'a str,
 }
 
 impl RuleTraffic {
-    /// The worst that the rules find.
+    /// The most urgent finding of all checks.
     pub(crate) fn failing(&self, now_s: u64) -> Option<Failing<'_>> {
         let mut found = vec![self.a_tenth_fails(now_s), self.nobody_succeeds(now_s)];
         found.extend(self.clients.values().map(|client| self.client_fails(client, now_s)));
@@ -72,12 +80,15 @@ impl RuleTraffic {
         }
         let last_success_s = client.successes.last()?;
 
+        // A finding with this `level`, if `measure` returns since when the client's `own` failures
+        // are too many.
         let judge = |level, own: Series, measure: fn(&Series, &Series, u64) -> Option<u64>| {
             let since_s = measure(&own, &client.successes, now_s)?;
             Some(describe(level, since_s, &[(client, own)]))
         };
 
-        // A rejected request leaves no key, so one customer's retries look like different payments.
+        // Whether the failures are surely different payments. A rejected request leaves no key, so
+        // one customer's retries would look like different payments too.
         let are_different =
             client.successes.total() >= ENOUGH || client.failed_at_service().total() >= ENOUGH;
         let is_urgent = !client.is_shared && (are_different || self.successes.has_stopped(now_s));
@@ -95,28 +106,34 @@ impl RuleTraffic {
             .or_else(|| judge(level_of_declines, client.failed_or_declined(), in_a_row))
     }
 
-    /// Judges one kind of setback for what the other checks leave out: errors of the setup, and
-    /// what may be a bot's or harmless.
+    /// Whether the setbacks that `what` counts have grown. This covers what the other checks leave
+    /// out: errors of the setup, and requests that may be a bot's or harmless.
     fn one_kind_grows(&self, what: Statistic, now_s: u64) -> Option<Failing<'_>> {
         let setback = Setback::of(what)?;
         let (all, by_client) = self.count(|client| {
+            // The other checks have judged the failures of known clients.
             let is_known = !client.is_shared && client.successes.total() > 0;
             if is_known && is_failure(what) { Series::default() } else { client.of(&[what]) }
         });
 
-        // A client whose authentication breaks fails under no name.
+        // If a client's authentication breaks, its failures no longer have its name. They must then
+        // be compared with each client's successes.
         let has_lost_name = what == Statistic::Result(ClientUnknown);
+        // If the rule gives all callers one name, a bot and a customer look alike. Only a missing
+        // key shows a scanner.
         let may_be_anyone = self.has_fixed_client && what != Statistic::Result(KeyMissing);
         let is_idle = self.successes.has_stopped(now_s);
         // Whether these requests may be those of real customers, and not of a bot.
         let look_honest =
             has_lost_name || (may_be_anyone && is_idle && setback != Setback::Harmless);
+        // Redirects count among the `successes`, so compare them only with the sure ones.
         let is_redirect = what == Statistic::Redirected;
-        let goods =
+        let successes =
             if is_redirect { vec![&self.sure_successes] } else { self.successes(has_lost_name) };
-        let risen = rise(&all, &goods, look_honest, now_s);
+        let risen = rise(&all, &successes, look_honest, now_s);
 
         let Rise { level, since_s } = match setback {
+            // No success excuses an error of the setup, so it is compared with none.
             Setback::Setup => {
                 Rise { level: Level::Urgent, since_s: high_share(&all, &Series::default(), now_s)? }
             }
@@ -135,6 +152,7 @@ impl RuleTraffic {
     }
 }
 
+/// Sums up the failures in `by_client` from `since_s` on, and finds their main cause and client.
 fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) -> Failing<'a> {
     let failed = by_client.iter().map(|(_, own)| own.since(since_s)).sum();
     let mut by_kind = BTreeMap::<Statistic, u64>::new();
@@ -148,7 +166,7 @@ fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) 
         }
     }
 
-    // Everyday declines and double clicks can be more frequent than the errors that a rule has
+    // Everyday declines and double clicks can be more frequent than the errors that a check has
     // counted. So an error leads whenever errors are at least half of `failed`.
     let errors: u64 =
         by_kind.iter().filter(|(what, _)| is_failure(**what)).map(|(_, count)| count).sum();

@@ -1,27 +1,30 @@
-//! The ways to compare `bad` requests with `good` ones. They keep no state, so all servers agree.
+//! The ways in which the status page compares `bad` requests with `good` ones, to tell trouble from
+//! chance and from bots. They keep no state, so all servers agree.
 //!
 //! Bad requests are, for example, failures or unguarded ones, and good ones are successes. A
-//! [`Series`] counts them in buckets of ten seconds. The *onset* is when the bad ones began to
-//! rise.
+//! [`Series`] counts them in buckets of ten seconds ([`STEP_S`]). The *onset* is when the bad ones
+//! began to rise. A *finding* is a line on the status page.
 
 use std::ops::Range;
 
 use super::Level;
 use super::series::{ALWAYS, MINUTE_S, STEP_S, Series};
 
-/// Fewer requests are an accident, or one customer's. Below 20, this leaves room for reports that
-/// are on their way.
+/// The fewest bad requests for a finding. Fewer are an accident, or one customer's. It is below 20,
+/// to leave room for reports that are on their way.
 pub(crate) const ENOUGH: u64 = 12;
 
-/// A finding begins at one broken pod in ten. It ends at half of that, so that it does not flicker.
+/// A finding begins at this share of bad requests, as when one pod in ten is broken.
 pub(crate) const FAILING_SHARE: f64 = 0.1;
+/// It ends only below this share, so that it does not flicker.
 const CALM_SHARE: f64 = 0.05;
-/// If a fifth fails, this many successes look calm less than once in 1,000 times.
+/// Calm is judged over at least this many successes. If a fifth of the requests fail, such a sample
+/// looks calm less than once in 1,000 times.
 pub(super) const CALM_SUCCESSES: u64 = 50;
 
 /// Chance and retries change a rate or a share by less than this factor.
 const CHANGE: f64 = 3.0;
-/// Traffic falls by less than this share for no reason.
+/// A fall of good requests counts from this share on. Smaller ones happen for no reason.
 const FALLEN_SHARE: f64 = 0.25;
 /// Only the first buckets of a rise are judged, because traffic changes with the time of day.
 const JUDGED_BUCKETS: usize = 30;
@@ -34,7 +37,8 @@ pub(super) struct Rise {
     pub(super) since_s: u64,
 }
 
-/// Since when enough bad requests have come in a row, if they still come.
+/// When the bad requests after the last good one began. `None` if they are fewer than [`ENOUGH`],
+/// or no longer come.
 pub(super) fn in_a_row(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
     let after_last_good_s = good.end_before(u64::MAX);
     let streak = bad.latest(bad.since(after_last_good_s));
@@ -42,13 +46,16 @@ pub(super) fn in_a_row(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
     (streak.total() >= ENOUGH && streak.still_comes(now_s)).then_some(since_s)
 }
 
-/// If the share of bad requests has been high since it was last calm: when that calm ended. Calm
-/// means below [`CALM_SHARE`], or that no bad requests come any more.
+/// Since when the share of bad requests has not been calm, if it has reached [`FAILING_SHARE`] in
+/// that time.
+///
+/// Calm means below [`CALM_SHARE`], or that no bad requests come any more.
 pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
     let is_calm = |at_s: u64| {
         let latest = good.stretch(at_s + 1, CALM_SUCCESSES, MINUTE_S);
         !bad.still_comes(at_s) || share(bad, good, &latest) < CALM_SHARE
     };
+    // Go back from now to the last calm moment. If that is now, the range below is empty.
     let mut starts = bad.buckets(&ALWAYS).map(|(at_s, _)| at_s).chain([now_s + 1]);
     let since_s = starts.rfind(|at_s| is_calm(at_s.saturating_sub(1)))?;
 
@@ -59,12 +66,15 @@ pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64>
     bad.buckets(&(since_s..now_s + 1)).any(is_high).then_some(since_s)
 }
 
-/// Whether bad requests have doubled, and still come.
+/// Whether bad requests have doubled, and still come. `None` if they are not even worth a note.
 ///
-/// That is urgent if any of the `goods` fell at that time: a bot takes no good requests away, and
-/// the end of the day adds no bad ones. The first of the `goods` are the rule's, and the others its
-/// clients'. Bad requests that `look_honest`, as real customers' do, can also replace a handful of
-/// good ones, or those of the evening before.
+/// A rise is urgent if any of the `goods` fell at that time. Neither sign is enough alone: a bot
+/// adds bad requests but takes no good ones away, and the end of the day takes good ones away but
+/// adds no bad ones. The first of the `goods` are the rule's successes, and the others its
+/// clients'.
+///
+/// `look_honest` says that the bad requests may be real customers'. They then get at least a note
+/// even if they have replaced only a handful of good ones, or those of the evening before.
 pub(super) fn rise(bad: &Series, goods: &[&Series], look_honest: bool, now_s: u64) -> Option<Rise> {
     let good = *goods.first()?;
     let share_now = share(bad, good, &bad.stretch(now_s + 1, ENOUGH, MINUTE_S));
@@ -158,15 +168,17 @@ impl<'a> Comparison<'a> {
     }
 }
 
+/// Whether enough `good` requests came before `at_s`, and had not stopped by then.
 fn was_regular(good: &Series, at_s: u64) -> bool {
     good.sum(&good.usual(at_s)) >= ENOUGH && !good.has_stopped(at_s)
 }
 
-/// Whether requests are fewer within `time` than before by this `share`, and at some moment by more
-/// than chance.
+/// Whether the rate of `good` requests within `time` is lower than before by at least this `share`.
+/// At some moment, the fall must also have been more than chance.
 pub(super) fn has_fallen(good: &Series, time: &Range<u64>, share: f64) -> bool {
     let before = good.usual(time.start).start..time.start;
-    // Requests that have gone on may end later, for the night.
+    // If enough requests have still come, judge only the time up to the last of them. They may have
+    // ended later only because of the night.
     let going_on = time.start..good.end_before(time.end).saturating_sub(STEP_S);
     let after = if good.sum(&going_on) >= ENOUGH { &going_on } else { time };
     let mut ends = (after.start + STEP_S..=after.end).step_by(STEP_S as usize);
@@ -176,8 +188,11 @@ pub(super) fn has_fallen(good: &Series, time: &Range<u64>, share: f64) -> bool {
         && ends.any(|end_s| good.is_surely_higher(&before, &(after.start..end_s)))
 }
 
-/// Since when bad requests have had more than this `share`: going back, the time at which their
-/// surplus is largest.
+/// When bad requests began to have more than this `share` of all requests.
+///
+/// The *surplus* of a time is how many bad requests have come since then beyond that share. The
+/// onset is the time with the largest surplus. The search goes backwards, and stops once the
+/// surplus has clearly shrunk, so that it does not reach an earlier incident.
 fn onset(bad: &Series, good: &Series, share: f64) -> Option<u64> {
     let mut onset = None;
     let mut largest = 0.0;

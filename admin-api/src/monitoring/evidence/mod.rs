@@ -1,5 +1,7 @@
 //! The evidence behind the status: what each rule's and each client's requests got in the last day.
 //! This file reads the statistics. `failing`, `unguarded` and `silent` judge them.
+//!
+//! A `Series` is a number of requests over time, in buckets of ten seconds.
 
 mod clients;
 pub(super) mod failing;
@@ -34,7 +36,8 @@ pub(crate) const RECENT_MINUTES: u64 = 15;
 /// Fewer errors are no outage, and no run of stored errors.
 const INCIDENT_MIN: u64 = 10;
 
-/// How a line of the status reaches people, the worst first.
+/// How serious a line of the status is, the worst first. `Urgent` and `Act` need a person, and a
+/// `Note` only informs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Level {
     Urgent,
@@ -50,6 +53,7 @@ pub(super) struct Evidence {
     /// Their sums for each ten seconds, and for each rule.
     pub(super) by_time: BTreeMap<u64, Sums>,
     pub(super) by_rule: BTreeMap<String, Sums>,
+    /// The whole day's traffic, by namespace.
     pub(super) namespaces: Namespaces,
 }
 
@@ -63,6 +67,7 @@ impl Evidence {
 
         let mut evidence = Self { now_s: admin.statistics.now_s(), ..Self::default() };
         let Self { by_time, by_rule, namespaces, .. } = &mut evidence;
+        // The traffic after the cached periods. It is joined last, to keep the order of time.
         let mut latest = Namespaces::new();
         let mut join = |period: &[(String, Traffic)]| {
             for (name, traffic) in period.iter().filter(|(name, _)| scope.has(name)) {
@@ -72,9 +77,11 @@ impl Evidence {
         };
 
         let add = |entry: Entry<'_>| match entry {
+            // Where requests came from, such as gateways' workers and unguarded paths.
             Entry::Sources(sources) => AllTraffic.add_sources(&mut latest, sources),
             Entry::Counted(counted) => {
-                AllTraffic.add(&mut latest, 0, counted);
+                let unused_from_s = 0;
+                AllTraffic.add(&mut latest, unused_from_s, counted);
                 if scope.has(counted.namespace) && recent.contains(&counted.at_s) {
                     add_counted(by_time.entry(counted.at_s).or_default(), &counted);
                     add_counted(by_rule.entry(counted.rule.to_owned()).or_default(), &counted);
@@ -110,6 +117,7 @@ impl Evidence {
         counted < INCIDENT_MIN && self.has_worked(rule)
     }
 
+    /// Whether `rule` has had a sure success in the last day.
     pub(super) fn has_worked(&self, rule: &str) -> bool {
         self.rules_named(rule).any(|rule| rule.sure_successes.total() > 0)
     }

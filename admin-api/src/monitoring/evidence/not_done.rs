@@ -1,5 +1,8 @@
-//! Finds a rule whose successes count as not done, so that each retry runs again. That happens if a
-//! proxy puts `Idempotency-Outcome: not_done` on every response.
+//! Finds, for the status page, a rule whose successes count as *not done*: as attempts without an
+//! effect, so that each retry runs again.
+//!
+//! That happens if a proxy puts `Idempotency-Outcome: not_done` on every response. A response that
+//! looks like a success and counts as not done is a *denied* success.
 
 use latchkey_state::statistics::Statistic;
 
@@ -20,8 +23,11 @@ pub(crate) struct DeniedSuccesses {
 }
 
 impl RuleTraffic {
-    /// The rule's denied successes, if they are worth a finding. That finding replaces the one for
-    /// the rule's `failing` requests, so there is none if most of these have another cause.
+    /// The rule's denied successes, if they are worth a line on the status page.
+    ///
+    /// `failing` is what the checks for failing payments have found. Denied successes count as
+    /// failures there, and this line replaces theirs. So it is `None` if most of those failures
+    /// have another cause.
     pub(crate) fn denied_successes(
         &self,
         failing: Option<&Failing<'_>>,
@@ -39,11 +45,13 @@ impl RuleTraffic {
             return Some(DeniedSuccesses { level: streak.level.min(level), ..streak });
         }
 
-        // Others succeed, as if only one of two proxies sent the header.
+        // There is no streak, so other requests succeed, as if only one of two proxies sent the
+        // header. That matters only if a retry has run again.
         self.has_run_again(since_s).then_some(DeniedSuccesses { level, since_s, responses })
     }
 
-    /// The `denied` successes after the last real one.
+    /// The `denied` successes after the last real one. `None` if they are too few, or if real
+    /// successes have not stopped.
     fn streak(&self, denied: &Series, now_s: u64) -> Option<DeniedSuccesses> {
         let last_success_s = self.successes.last();
         let since_s = denied.first_from(last_success_s.map_or(0, |at_s| at_s + 1))?;

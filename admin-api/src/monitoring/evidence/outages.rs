@@ -1,5 +1,8 @@
-//! Finds the times in which at least half of a rule's attempts failed. `failing` decides whether
-//! that needs a person.
+//! Finds outages: the times in which at least half of a rule's attempts failed. The module
+//! `failing` decides whether that needs a person.
+//!
+//! A [`Series`] counts requests in *buckets* of ten seconds ([`STEP_S`]). A bucket with that share
+//! of failures is *down*.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +14,8 @@ use latchkey_state::statistics::Statistic::{
 use super::series::{ALWAYS, STEP_S, Series};
 use super::{Evidence, INCIDENT_MIN};
 
-/// What is kept for each rule as a whole.
+/// The statistics that are kept for each rule as a whole. `Attempts::of_rule` relies on their
+/// order.
 pub(super) const TOTALS: [Statistic; 6] =
     [FirstExecutions, ReExecutions, OverBudget, UpstreamErrors, NotSent, StateFailures];
 
@@ -27,6 +31,7 @@ impl Evidence {
         rules.into_iter().flat_map(|rule| self.outages_of(rule)).collect()
     }
 
+    /// The sum of the `wanted` statistics for the rules with this name in all namespaces.
     pub(crate) fn total(&self, rule: &str, wanted: &[Statistic]) -> Series {
         let totals = self.rules_named(rule).flat_map(|rule| &rule.totals);
         Series::sum_of(totals.filter(|(what, _)| wanted.contains(what)).map(|(_, series)| series))
@@ -55,6 +60,8 @@ impl Evidence {
             return None;
         }
 
+        // If all requests reached the service, its errors may be a few scanners' under a rule that
+        // works.
         let not_sent = attempts.not_sent.sum(&time) + attempts.unclaimed.sum(&time);
         if not_sent == 0 && self.are_few(rule, &[UpstreamErrors], &time) {
             return None;
@@ -83,6 +90,7 @@ impl Evidence {
 struct Attempts {
     first_executions: Series,
     re_executions: Series,
+    /// Retries that a retry budget has rejected.
     over_budget: Series,
     upstream_errors: Series,
     not_sent: Series,

@@ -1,5 +1,7 @@
-//! Requests over time, their usual rate, and whether they have stopped or fallen by more than
-//! chance.
+//! A series counts requests over time, such as one client's failures. The status page asks it for
+//! their usual rate, and whether they have stopped or fallen by more than chance.
+//!
+//! Times are seconds since the Unix epoch. A bucket is within a range if its start is.
 
 use std::ops::Range;
 
@@ -10,15 +12,16 @@ use latchkey_state::statistics::Width;
 pub(super) const STEP_S: u64 = Width::TenSeconds.seconds();
 pub(super) const ALWAYS: Range<u64> = 0..u64::MAX;
 
-/// This many requests give their rate to within a tenth.
+/// The usual rate is measured over this many requests, which give it to within a tenth.
 const USUAL_REQUESTS: u64 = 120;
-/// A shorter time shows only a burst, and a longer one another time of day.
+/// The shortest and the longest time for that. A shorter time shows only a burst, and a longer one
+/// another time of day.
 const USUAL_S: Range<u64> = 2 * MINUTE_S..2 * HOUR_S;
 /// Requests have stopped once this many should have come. By chance, that happens to one gap in
 /// 3,000.
 const OVERDUE_REQUESTS: f64 = 8.0;
-/// Buckets and reports blur each end of a gap by a step. Half an hour without a success is a pause
-/// at any rate.
+/// The bounds for the gap after which requests have stopped. Buckets and reports blur each end of a
+/// gap by a step. Half an hour without a success is a pause at any rate.
 const PAUSE_S: Range<u64> = 2 * STEP_S..30 * MINUTE_S;
 /// Chance exceeds this many standard deviations once in 700 times.
 const SURE_DEVIATIONS: f64 = 3.0;
@@ -115,6 +118,7 @@ impl Series {
         self.sum(time) as f64 / seconds(time)
     }
 
+    /// The start of the first bucket with requests at or after `from_s`.
     pub(crate) fn first_from(&self, from_s: u64) -> Option<u64> {
         self.0.get(self.index_of(from_s)).map(|(at_s, _)| *at_s)
     }
@@ -128,7 +132,8 @@ impl Series {
         self.buckets(&(0..end_s)).next_back().map_or(0, |(at_s, _)| at_s + STEP_S)
     }
 
-    /// The shortest time up to `end_s` that has this many `requests` and `seconds`.
+    /// The shortest time up to `end_s` that has at least this many `requests` and `seconds`. With
+    /// too few requests, it begins at 0.
     pub(super) fn stretch(&self, end_s: u64, requests: u64, seconds: u64) -> Range<u64> {
         let Some(earlier) = self.sum(&(0..end_s)).checked_sub(requests) else { return 0..end_s };
         let (start_s, _) = self.0[self.0.partition_point(|(_, total)| *total <= earlier)];
@@ -143,7 +148,8 @@ impl Series {
         self.first_from(from_s).unwrap_or(time.end)..time.end
     }
 
-    /// Whether the next request was overdue at `at_s`.
+    /// Whether the next request was overdue at `at_s`: the gap since the last one is as long as
+    /// [`OVERDUE_REQUESTS`] usually take, or longer than `patience_max_s`.
     fn is_overdue(&self, at_s: u64, patience_max_s: u64) -> bool {
         let usual = self.usual(at_s);
         let patience_s = OVERDUE_REQUESTS * seconds(&usual) / (self.sum(&usual) + 1) as f64;
@@ -159,7 +165,8 @@ impl Series {
     /// than successes get in [`Self::has_stopped`], so that neither bursts nor a slow client end a
     /// finding.
     pub(super) fn still_comes(&self, at_s: u64) -> bool {
-        self.end_before(at_s + 1) + MINUTE_S >= at_s + STEP_S || !self.is_overdue(at_s, USUAL_S.end)
+        let came_within_a_minute = self.end_before(at_s + 1) + MINUTE_S >= at_s + STEP_S;
+        came_within_a_minute || !self.is_overdue(at_s, USUAL_S.end)
     }
 
     /// Whether requests came more often in `busy` than in `quiet`, by more than chance.

@@ -1,6 +1,9 @@
-//! A gateway is silent if it has stopped reporting, and no new one has started in its place. It is
-//! missed if successes have fallen since then: a gateway that reaches no server cannot report its
-//! errors.
+//! Finds the silent gateways for the status page. A gateway (an Envoy) has several workers, each of
+//! which calls the servers.
+//!
+//! A gateway is *silent* if it has stopped calling, and no new one has started in its place. It may
+//! only have been removed. It is *missed* if successes have fallen since then. That is the only
+//! sign of trouble, because a gateway that reaches no server cannot report its errors.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +18,7 @@ use super::traffic::Traffic;
 use crate::monitoring::fleet::REMOVED_AFTER_S;
 use crate::monitoring::gateways::without_successor;
 
-/// Three signs of life are missing.
+/// A worker is silent once three of its regular calls (signs of life) are missing.
 const SILENT_AFTER_S: u64 = 3 * SIGN_OF_LIFE_EVERY_S + STEP_S;
 /// Heavy traffic varies by more than chance, so a smaller fall says nothing.
 const FALLEN_SHARE: f64 = 0.1;
@@ -27,6 +30,8 @@ pub(crate) struct Silent<'a> {
 }
 
 impl Evidence {
+    /// `fleet` has the workers that servers have heard lately. Successors are looked for among
+    /// them.
     pub(crate) fn silent_gateways(&self, fleet: &[GatewaySeen]) -> Vec<Silent<'_>> {
         // A worker sends signs of life only for a while after its last request. So silence counts
         // only if it began within that time. After an hour, nobody is told any more.
@@ -51,6 +56,8 @@ impl Evidence {
     }
 }
 
+/// Whether successes have fallen or ended since the last of a gateway's `calls`: those of the whole
+/// namespace, or of one client.
 fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
     // A client may use only this gateway. It is followed across rules, because a rollout can rename
     // them.
@@ -64,11 +71,15 @@ fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
     let since =
         Width::TenSeconds.start(calls.last_s) + STEP_S..Width::TenSeconds.start(now_s - STEP_S / 2);
     let all = Series::sum_of(traffic.rules.values().map(|rule| &rule.successes));
+    // Whether these successes were still coming when the gateway fell silent, and none has come
+    // since for longer than usual.
     let ends_with_gateway = |own: &Series| {
         own.since(since.start) == 0 && !own.has_stopped(since.start) && own.has_stopped(since.end)
     };
 
-    // A fall must have begun at once, unlike the end of the day, and must still last.
+    // A fall must have begun at once, unlike the end of the day, and must still last. So compare
+    // the `usual` time before the silence with an equally long `first` part of it, and with the
+    // rate now.
     let usual = all.usual(since.start);
     let first = since.start..since.end.min(since.start + usual.end - usual.start);
     let rate_now = all.rate(&all.stretch(since.end, CALM_SUCCESSES, MINUTE_S));

@@ -1,5 +1,8 @@
 //! Time series of one namespace's request results, by rule and client. The status page looks for
 //! anomalies in them.
+//!
+//! Each [`Series`] counts requests in buckets of ten seconds. The past day is cached in *periods*
+//! of ten minutes, which are then joined.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,9 +21,10 @@ use crate::statistics::cache::Summary;
 /// The length of the periods in which past traffic is cached.
 pub(super) const PERIOD_S: u64 = 10 * 60;
 
-/// Of a past period, this many clients of a rule and this many paths keep all their buckets. Then
-/// [`NAMES_MAX`] keep their sums.
+/// In a cached period, this many of a rule's largest clients, and this many paths, keep all their
+/// buckets. The smaller ones keep only their sum.
 const DETAILED_MAX: usize = 16;
+/// The most clients of a rule, paths or workers in a cached period. The smallest are dropped.
 const NAMES_MAX: usize = 256;
 
 /// A client that has missed a response asks for it again within this time.
@@ -33,7 +37,7 @@ pub(crate) struct Traffic {
     pub(crate) rules: BTreeMap<String, RuleTraffic>,
     /// Requests that passed unguarded, by their kind, and by their method and path.
     pub(crate) misses: BTreeMap<(MissKind, String), Series>,
-    /// The times from which requests passed without a server.
+    /// The times from which gateways let requests pass unguarded, because they reached no server.
     pub(crate) passed_since_s: Vec<u64>,
     /// By gateway and worker.
     pub(super) workers: BTreeMap<(String, u32), WorkerActivity>,
@@ -64,6 +68,8 @@ impl Summary for AllTraffic {
         PERIOD_S
     }
 
+    /// Adds one client's numbers for one bucket, and works out how many of its requests have
+    /// succeeded.
     fn add(&self, all: &mut Namespaces, _: u64, counted: Counted<'_>) {
         let at_s = counted.at_s;
         let traffic = all.entry(counted.namespace.to_owned()).or_default();
@@ -94,6 +100,7 @@ impl Summary for AllTraffic {
             .outcomes()
             .unclear
             .saturating_sub(sums.count_of(RequestResult::Abandoned) + sums.failed());
+        // Requests under a rule that only observes count unless they are known to have failed.
         let observed =
             sums.observed.requests.saturating_sub(sums.observed.failed + sums.observed.declined);
         let successes = sure + unclear.max(sums.redirected) + observed;
@@ -139,13 +146,18 @@ impl Summary for AllTraffic {
 }
 
 impl RuleTraffic {
-    /// The rule's successes, and `with_clients` those of its largest clients. A client that has
-    /// sent only one burst is left out, because the end of a burst is no sign of trouble.
+    /// The rule's successes first, and then, if `with_clients` is set, those of each of its largest
+    /// clients.
+    ///
+    /// A client that has sent only one burst is left out, because the end of a burst is no sign of
+    /// trouble.
     pub(super) fn successes(&self, with_clients: bool) -> Vec<&Series> {
         let mut all = Vec::new();
         if with_clients {
             all.extend(self.clients.values().map(|client| &client.successes));
         }
+        // `usual` is the range of seconds in which the latest requests came, so `count` is its
+        // length.
         all.retain(|own| own.usual(u64::MAX).count() as u64 > 2 * STEP_S);
         all.sort_by_key(|own| Reverse(own.total()));
         [&self.successes].into_iter().chain(all).take(1 + DETAILED_MAX).collect()
@@ -157,6 +169,7 @@ impl Traffic {
         self.workers.entry(worker).and_modify(|known| known.join(calls)).or_insert(calls);
     }
 
+    /// Adds the traffic of a `later` period. This also sets each client's `name` and `is_shared`.
     pub(super) fn join(&mut self, later: &Self) {
         for (name, more) in &later.rules {
             let rule = self.rules.entry(name.clone()).or_default();
@@ -169,6 +182,7 @@ impl Traffic {
                 client.successes.join(&more.successes);
                 join_all(&mut client.counts, &more.counts);
                 client.name.clone_from(name);
+                // `OTHERS` is the name of all clients without statistics of their own.
                 client.is_shared =
                     (rule.has_fixed_client || name == OTHERS) && client.successes.total() > 0;
             }

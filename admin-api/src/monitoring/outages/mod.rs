@@ -1,6 +1,8 @@
-//! Reports outages, their effect on retry budgets, and the keys that still wait.
+//! Reports outages, their effect on retry budgets, and the keys that still wait. An outage is a
+//! time in which at least half of a rule's attempts failed.
 //!
-//! They are found in the statistics, so all servers agree, and a restart changes nothing.
+//! Outages are found in the statistics, so all servers agree, and a restart changes nothing. A
+//! `Whole` has the sums of one rule or client over a window of time.
 
 mod summary;
 
@@ -68,12 +70,14 @@ pub(super) async fn describe(
     }
     outages.sort_by_key(|outage| Reverse((outage.ongoing, outage.to_s)));
 
-    let (open, recent, minute) = try_join!(
+    let (open, recent_by_client, last_minute_by_rule) = try_join!(
         recent_keys(admin),
         admin.statistics.wholes(scope, By::Client, RECENT_MINUTES),
         admin.statistics.wholes(scope, By::Rule, 1),
     )?;
 
+    // The failed keys of each outage. A key that is `asking` waits for its service's answer, and
+    // not for a retry or a person.
     let mut keys = vec![Vec::new(); outages.len()];
     for key in open.within(scope).filter(|key| has_failed(key) && !key.asking) {
         // A key belongs to the last outage that it has met.
@@ -82,6 +86,7 @@ pub(super) async fn describe(
         }
     }
 
+    // An outage before the window is still listed while it has such keys.
     let is_listed =
         |(outage, keys): &(Outage, Vec<_>)| outage.to_s > window.start || !keys.is_empty();
     let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
@@ -89,10 +94,14 @@ pub(super) async fn describe(
     let listed: Vec<_> = listed.into_iter().take(OUTAGES_MAX).collect();
 
     let waiting =
-        try_join_all(listed.iter().map(|(_, keys)| clients(admin, keys, &recent))).await?;
+        try_join_all(listed.iter().map(|(_, keys)| clients(admin, keys, &recent_by_client)))
+            .await?;
     let mut outages = Vec::new();
     for ((mut outage, keys), clients) in listed.into_iter().zip(waiting) {
-        let now = minute.iter().find(|whole| whole.rule == outage.rule).map(|whole| &whole.sums);
+        let now = last_minute_by_rule
+            .iter()
+            .find(|whole| whole.rule == outage.rule)
+            .map(|whole| &whole.sums);
         outage.is_limited = now.is_some_and(|sums| sums.over_budget > 0);
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
@@ -103,9 +112,10 @@ pub(super) async fn describe(
     Ok(OutageList { outages, total })
 }
 
-/// Whether `key` was open during `outage`. A key has the time from before its write, and the
-/// statistics have the time of the store's answer. So the first keys of an outage can be older than
-/// it.
+/// Whether `key` was open during `outage`.
+///
+/// A key has the time from before its write, and the statistics have the time of the store's
+/// answer. So the first keys of an outage can seem older than it, by up to [`STORE_TIMEOUT`].
 fn has_met(key: &KeySummary, outage: &Outage) -> bool {
     let counted_by_s = key.changed_at_us / 1_000_000 + STORE_TIMEOUT.as_secs();
     key.rule == outage.rule
@@ -113,11 +123,13 @@ fn has_met(key: &KeySummary, outage: &Outage) -> bool {
         && counted_by_s >= outage.from_s
 }
 
-/// A declined payment also waits for a retry, but its client has an answer.
+/// Whether the key's last attempt got no response, a 429 or a 5xx. A declined payment also waits
+/// for a retry, but its client has an answer.
 fn has_failed(key: &KeySummary) -> bool {
     key.state != KeyState::InProgress && matches!(key.last_status, None | Some(429 | 500..))
 }
 
+/// The clients with the most of these `keys`, and whether each still retries.
 async fn clients(
     admin: &Admin,
     keys: &[&KeySummary],
@@ -148,7 +160,8 @@ async fn waiting_client(
     })
 }
 
-/// Whether one of `keys` was retried recently. Rejected retries change no key, so a sample is looked up.
+/// Whether one of `keys` was retried recently. A rejected retry does not change its key, so a
+/// sample of the keys is also looked up in the list of conflicts.
 async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
     let is_recent =
         |at_us: u64| at_us / 1_000_000 + 60 * RECENT_MINUTES >= admin.statistics.now_s();

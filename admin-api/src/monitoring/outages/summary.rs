@@ -1,4 +1,5 @@
-//! Writes the text summary of an outage.
+//! Writes the summary of an outage for operators: what has failed, what the retry budgets did, and
+//! which keys still wait for a retry or need a decision.
 
 use latchkey_api::outages::Outage;
 use latchkey_api::text::{count, many, span};
@@ -30,6 +31,7 @@ fn failures(Outage { upstream_errors, not_sent, .. }: &Outage) -> Option<String>
 fn budgets(Outage { first_executions, re_executions, over_budget, .. }: &Outage) -> Option<String> {
     let ran = count(*re_executions);
     let rejected = count(*over_budget);
+    // The service's load, as a multiple of what new requests alone would cause.
     let load = |retries: u64| (first_executions + retries) as f64 / *first_executions as f64;
     let effect = format!(
         " That kept its load at {:.1} times the new requests, instead of {:.1}.",

@@ -3,6 +3,10 @@
 //!
 //! There is one finding for each kind and rule, however many keys or clients it has. An empty
 //! remedy makes a line a note.
+//!
+//! Each method of `Facts` here checks one thing, and returns `None` or no lines if it finds
+//! nothing. `evidence` has the statistics of the last day, and `open` the numbers of keys without a
+//! final result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,6 +61,8 @@ pub(super) const OUTAGES: &str = "/outages";
 
 impl Facts {
     pub(crate) fn status(&self) -> Status {
+        // Both have stopped calling. Only the requests of the lost ones are missing too, and their
+        // finding replaces the general one about gateways.
         let (lost_gateways, silent_gateways) = self.silent_gateways();
         let gateways = if lost_gateways.is_some() { None } else { self.gateways() };
         let worst_first = [
@@ -75,6 +81,7 @@ impl Facts {
             self.refused_events(),
             self.missing_addresses(),
             gateways.clone().filter(|finding| !finding.remedy.is_empty()),
+            // Once all duplicates are checked, this is only a note.
             if self.duplicates.count > 0 { self.observed_duplicates() } else { None },
         ];
         let mut findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
@@ -108,7 +115,8 @@ impl Facts {
         notes.extend(self.passed_without_server());
         notes.extend(self.past_outages());
 
-        // Each of these has an entry in the list of duplicates, and somebody has checked them all.
+        // Each duplicate that observe mode has seen has an entry in the list of duplicates. If
+        // somebody has checked all entries, a note is enough.
         if self.duplicates.count == 0 {
             notes.extend(self.observed_duplicates());
         }
@@ -222,7 +230,8 @@ impl Facts {
         spans.filter(|(_, sums)| failures(sums) > 0).count() >= FAILING_SPANS_MIN
     }
 
-    /// Such a gateway cannot report the errors that its clients get.
+    /// A gateway whose calls the servers keep rejecting. That is urgent, because it cannot report
+    /// the errors that its clients get.
     fn rejected_gateways(&self) -> Option<Finding> {
         let text = "Servers keep rejecting a gateway, because its token or certificate is unknown \
                     or has expired";
@@ -260,7 +269,8 @@ impl Facts {
         Some(urgent(line(FindingKind::DataLoss, text, "/", remedy)))
     }
 
-    /// They stay until an operator has checked them, however old they are.
+    /// The requests that may have run twice. They stay until an operator has checked them, however
+    /// old they are.
     fn duplicates(&self) -> Option<Finding> {
         let count = self.duplicates.count;
         let at_least = if self.duplicates.is_cut { "At least " } else { "" };
@@ -269,7 +279,8 @@ impl Facts {
         (count > 0).then(|| urgent(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, remedy)))
     }
 
-    /// It is urgent while it goes on.
+    /// Requests have failed because gateways could not reach a server or its store. That is urgent
+    /// while it goes on, and a note afterwards.
     fn unavailable(&self) -> Option<Finding> {
         let (&last_s, _) =
             self.evidence.by_time.iter().rfind(|(_, sums)| sums.state_failures > 0)?;
@@ -291,7 +302,8 @@ impl Facts {
         Some(Finding { times_s: vec![last_s], ..line(FindingKind::Unavailable, text, OUTAGES, "") })
     }
 
-    /// Names the address that has failed longest.
+    /// Under a rule with `ask`, the server asks the service whether a request took effect. This
+    /// names the address that has given no valid answer for the longest time.
     fn unanswered_questions(&self) -> Option<Finding> {
         let address = self.failing_addresses.iter().min_by_key(|address| address.since_s)?;
         let others = match self.failing_addresses.len() - 1 {
@@ -341,7 +353,9 @@ impl Facts {
         (deliveries > 0).then(|| line(FindingKind::RefusedEvents, text, "/conflicts", remedy))
     }
 
-    /// The largest run comes first, and then the most frequent replay.
+    /// Errors that were stored as a key's outcome, so that retries get them too. A *run* is a
+    /// sudden burst of one such error. The largest run comes first, and then the most frequent
+    /// replay.
     fn stored_errors(&self) -> Vec<Finding> {
         let stored = [Statistic::RefusedByService, Statistic::Redirected, Statistic::Unknown];
         let mut lines = Vec::new();
@@ -377,8 +391,8 @@ impl Facts {
         Some(line(FindingKind::MissingAddress, text, STUCK, &remedy))
     }
 
-    /// While a rule's service is down, its budgets are meant to reject retries. Afterwards you may
-    /// want to raise them.
+    /// A line for each rule whose retry budgets reject retries. While a rule's service is down,
+    /// they are meant to, so it gets none. Afterwards you may want to raise them.
     fn spent_budgets(&self) -> Vec<Finding> {
         let remedy = "If the service can take more retries, raise the budgets for a while.";
         let mut lines = Vec::new();
@@ -423,7 +437,8 @@ impl Facts {
         lines
     }
 
-    /// Conflicts are duplicates that Latchkey has stopped, so they need nobody.
+    /// A note if many requests found their key running. These conflicts are duplicates that
+    /// Latchkey has stopped, so they need nobody.
     fn many_conflicts(&self) -> Option<Finding> {
         let sum =
             |number: fn(&Sums) -> u64| self.evidence.by_time.values().map(number).sum::<u64>();
@@ -464,6 +479,7 @@ fn worst_of_each_rule(mut all: Vec<Finding>) -> Vec<Finding> {
     all
 }
 
+/// `finding` for this `rule` and `level`. A note loses its remedy.
 pub(super) fn of_rule(rule: &str, level: Level, finding: Finding) -> Finding {
     let remedy = if level == Level::Note { String::new() } else { finding.remedy };
     Finding { rule: rule.to_owned(), is_urgent: level == Level::Urgent, remedy, ..finding }
@@ -505,6 +521,7 @@ pub(super) fn unusable_store(why: &str) -> Finding {
     ))
 }
 
+/// A line that is not urgent. `page` is the dashboard's page with the details.
 pub(super) fn line(kind: FindingKind, text: String, page: &str, remedy: &str) -> Finding {
     Finding {
         kind,
@@ -521,6 +538,7 @@ pub(super) fn urgent(finding: Finding) -> Finding {
     Finding { is_urgent: true, ..finding }
 }
 
+/// `finding` with the time that its text mentions.
 pub(super) fn since(at_s: u64, finding: Finding) -> Finding {
     Finding { times_s: vec![at_s], ..finding }
 }
@@ -529,7 +547,8 @@ const fn need(number: u64) -> &'static str {
     if number == 1 { "needs" } else { "need" }
 }
 
-/// Its stuck keys are left out, because the line for all stuck keys has them.
+/// The note for an outage that is over. Its stuck keys are left out, because the line for all stuck
+/// keys has them.
 fn past_outage(outage: &Outage) -> Finding {
     let title = outage.title(clock);
     let text = match outage.waiting {

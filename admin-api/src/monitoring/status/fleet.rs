@@ -1,4 +1,7 @@
 //! The status' texts for gateways that are silent, missing or different.
+//!
+//! A *silent* gateway has stopped calling the servers, and has no successor. It is *missed* if
+//! successes have fallen since then. A `Finding` with an empty remedy is only a note.
 
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
 use latchkey_api::text::many;
@@ -24,6 +27,8 @@ impl Facts {
         )
     }
 
+    /// A line if no gateway is connected, or if gateways differ. A difference is normal during a
+    /// rollout, so it is only a note until the rollout is stuck.
     pub(super) fn gateways(&self) -> Option<Finding> {
         let fleet = self.gateways.as_ref()?;
         let differ = fleet.configurations > 1 || fleet.versions > 1;

@@ -58,11 +58,14 @@ const RULES_WITHOUT_ADDRESS_MAX: usize = 10;
 pub(crate) struct Facts {
     loss: Option<StoreLoss>,
     store_risks: Vec<StoreRisk>,
+    /// The numbers of keys without a final result.
     open: Open,
+    /// What each rule's and each client's requests got in the last day.
     evidence: Evidence,
     /// Why this server cannot write to the store.
     write_failure: Option<String>,
-    /// Sessions that stay taken, because nobody has seen the end of their request.
+    /// How many sessions stay taken, because nobody has seen the end of their request. A session is
+    /// the requests with one customer's cookie or token, which must run one at a time.
     unseen_sessions: u64,
     /// Sessions' unchecked entries in the list of duplicates that raise no alarm.
     unknown_in_sessions: u64,
@@ -81,10 +84,12 @@ pub(crate) struct Facts {
     pub(super) refused: RefusedEventList,
     pub(super) stored_errors: Vec<ReplayedError>,
     pub(super) outages: OutageList,
+    /// Rules that say `ask`, but for which this server has no address to ask.
     pub(super) rules_without_address: Vec<String>,
 }
 
-/// An address for questions that gives no valid answers.
+/// A service's address that gives no valid answers to the server's questions ("did this request
+/// take effect?").
 struct FailingAddress {
     host: String,
     rules: Vec<String>,
@@ -104,8 +109,8 @@ pub(crate) async fn read(admin: &Arc<Admin>, actor: &Actor) -> ApiResult<Status>
     }
 }
 
-/// Probes alert on the 503 of a server without its store. So the API keeps that error, and puts the
-/// finding into it.
+/// If `error` is about an unavailable store, gives it the text and the remedy of that finding. It
+/// stays an error, because probes alert on its 503.
 pub(super) fn with_finding(admin: &Admin, error: ApiError) -> ApiError {
     match finding_behind(admin, &error) {
         Some(Finding { text, remedy, .. }) => {
@@ -115,7 +120,8 @@ pub(super) fn with_finding(admin: &Admin, error: ApiError) -> ApiError {
     }
 }
 
-/// What the server knows from its own memory about a store that it cannot read.
+/// The finding for an `error` that is about an unavailable store, from what the server has in its
+/// own memory. `None` for any other error.
 fn finding_behind(admin: &Admin, error: &ApiError) -> Option<Finding> {
     let why = admin.driver.write_failure().unwrap_or_else(|| "it does not answer".to_owned());
     (error.code == Code::StoreUnavailable).then(|| findings::unusable_store(&why))
@@ -162,7 +168,7 @@ impl Facts {
         )?;
 
         let (budgets, rejecting_rules) = budgets;
-        let sums = workers.clone().map(|workers| fleet(&gateways::describe(workers)));
+        let fleet_summary = workers.clone().map(|workers| fleet(&gateways::describe(workers)));
         let workers = workers.unwrap_or_default();
         let unseen_sessions =
             open.within(&scope).filter(|key| key.frees_itself_at_us.is_some()).count() as u64;
@@ -180,7 +186,7 @@ impl Facts {
             held_after_503,
             rejecting_rules,
             failing_addresses,
-            gateways: sums,
+            gateways: fleet_summary,
             workers,
             budgets,
             observations,

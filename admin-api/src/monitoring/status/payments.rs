@@ -1,4 +1,9 @@
 //! The status' texts for payments that succeed, fail or pass unguarded.
+//!
+//! The module `evidence` judges the statistics, and this file words the results as `Finding`s.
+//! Their [`Level`] is `Urgent`, `Act`, or a `Note` that only informs. *Sure* successes are known to
+//! have succeeded, and the other successes, such as redirects, may have. A *miss* is a request that
+//! passed unguarded. [`NO_RULE`] stands for requests without a rule.
 
 use std::cmp::Reverse;
 
@@ -22,7 +27,8 @@ use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
 const REPAIR: &str = "Repair the service first, because each new request can add a stuck key.";
 
 impl Facts {
-    /// What a calm status rests on.
+    /// The text that shows why the status is calm, such as "98 of 100 payments succeeded in 15
+    /// minutes".
     pub(super) fn recent_payments(&self) -> String {
         let rules =
             || self.evidence.rules().filter(|(name, _)| *name != NO_RULE).map(|(_, rule)| rule);
@@ -54,7 +60,9 @@ impl Facts {
         text
     }
 
-    /// The evidence decides whether payments fail. An outage at that time describes why.
+    /// The lines for rules whose payments fail. The evidence decides whether they do, and an outage
+    /// at that time describes why. A rule can get several lines, of which the caller keeps the
+    /// worst.
     pub(super) fn failing_payments(&self) -> Vec<Finding> {
         let has_successes = self.evidence.rules().any(|(_, rule)| rule.successes.total() > 0);
         let mut lines = Vec::new();
@@ -66,8 +74,8 @@ impl Facts {
             }
 
             let Some(failing) = failing else { continue };
-            // With `on_unmatched: reject`, each scanner gets errors under no rule. They count as
-            // misses.
+            // With `on_unmatched: reject`, each scanner gets errors under no rule. If any rule
+            // works, these count only as misses.
             if has_successes && failing.leading == Statistic::Result(RequestResult::RuleMissing) {
                 continue;
             }
@@ -92,6 +100,7 @@ impl Facts {
                 .evidence
                 .rules_named(&outage.rule)
                 .any(|rule| rule.successes.since(from_s) > 0);
+            // It is urgent if nothing succeeds, and requests do not even reach the service.
             let level = match (works, outage.not_sent) {
                 (true, _) => Level::Note,
                 (false, 0) => Level::Act,
@@ -106,9 +115,10 @@ impl Facts {
         lines
     }
 
-    /// A note for many failures in the recent minutes, which the findings can miss: a finding ends
-    /// when a batch of failed requests is over, and hang-ups do not count for it once replays
-    /// follow, although those may be for other requests.
+    /// A note for many failures in the recent minutes, which the findings can miss.
+    ///
+    /// A finding ends when a batch of failed requests is over. And a client's hang-ups do not count
+    /// for it once replays follow, although those may be for other requests.
     fn recent_failures(&self, rule: &str, sums: &Sums) -> Option<Finding> {
         let from_s = self.evidence.recent.start;
         let clients = self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values());
@@ -128,6 +138,7 @@ impl Facts {
             .then(|| of_rule(rule, Level::Note, line(FindingKind::Errors, text, "/traffic", "")))
     }
 
+    /// A line for each rise of misses. The likeliest payments come first.
     pub(super) fn unguarded_payments(&self) -> Vec<Finding> {
         let now_s = self.evidence.now_s;
         let namespaces = self.evidence.namespaces.values();
@@ -139,6 +150,8 @@ impl Facts {
         let mut lines = Vec::new();
         for Unguarded { level, rule, kind, request, since_s, requests } in all {
             let (why, remedy) = explain(&kind.reason);
+            // `rule` is the one whose successes were compared with the misses. For a note, they
+            // have not fallen, so it names the rule that came closest instead.
             let (rule, place) = if level == Level::Note {
                 (kind.rule.as_str(), "next to")
             } else {
@@ -158,7 +171,8 @@ impl Facts {
         lines
     }
 
-    /// No list of duplicates has these requests, so the note stays for a day.
+    /// A note for the requests that gateways let pass unguarded because they reached no server. No
+    /// list of duplicates has these requests, so the note stays for a day.
     pub(super) fn passed_without_server(&self) -> Option<Finding> {
         let misses = self.evidence.namespaces.values().flat_map(|traffic| &traffic.misses);
         let passed = misses.filter(|((kind, _), _)| kind.reason == Reason::NoServer.name());
@@ -167,8 +181,9 @@ impl Facts {
         let starts = self.evidence.namespaces.values().flat_map(|traffic| &traffic.passed_since_s);
         let from_s = Width::TenSeconds.start(starts.copied().chain(passed.first_from(0)).min()?);
         let last_s = passed.last()?;
-        // The last report of a long outage has the time of its first request. State failures count
-        // when they arrive.
+        // `last_s` can be too early: the last report of a long outage has the time of its first
+        // request. State failures (failed calls to a server) count when their report arrives, so
+        // they show when the outage ended.
         let arrivals = self.evidence.total(NO_RULE, &[Statistic::StateFailures]);
         let to_s = arrivals.first_from(last_s).unwrap_or(last_s) + Width::TenSeconds.seconds();
 
@@ -186,7 +201,8 @@ impl Facts {
     }
 }
 
-/// The text names the cause, because a note shows no remedy.
+/// The line for successes that count as not done. Its text names the cause, because a note shows no
+/// remedy.
 fn not_done(rule: &str, denied: &DeniedSuccesses) -> Finding {
     let text = format!(
         "{} under {rule} looked like successes since {}, but count as not done, so their retries \
@@ -205,6 +221,7 @@ fn ongoing(outage: &Outage) -> Finding {
     since(outage.from_s, line(FindingKind::Outage, outage.title(clock), OUTAGES, REPAIR))
 }
 
+/// Whether an outage of the service can explain the most frequent failure, `leading`.
 const fn is_outage(leading: Statistic) -> bool {
     use RequestResult::{OutcomeUnknown, UpstreamUnavailable};
     matches!(

@@ -1,5 +1,8 @@
 //! The status page's table: one row for each rule, and its misses (requests that passed unguarded),
 //! with their reasons.
+//!
+//! A miss belongs to the rule that came closest to it, or to [`NO_RULE`] if none did. `evidence`
+//! has the statistics of the last day.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +48,9 @@ impl Facts {
         let sums = self.evidence.by_rule.get(name).cloned().unwrap_or_default();
         let has_mode =
             |observes| self.rule_modes().any(|mode| mode.rule == name && mode.observes == observes);
-        let mode = match (has_mode(false), has_mode(true)) {
+        let is_enforced = has_mode(false);
+        let is_observed = has_mode(true);
+        let mode = match (is_enforced, is_observed) {
             (true, false) => "enforce",
             (false, true) => "observe",
             (true, true) => "mixed",
@@ -66,6 +71,8 @@ impl Facts {
         }
     }
 
+    /// The recent misses, the most frequent first. A rule's rarer paths share a row with an empty
+    /// path.
     fn misses(&self) -> Vec<MissRow> {
         // By rule, and then by reason and request: an array with one number, the count of misses.
         let mut by_rule = BTreeMap::<&str, MissCounts<&str, 1>>::new();
@@ -74,6 +81,7 @@ impl Facts {
             let sums = self.evidence.by_rule.get(&kind.rule);
             let guards =
                 sums.is_some_and(|sums| sums.outcomes().total() + sums.observed.requests > 0);
+            // Reads next to a rule that has traffic are normal, such as the GET of a checkout page.
             if guards && is_read(kind, request) {
                 continue;
             }
