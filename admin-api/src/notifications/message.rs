@@ -1,4 +1,8 @@
 //! The body of a notification: `text` for Slack, and `type`, `timestamp` and `data` for programs.
+//!
+//! The server posts it when an operator must act. A `Situation` has all open problems of one kind,
+//! and `News` says which of them people have not heard of. A *finding* is a problem on the status
+//! page.
 
 use latchkey_api::overview::status::Status;
 use latchkey_api::text::shown;
@@ -89,7 +93,8 @@ pub(super) fn body(
     body.to_string().into_bytes()
 }
 
-/// `None` for findings, each of which has its own text.
+/// The first line, for this many `new` problems. `None` for findings, each of which has its own
+/// text.
 fn headline(situation: &Situation, new: u64) -> Option<String> {
     let (one, several) = match situation.kind {
         Kind::StuckKeys => ("key needs a decision", "keys need a decision"),
@@ -155,7 +160,7 @@ fn quoted(text: &str) -> String {
     format!("`{}`", escape(&without_links))
 }
 
-/// Otherwise the label `<!channel>` would alert everybody:
+/// Escapes `text` for Slack. Otherwise the label `<!channel>` would alert everybody:
 /// <https://api.slack.com/reference/surfaces/formatting#escaping>.
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")

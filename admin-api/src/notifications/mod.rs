@@ -28,8 +28,8 @@ use crate::webhooks::{Caller, WebhookSettings, WebhookUrl, host_of};
 use sent::{Turn, TurnResult};
 use situation::{Kind, Situation};
 
-/// After a start no gateway has called yet, and during a rollout they differ. People hear of that
-/// after this time.
+/// A finding about gateways is sent only once it has lasted this long. Right after a start no
+/// gateway has called yet, and during a rollout gateways differ.
 const GATEWAYS_SETTLE_US: u64 = MINUTE_US;
 
 /// Sends the notifications of a whole fleet. Any number of servers can have one.
@@ -86,7 +86,7 @@ impl Notifier {
         let of_keys = situation::of_keys(admin).await?;
         let findings = status.map(|status| situation::of_findings(status, read_at));
         for situation in of_keys.into_iter().chain(findings.unwrap_or_default()) {
-            if !self.may_settle(&situation) {
+            if !self.may_soon_end(&situation) {
                 let notified = self.notify(Ok(situation), status).await;
                 result = result.and(notified);
             }
@@ -94,9 +94,9 @@ impl Notifier {
         result.and(read.map(drop).map_err(NotifyError::from))
     }
 
-    /// Whether `situation` is about gateways, and has only just begun. This also notes when it
+    /// Whether `situation` is about gateways, and is too new for a message. This also notes when it
     /// began, or that it has ended.
-    fn may_settle(&self, situation: &Situation) -> bool {
+    fn may_soon_end(&self, situation: &Situation) -> bool {
         if situation.kind != Kind::Finding(FindingKind::Gateways) {
             return false;
         }
@@ -105,12 +105,15 @@ impl Notifier {
         since.is_some_and(|since| situation.read_at.since(since) < GATEWAYS_SETTLE_US)
     }
 
+    /// Posts a message if `situation` has something new, and this server gets the turn: of all
+    /// servers, only one may post each kind in a minute.
     async fn notify(
         &self,
         situation: Result<Situation, StoreError>,
         status: Option<&Status>,
     ) -> Result<(), NotifyError> {
         let situation = situation?;
+        // The receiver has asked for a pause, with 429 and `Retry-After`.
         if self.caller.is_paused(self.url.expose()) {
             return Ok(());
         }

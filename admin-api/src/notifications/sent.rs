@@ -6,6 +6,9 @@
 //!
 //! Each key or finding is known by a digest. A digest is *covered* once a message has told people
 //! of it. *Unnamed* items are beyond the limit for digests, and are only counted.
+//!
+//! A `Situation` has all that is open of one kind, such as stuck keys. A *finding* is a problem on
+//! the status page, and a *call* is the HTTP request with a message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +28,7 @@ const PAUSE_US: u64 = MINUTE_US;
 /// can flicker.
 const FINDING_KEPT_US: u64 = 5 * PAUSE_US;
 
+/// What the store has for one kind of message.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct Sent {
@@ -100,13 +104,15 @@ async fn announced_by_0_5(
     Ok(row.unwrap_or_default().covered.digests)
 }
 
+/// Decides whether this server sends a message now. It also returns what to write to the store, if
+/// anything.
 fn decide_turn(
     mut sent: Sent,
     situation: &Situation,
     now: StoreTime,
 ) -> (Option<RowChange<Sent>>, TurnResult) {
-    // Counting from `read_at` keeps a slow server from acting on what it read before another's
-    // message.
+    // The situation must have been read a minute after the last call. Counting from `now` would let
+    // a slow server act on what it read before another server's message.
     let is_due = situation.read_at.0 >= sent.called_at_us.saturating_add(PAUSE_US);
     let has_clock_gone_back = sent.called_at_us > now.plus(PAUSE_US).0;
     if !is_due && !has_clock_gone_back {
@@ -169,6 +175,7 @@ pub(super) async fn end_turn(
     let note = |row: Option<Sent>| {
         let sent = row.filter(|sent| sent.called_at_us == turn.began_at_us)?;
         let mut covered = Covered::of(situation);
+        // Findings that have ended only lately stay covered, so that a flicker is no news.
         covered.digests.extend(sent.each_found_at_us.keys().cloned());
         put(match posted {
             Ok(()) => Sent { delivered_at_us: turn.began_at_us, failure: None, covered, ..sent },
@@ -194,7 +201,8 @@ impl Covered {
 fn news(covered: &Covered, situation: &Situation) -> News {
     let is_new = |index: &usize| !covered.digests.contains(&situation.items[*index].digest);
     let indexes: Vec<usize> = (0..situation.items.len()).filter(is_new).collect();
-    // A key that was only counted before, and has a digest now, is not new.
+    // Subtract the items that were only counted before. Such a key is not new, even if it has a
+    // digest now.
     let count = (indexes.len() as u64 + situation.unnamed).saturating_sub(covered.unnamed);
     News { count, indexes }
 }
@@ -213,8 +221,8 @@ fn put(sent: Sent) -> Option<RowChange<Sent>> {
 }
 
 fn name(kind: Kind) -> Name {
-    // Under the name of this kind, 0.4.0 counts all duplicates that there ever were, also checked
-    // ones.
+    // Duplicates have a row with another name than their kind. In the row with that name, servers
+    // of 0.4.0 count all duplicates that there ever were, also checked ones.
     if kind == Kind::SuspectedDuplicates {
         return row_name("latchkey.unchecked_duplicates");
     }

@@ -1,4 +1,9 @@
-//! Reads the open problems for each kind of notification.
+//! Reads the open problems for each kind of notification that the server posts to operators. All
+//! open problems of one kind are a *situation*.
+//!
+//! Each problem has a digest, and people hear of each digest once. So a digest includes whatever
+//! should cause another message. A *finding* is a problem on the status page. A *proposal* is an
+//! operator's change of a key that waits for a second operator's approval.
 
 use std::collections::BTreeSet;
 
@@ -104,14 +109,15 @@ impl Situation {
         self.items.len() as u64 + self.unnamed
     }
 
-    /// What needs no further message once people have heard of this situation.
+    /// The digests that need no further message once people have heard of this situation.
     pub(super) fn digests(&self) -> BTreeSet<String> {
         let mut digests = BTreeSet::new();
         for item in &self.items {
             digests.insert(item.digest.clone());
             if let Details::Finding(finding) = &item.details {
-                // It is no news that a finding is no longer urgent.
-                digests.insert(finding_digest(finding.kind, &finding.rule, false));
+                // Cover the finding's milder form too: it is no news that it is no longer urgent.
+                let is_urgent = false;
+                digests.insert(finding_digest(finding.kind, &finding.rule, is_urgent));
                 // Servers up to 0.7.0 look only for this digest.
                 digests.insert(digest(finding.kind.name()));
             }
@@ -119,7 +125,8 @@ impl Situation {
         digests
     }
 
-    /// Adds a key, which is new again whenever its fence or `version` changes.
+    /// Adds a key. It is new again whenever `version` changes, or its fence, which rises with each
+    /// attempt. `author` is who has proposed a change.
     fn add_key(
         &mut self,
         identity: &Identity,
@@ -159,10 +166,11 @@ pub(super) async fn data_loss(admin: &Admin) -> Result<Situation, StoreError> {
     Ok(situation)
 }
 
-/// The entries that nobody has checked.
+/// The requests that may have run twice, and that no operator has checked.
 pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, StoreError> {
     let mut situation = Situation::empty(Kind::SuspectedDuplicates, admin.driver.moment().now);
-    for name in unchecked_names(admin, &Scope::ALL, &[List::Suspected]).await?.0 {
+    let (names, _is_cut) = unchecked_names(admin, &Scope::ALL, &[List::Suspected]).await?;
+    for name in names {
         situation.items.push(Item { digest: digest(&id_of(name)), details: Details::Duplicate });
     }
     Ok(situation)
@@ -194,8 +202,8 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
     let mut expiring = Situation::empty(Kind::ExpiringKeys, read_at);
 
     // The scan below reads only stuck and running keys. An index has the proposals for the others.
-    let by_pointer = proposed_keys::read(admin).await?.keys;
-    for (identity, key) in &by_pointer {
+    let from_index = proposed_keys::read(admin).await?.keys;
+    for (identity, key) in &from_index {
         let version = format!("{} {}", key.record.revision, key.author);
         proposed.add_key(identity, &key.record, &version, Some(key.author.as_str()));
     }
@@ -207,7 +215,7 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
         let authors = proposal::authors(admin, &keys).await?;
         for (identity, record) in keys {
             if let Some(author) = authors.get(identity)
-                && !by_pointer.contains_key(identity)
+                && !from_index.contains_key(identity)
             {
                 let version = format!("{} {author}", record.revision);
                 proposed.add_key(identity, record, &version, Some(author));

@@ -1,4 +1,8 @@
-//! Encrypts operators' input, so that the store's administrators cannot read it.
+//! Encrypts operators' input, such as the lines of an uploaded file, so that the store's
+//! administrators cannot read it.
+//!
+//! It uses the secrets that the server shares with the gateways. There are several during a
+//! rotation: the first one encrypts, and all decrypt.
 
 use data_encoding::BASE64;
 use latchkey_api::problem::Code;
@@ -14,6 +18,8 @@ use crate::http::problem::{ApiError, ApiResult};
 /// Encrypts with the gateways' secrets, for one entry of the store.
 pub(crate) struct Cipher {
     secrets: Vec<Secret>,
+    /// The entry's name in the store. It is part of the encryption, so a text cannot be moved to
+    /// another entry.
     identity: Identity,
 }
 
@@ -40,9 +46,11 @@ impl Cipher {
         !self.secrets.is_empty()
     }
 
+    /// What encrypts and decrypts with `secret`.
+    ///
     /// `is_signed` says whether the text's author had a token that is signed with the gateways'
-    /// secret. Only such a text may record responses. The purpose is part of the encryption, so
-    /// nobody can change that mark without the secret.
+    /// secret. Only such a text may record a response for a key. The mark goes into `purpose`,
+    /// which is part of the encryption, so nobody can change it without the secret.
     const fn lock<'a>(&'a self, secret: &'a Secret, is_signed: bool) -> BytesLock<'a> {
         let purpose = if is_signed { "signed settlement" } else { "settlement" };
         BytesLock { identity: &self.identity, purpose, secret }
@@ -54,7 +62,8 @@ impl Cipher {
         Some(BASE64.encode(&sealed))
     }
 
-    /// Decrypts `text` with any secret, and says whether it was sealed as signed.
+    /// Decrypts `text`, and returns it with the `is_signed` that it was sealed with. `None` if no
+    /// secret fits.
     pub(crate) fn open(&self, text: &str) -> Option<(Vec<u8>, bool)> {
         let sealed = BASE64.decode(text.as_bytes()).ok()?;
         for secret in &self.secrets {

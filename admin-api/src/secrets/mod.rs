@@ -1,6 +1,10 @@
 //! The gateways' secrets, and all signing and encryption with them.
 //!
 //! This module has no handlers, and does not know who asks. Its callers check the actor's rights.
+//!
+//! Gateways encrypt stored responses with a secret that the store does not have. A server with that
+//! secret can read and record responses for operators. During a rotation there are several secrets:
+//! the first one signs, and all are accepted.
 
 pub(crate) mod cipher;
 pub(crate) mod random;
@@ -55,6 +59,8 @@ impl SecretFile {
         &self.path
     }
 
+    /// The file's content, or its last secrets if it is unreadable or empty. It warns once each
+    /// time the file breaks.
     async fn read(&self) -> std::io::Result<String> {
         let content = tokio::fs::read_to_string(&self.path).await;
         let mut last = self.last.lock();

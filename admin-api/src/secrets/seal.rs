@@ -1,5 +1,8 @@
 //! Encrypts and decrypts stored responses for operators, with the gateways' secrets and the
 //! client's key.
+//!
+//! To *seal* is to encrypt. The server can have several secrets, as during a rotation, and must
+//! find the one with which the gateway made the record.
 
 use latchkey_api::problem::Code;
 use latchkey_core::fingerprint::{Secret, later_derived_key};
@@ -34,9 +37,10 @@ impl<'a> ResponseCipher<'a> {
         let id = &record.candidate.fingerprint.secret;
         let mut secrets =
             text.split_whitespace().map(|secret| Secret::new(id.clone(), secret.as_bytes()));
-        // The record's derived key (the key that the service gets) shows which secret made it. But
-        // that of an order's try in observe mode may be only a name, which shows no secret. So such
-        // a try falls back to the first secret.
+        // The record's derived key (the key that the service gets) is computed from the secret, so
+        // it shows which secret made the record. The exception is an order under a rule that only
+        // observes: there, that field may be only a name. Such a record falls back to the first
+        // secret.
         let is_observed_try = record.is_order() && record.is_observed();
         let fallback = if is_observed_try { secrets.clone().next() } else { None };
         let matching = secrets.find(|secret| has_derived_key(secret, identity, record));
@@ -85,8 +89,9 @@ fn has_derived_key(secret: &Secret, identity: Identity, record: &Record) -> bool
         return true;
     }
 
-    // Without a client's key, the derived key also depends on how many declines came before the
-    // try.
+    // An order can have several payment requests, called tries. Without a client's key, a try's
+    // derived key also depends on how many declines came before it. So test the latest numbers that
+    // are possible.
     let Some(order) = record.of_order.as_ref().filter(|order| order.key.is_none()) else {
         return false;
     };

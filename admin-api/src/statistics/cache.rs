@@ -1,5 +1,5 @@
-//! Caches the sums of past periods. Pages ask for a whole day every few seconds, and only its end
-//! changes.
+//! Caches the sums of statistics for past periods, such as each ten minutes. Pages ask for a whole
+//! day every few seconds, and only its end changes.
 //!
 //! What is missing is read as one range, so a longer window costs no more round trips to the store.
 //!
@@ -22,10 +22,11 @@ use crate::http::problem::ApiResult;
 /// gateways report their results up to 90 s late.
 const FINAL_AFTER_S: u64 = 120;
 
-/// It is read again after this, for what a server wrote after an outage of the store.
+/// A cached period is read again after this time, because a server can write old counts after an
+/// outage of the store.
 const FRESH_S: u64 = 10 * 60;
 
-/// The most items of all periods, and so the most periods.
+/// The most items in the cache. Each period counts as one more, so empty periods are limited too.
 const ITEMS_MAX: usize = 60_000;
 
 /// The most requests that read at once. Each can hold a page of the store's entries in memory.
@@ -41,9 +42,12 @@ pub(crate) trait Summary {
     /// that order.
     fn period_s(&self) -> u64;
 
-    /// `from_s` is where the period begins, or the window if that begins later.
+    /// Adds one stored row of counts. `from_s` is where the period begins, or the window if that
+    /// begins later.
     fn add(&self, sums: &mut Self::Sums, from_s: u64, counted: Counted<'_>);
 
+    /// Adds a stored row about where requests came from, such as gateways' workers. By default it
+    /// is ignored.
     fn add_sources(&self, _: &mut Self::Sums, _: StoredSources<'_>) {}
 
     fn items(&self, sums: Self::Sums) -> Vec<Self::Item>;
@@ -88,7 +92,8 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
         self.read(driver, question, remembered_range.end..range.end, &mut take).await
     }
 
-    /// The most periods in a row that are remembered. So at most two ranges are left to read.
+    /// The longest run of cached periods within `range`: its time, and each period's items. Only
+    /// the times before and after it are left to read. This also drops stale periods.
     fn longest_run(
         &self,
         question: &Q,
@@ -116,6 +121,8 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
         (longest_range, longest)
     }
 
+    /// Reads `range` from the store, calls `take` for each period, and caches the final ones.
+    ///
     /// Only one period's sums are in memory at a time, so `take` can stop a window that is too
     /// large.
     async fn read(
@@ -151,6 +158,7 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
         let visit = |entry: Entry<'_>| {
             let (Entry::Counted(Counted { at_s, .. })
             | Entry::Sources(StoredSources { start_s: at_s, .. })) = entry;
+            // Entries come in the order of time, so all periods before this entry are complete.
             while taken.is_ok()
                 && let Some(period) = periods.next_if(|period| period.end <= at_s)
             {

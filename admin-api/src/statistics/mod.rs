@@ -35,6 +35,7 @@ const REMEMBERED_BYTES_MAX: usize = 128;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Question {
     pub(crate) scope: Scope,
+    /// Whether there is one sum in total, one for each rule, or one for each rule and client.
     pub(crate) by: By,
     pub(crate) rule: Option<String>,
     pub(crate) client: Option<String>,
@@ -62,7 +63,8 @@ impl StatisticsReader {
         self.driver.moment().now.0 / SECOND_US
     }
 
-    /// The last `minutes` in whole spans, in s.
+    /// The length of a span for a window of the last `minutes`, and that window in s. It has whole
+    /// spans, and ends with the current one.
     pub(crate) fn window(&self, minutes: u64) -> (Width, Range<u64>) {
         let width = match minutes {
             ..=FINE_MINUTES => Width::TenSeconds,
@@ -168,7 +170,8 @@ impl Summary for Question {
     type Item = Span;
 
     fn period_s(&self) -> u64 {
-        // A period has a span for each client.
+        // The length of the pieces in which sums are cached. By client, a period has a span for
+        // each client, so longer periods save room.
         if self.by == By::Client { HOUR_S } else { HOUR_S / 6 }
     }
 
@@ -186,6 +189,7 @@ impl Summary for Question {
             By::Rule => (counted.rule, ""),
             By::Client => (counted.rule, counted.client),
         };
+        // Without a width, all counts go into one span, which begins at `from_s`.
         let start_s = width.map_or(from_s, |width| width.start(counted.at_s));
         add_counted(
             all.entry((start_s, rule.to_owned(), client.to_owned())).or_insert_with(empty_sums),
@@ -236,7 +240,8 @@ fn whole(rule: String, client: String, mut sums: Sums) -> Whole {
     }
 }
 
-/// The upper bound of the bucket with this percentile. The last bucket has no bound.
+/// The upper bound in ms of the histogram's bucket with this percentile. `None` without any times,
+/// and for the last bucket, which has no bound.
 fn quantile(times: &[u64], percent: u64) -> Option<u64> {
     BOUNDS_MS.get(percentile(times, percent)?).copied()
 }

@@ -1,4 +1,8 @@
-//! Makes one signed call, with limits on its time and on the size of its response.
+//! Makes one signed HTTP call to an address of the user, with limits on its time and on the size of
+//! its response.
+//!
+//! A call is a notification, or a question to a service: "did this request take effect?" The answer
+//! to a question can contain the response to record for the key.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,8 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// As large as an operator's request to resolve a key: 1 MiB of body in base64, and its headers.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
-/// Each address can have many calls at once. So all of them share a few permits for responses that
-/// are longer than this.
+/// A longer response needs one of [`LONG_RESPONSES_MAX`] permits, which all addresses share. That
+/// limits memory, because each address can have many calls at once.
 const SHORT_BYTES_MAX: usize = 64 << 10;
 const LONG_RESPONSES_MAX: usize = 4;
 
@@ -37,7 +41,7 @@ pub(crate) struct Caller {
     authorities: PrivateAuthorities,
     timeout: Duration,
     long_responses: Arc<Semaphore>,
-    /// By address.
+    /// For each address that has answered 429: when its `Retry-After` ends.
     paused_until: Arc<Mutex<HashMap<String, Instant>>>,
     /// Made for the first call, because most servers never need the system's certificates.
     client: Arc<OnceCell<Client>>,
@@ -131,7 +135,8 @@ impl Caller {
             }
             if length > SHORT_BYTES_MAX && permit.is_none() {
                 permit = Arc::clone(&self.long_responses).acquire_owned().await.ok();
-                // A buffer that doubles leaves twice its size to the allocator.
+                // Reserve the most at once. A buffer that doubles leaves twice its size to the
+                // allocator.
                 body.reserve_exact(RESPONSE_BYTES_MAX - body.len());
             }
             body.extend_from_slice(&chunk);
@@ -145,9 +150,10 @@ impl Caller {
             builder.pool_idle_timeout(IDLE_MAX).build().map_err(client::cause)
         });
 
-        // The client would drop a password that is not UTF-8, so it gets ours as a header.
+        // The HTTP client would drop a password that is not UTF-8. So take the credentials out of
+        // the URL, and send them as a header below.
         let mut address = Url::parse(url).map_err(|error| error.to_string())?;
-        let _has_a_host = address.set_username("").and(address.set_password(None));
+        let _fails_only_without_host = address.set_username("").and(address.set_password(None));
 
         // The receiver compares this time with its own clock, so the store's clock is of no use.
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
