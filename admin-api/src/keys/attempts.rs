@@ -1,4 +1,9 @@
 //! Describes a key's attempts (its requests to the upstream) for the timeline that operators see.
+//!
+//! A *fence* identifies an attempt. It is the time of the attempt's claim in µs, or a little later,
+//! so it also dates the attempt. An *execution* is a gateway's work on one attempt, and holds a
+//! *lease* that it must renew. A `Happening` has a `detail`, and may have a fuller `sentence` for
+//! people.
 
 use latchkey_api::keys::{Happening, What};
 use latchkey_core::hex;
@@ -7,8 +12,8 @@ use latchkey_core::record::attempts::{Attempt, Call, ClearedBy, Fate};
 use latchkey_core::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, Record, State};
 use latchkey_core::time::StoreTime;
 
-/// The timeline in the record itself. A fence identifies an attempt. It is the time of its claim,
-/// or a little later.
+/// The entries of the timeline that the record itself shows: earlier attempts, the latest one, and
+/// late results that contradict the key's result.
 pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
     let mut all = Vec::new();
     for past in record.history.iter().filter(|past| past.execution != record.execution) {
@@ -42,6 +47,7 @@ pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
     all
 }
 
+/// The claim of the latest attempt, and its end or else the last renewal of its lease.
 fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
     let entry =
         |at, what, detail: &str| happening(at, what, record.execution, record.fence, detail);

@@ -25,7 +25,7 @@ use crate::{Actor, Admin, audit};
 /// How many entries of the audit log are read at once for a key's timeline.
 const ENTRIES_PER_READ: usize = 2_000;
 
-/// The longest delay between an event and its entry, in µs.
+/// A margin for the delay between an event and its entry in the audit log, in µs.
 const WRITTEN_LATE_US: u64 = MINUTE_US;
 
 /// Get a key by its identity
@@ -52,8 +52,8 @@ pub(super) async fn detail(
     let operator_actions = operator_actions(admin, &identity, first_used_at.0).await?;
 
     let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
-    // `blocked` counts rejected retries. A deleted key may have had this identity, so counts from
-    // before this key's first use are not its own.
+    // `blocked` counts rejected retries. An earlier, deleted key may have had the same identity, so
+    // ignore counts that ended before this key's first use.
     let blocked = if blocked.last_at_us >= first_used_at.0 { blocked } else { Default::default() };
 
     let mut proposal = proposal::read(admin, identity, &record).await?;
@@ -91,6 +91,7 @@ async fn operator_actions(
     loop {
         let entries = audit::read(admin, before, ENTRIES_PER_READ).await?;
         let is_full_page = entries.len() == ENTRIES_PER_READ;
+        // The log is read backwards. Go on until it ends, or is older than the key.
         before = match entries.last() {
             Some(oldest) if is_full_page && oldest.at_us >= since_us => Some(oldest.number),
             Some(_) | None => None,

@@ -1,5 +1,8 @@
 //! Writes audit entries for keys that expired before anybody decided whether their request had an
 //! effect. Every server does that, also one without an admin API.
+//!
+//! When the store's sweep deletes such a key, it leaves a note, an [`Expiry`]. This file turns the
+//! notes into entries, which are signed with the gateways' secret if the server has it.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::retention::ExpiredKey;
@@ -13,8 +16,8 @@ use crate::{Actor, AuditLog, audit};
 /// How many entries are written at once: as many as of a bulk change.
 const CHUNK: usize = latchkey_api::keys::operations::BULK_MAX;
 
-/// A server for gateways only may lack the secret, and `audit verify` reports unsigned entries. So
-/// such a server gives the servers with the secret this time to write the entries, in µs.
+/// How long a server without the secret leaves a note to the servers that have it, in µs. Its own
+/// entries would be unsigned, and `audit verify` reports those.
 const UNSIGNED_DELAY_US: u64 = HOUR_US;
 
 const REASON: &str =

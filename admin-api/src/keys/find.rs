@@ -1,5 +1,9 @@
 //! The handler for operators' searches. It finds a key by any of its names, such as an order number
 //! or a request id.
+//!
+//! An *open* key has no final result. The store can list those, so a part of a name finds them.
+//! Completed keys are in a search index, which knows only whole names. A key's *identity* is its
+//! digest in the store, and its *label* is a business reference.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -46,7 +50,7 @@ const READ_AT_ONCE: usize = 32;
 pub(crate) async fn find(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
-    Body(request, _room): Body<FindRequest>,
+    Body(request, _memory_permit): Body<FindRequest>,
 ) -> ApiResult<Json<FindResponse>> {
     Ok(Json(match request {
         FindRequest::Text(query) => FindResponse::List(search(&admin, actor.sees(), &query).await?),
@@ -59,8 +63,10 @@ struct SearchTerms<'a> {
     query: &'a FindKeys,
     scope: Scope,
     text: &'a str,
+    /// `text` in lower case.
     lower: String,
-    /// The text, and the same without the quotes of a header. The id of an event keeps them.
+    /// The `Idempotency-Key` values that the text can mean: itself, and the same without the quotes
+    /// of a header. In the id of a webhook's event, quotes are part of the key.
     keys: BTreeSet<String>,
 }
 
@@ -92,6 +98,8 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
     Ok(found)
 }
 
+/// Searches the open keys and the index, and returns the best matches first. `waiting` says how
+/// many of the keys that wait for a retry are read.
 async fn search_among(
     admin: &Admin,
     terms: &SearchTerms<'_>,
@@ -99,31 +107,33 @@ async fn search_among(
 ) -> ApiResult<FoundKeys> {
     let SearchTerms { query, text, .. } = *terms;
     let open = open_keys(admin, waiting).await?;
-    let within = open.with_proposed(&terms.scope);
+    let open_in_scope = open.with_proposed(&terms.scope);
 
     let names: Vec<_> = terms.keys.iter().map(String::as_str).collect();
     let indexed =
         admin.driver.bookkeeping().search.find(&names, admin.driver.moment().now, READ_MAX).await?;
     let identities = indexed.identities.into_iter().chain(Identity::from_hex(text)).collect();
     let mut more = open.more || indexed.more;
-    let mut read = summaries(admin, terms, identities).await?;
+    let mut looked_up = summaries(admin, terms, identities).await?;
 
     let is_whole = |key: &KeySummary| terms.rank(key) == Some(Rank::Whole);
     let mut client = None;
     // The index has no key with this whole name. Try keys that it lacks, and take the text as a
     // client's name.
-    if !read.iter().any(is_whole) {
+    if !looked_up.iter().any(is_whole) {
         let mut identities =
-            unindexed::identities(admin, query, &terms.scope, &terms.keys, &within).await?;
+            unindexed::identities(admin, query, &terms.scope, &terms.keys, &open_in_scope).await?;
         if let Some(latest) = reported::of_client(admin, &terms.scope, text).await? {
             identities.extend(latest);
             client = Some(text.to_owned());
         }
-        read = summaries(admin, terms, identities).await?;
+        looked_up = summaries(admin, terms, identities).await?;
     }
 
-    let known: BTreeSet<_> = read.iter().map(|key| &key.identity).collect();
-    let all = within.into_iter().filter(|key| !known.contains(&key.identity)).chain(&read);
+    // Merge both sources. If both have a key, take the one that was looked up by this name.
+    let known: BTreeSet<_> = looked_up.iter().map(|key| &key.identity).collect();
+    let all =
+        open_in_scope.into_iter().filter(|key| !known.contains(&key.identity)).chain(&looked_up);
     let mut found: Vec<_> = all.filter_map(|key| Some((terms.rank(key)?, key))).collect();
     found.sort_by_key(|(rank, key)| (*rank, &key.key, &key.client, key.created_at_us));
     // Parts of other keys are no help if the whole name is known.
@@ -138,9 +148,11 @@ async fn search_among(
 /// How well a key fits, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
+    /// The text is one of the key's names, or enough of its identity.
     Whole,
     /// The text names the key's client. The latest change comes first.
     Client(Reverse<u64>),
+    /// The text is a part of the label or the key.
     Part,
 }
 
@@ -163,6 +175,7 @@ impl SearchTerms<'_> {
         let mut summary = View::now(admin).summary(&identity, named);
         // A completed record does not have its key any more.
         summary.key = clients_key(named).cloned().unwrap_or(summary.key);
+        // The text names an earlier try. Only the order's current try can need a decision.
         if !std::ptr::eq(named, record) {
             summary.is_earlier_try = true;
             summary.stuck = false;
@@ -177,6 +190,7 @@ impl SearchTerms<'_> {
             && self.query.namespace.as_ref().is_none_or(|namespace| found.namespace == *namespace)
     }
 
+    /// How well `found` fits the search. `None` if it does not match.
     fn rank(&self, found: &KeySummary) -> Option<Rank> {
         let Self { text, lower, keys, .. } = self;
         if !self.allows(found) {

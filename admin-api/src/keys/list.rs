@@ -1,4 +1,9 @@
-//! The list of keys without a final result: its filters, sorting, groups and default page size.
+//! The admin API's list of keys without a final result: its filters, sorting, groups and default
+//! page size.
+//!
+//! A key is *stuck* if it needs an operator's decision, and *asking* if the server asks its service
+//! what happened. It is *in flight* unless it only waits for its client's retry. A *group* counts
+//! the keys with one value of a filter, such as one rule.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::HashMap;
@@ -16,6 +21,7 @@ use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::{QueryParams, within};
 
+/// The default page size.
 const LIMIT: usize = 50;
 
 /// The last page that can be asked for.
@@ -54,6 +60,7 @@ pub(crate) async fn list(
         if query.reverse == Some(true) { order.reverse() } else { order }
     });
 
+    // Old scripts send a cursor instead of a page's number.
     let start = cursor::passed(&keys, &query)?.unwrap_or((page - 1) * limit);
     Ok(Json(KeyPage {
         total: keys.len(),
@@ -112,7 +119,8 @@ fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
     }
 }
 
-/// Each group leaves its own filter out, so that you can choose another one.
+/// Counts the keys for each value of four filters. Each count ignores its own filter: with `rule=a`
+/// you still see how many keys rule `b` has.
 fn groups(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> Groups {
     let without_cause = KeyQuery { cause: None, ..query.clone() };
     let without_rule = KeyQuery { rule: None, ..query.clone() };

@@ -1,5 +1,9 @@
-//! Reads and caches the keys without a final result, for lists and counts. Concurrent requests
-//! share one read.
+//! Reads and caches the *open* keys, which have no final result, for operators' lists and counts.
+//! Concurrent requests share one read.
+//!
+//! An open key is running, *stuck* (it needs an operator's decision), or *waiting* for its client's
+//! retry. There can be very many waiting keys, so each caller says how many of those to read. A
+//! *proposal* is a change to a key that waits for a second operator.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,13 +23,13 @@ use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
 
-/// How old the keys may be that are counted. After a slow read, they may be ten times as old as it
-/// took, so that the server spends at most a tenth of its time reading.
+/// How long a read is reused for counts. A slow read is reused for ten times as long as it took, so
+/// that the server spends at most a tenth of its time reading.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// How old they may be if reading takes longer than [`WAIT_FOR_FRESH`], because very many keys are
-/// open.
+/// How old a read may be that is used because a new one is slow.
 const STALE: Duration = Duration::from_secs(30);
+/// How long a caller waits for a new read before an older one will do.
 const WAIT_FOR_FRESH: Duration = Duration::from_millis(10);
 
 /// The most keys that lists and searches look at: about 40 MB.
@@ -138,14 +142,14 @@ impl LastRead {
     }
 }
 
-/// The keys without a final result, as they are now.
+/// The keys without a final result, from a read that began after this call.
 pub(crate) async fn open_keys(admin: &Admin, waiting: WaitingKeys) -> ApiResult<Arc<OpenKeys>> {
     let now = Instant::now();
     cached_or_read(admin, waiting, |last| last.began >= now).await
 }
 
-/// The same as they were a moment ago. If a new read takes longer than [`WAIT_FOR_FRESH`], it goes
-/// on in the background, and an older read answers if there is one.
+/// The open keys as they were a moment ago. If a new read takes longer than [`WAIT_FOR_FRESH`], it
+/// goes on in the background, and an older read answers if there is one.
 pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> {
     let reader = Arc::clone(admin);
     let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
@@ -184,6 +188,7 @@ async fn cached_or_read(
     Ok(open)
 }
 
+/// Reads the open keys page by page, counts all of them, and keeps the [`KEYS_MAX`] most urgent.
 async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
     let began = Instant::now();
     let mut keys = Vec::new();
@@ -222,6 +227,7 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
     }
     has_dropped_keys |= keep_most_urgent(&mut keys);
 
+    // The proposals that are left belong to keys that no page had, such as completed ones.
     let mut other_proposed = Vec::new();
     for (identity, proposed) in proposed.keys {
         let mut key = View::now(admin).summary(&identity, &proposed.record);
@@ -250,7 +256,7 @@ pub(crate) fn urgency(key: &KeySummary) -> (Reverse<bool>, u64, &str) {
     (Reverse(key.stuck), key.created_at_us, &key.identity)
 }
 
-/// The oldest stuck keys need you most, so the others make room. Returns whether any key had to.
+/// Cuts `keys` down to the [`KEYS_MAX`] most urgent, in any order. Returns whether it dropped any.
 fn keep_most_urgent(keys: &mut Vec<KeySummary>) -> bool {
     if keys.len() <= KEYS_MAX {
         return false;

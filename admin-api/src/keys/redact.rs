@@ -1,4 +1,5 @@
-//! Redacts fields of stored bodies by name.
+//! Hides fields such as `card_number` in a stored response's body before an operator sees it. It
+//! reads JSON, forms and XML.
 
 use quick_xml::events::{BytesEnd, BytesStart, BytesText, Event};
 use quick_xml::{Reader, Writer};
@@ -6,16 +7,17 @@ use serde_json::Value;
 
 use crate::http::json_tree::start_of;
 
-/// Each value is printed on an indented line, so this many are more than an operator is shown.
+/// How many values of a JSON body are parsed. Each gets an indented line, so this many already fill
+/// more than an operator is shown.
 const VALUES_MAX: usize = 20_000;
 
 /// What is shown instead of a hidden value.
 pub(super) const HIDDEN: &str = "(redacted)";
 
-/// `text` without the values that `names` names, in lower case. If its values have no names, none
-/// of it is shown.
+/// `text` without the values of the fields in `names`, which are in lower case. A body without
+/// named fields, such as plain text, could have a secret anywhere, so all of it is hidden.
 pub(super) fn redacted(text: &str, content_type: &str, names: &[String]) -> String {
-    // A card number alone is JSON, too.
+    // A bare card number is valid JSON too, but has no name. So accept only objects and arrays.
     let json = start_of(text, VALUES_MAX).filter(|json| json.is_object() || json.is_array());
     if let Some(mut json) = json {
         hide(&mut json, names);
@@ -68,7 +70,8 @@ fn form_pair(pair: &str, names: &[String]) -> String {
     }
 }
 
-/// Names count without their prefix. `None` if the text is not well-formed.
+/// Hides the elements and attributes in `names`, whatever their namespace prefix. `None` if the
+/// text is not well-formed.
 fn xml(text: &str, names: &[String]) -> Option<String> {
     let mut reader = Reader::from_str(text);
     let mut writer = Writer::new(Vec::new());

@@ -1,5 +1,7 @@
-//! Finds keys through the reports of clients: by a client's name, or by the id of a rejected
-//! request.
+//! Finds keys for an operator's search by a client's name, or by the id of a rejected request.
+//!
+//! The search index has neither. But the store keeps a *report* (a [`History`]) for each client,
+//! with its latest keys and with examples of its rejected requests.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -41,11 +43,15 @@ pub(super) async fn of_rejected_request(
 ) -> ApiResult<BTreeSet<Identity>> {
     let mut clients: BTreeSet<String> = query.client.iter().cloned().collect();
     if clients.is_empty() {
-        // A report has an id at once, and the statistics would name its client only a second later.
+        // The statistics say which clients had rejections, but reach the store a second later than
+        // the reports. So write them now. If that fails, the next regular flush does it.
         let _flushed_later = admin.endpoint.statistics().flush(&admin.driver).await;
-        // The last day names more clients than the hours do.
+        // Look at the last day first, whose statistics name more clients, and then at all that is
+        // kept.
         for minutes in [MINUTES_MAX, HISTORY_MINUTES] {
             let mut wholes = admin.statistics.wholes(scope, By::Client, minutes).await?;
+            // Each item has the totals of one client. `status_only` counts retries that got only a
+            // status, because no response was stored.
             wholes.retain(|whole| whole.sums.rejected() + whole.sums.status_only > 0);
             wholes.sort_by_key(|whole| Reverse(whole.sums.rejected()));
             let room = CLIENTS_MAX - clients.len();

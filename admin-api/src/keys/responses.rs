@@ -1,4 +1,8 @@
-//! What operators see of stored responses.
+//! The admin API's handler that decrypts a key's stored response, and shows it to an operator with
+//! sensitive fields hidden.
+//!
+//! A *tombstone* is a stored result without a body. Under `once_per`, one record stands for an
+//! *order*, and each key that is sent for it is a *try*.
 
 use std::sync::Arc;
 
@@ -39,10 +43,10 @@ const SHOWN_BYTES_MAX: usize = 64 << 10;
 pub(crate) async fn open_response(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
-    Path(text): Path<String>,
-    Body(OpenResponse { key }, _room): Body<OpenResponse>,
+    Path(identity_hex): Path<String>,
+    Body(OpenResponse { key }, _memory_permit): Body<OpenResponse>,
 ) -> ApiResult<Json<OpenedResponse>> {
-    let identity = identity(&text)?;
+    let identity = identity(&identity_hex)?;
     let record = visible_record(&admin, &actor, identity).await?;
     if !actor.opens().has(&record.subject.namespace) {
         let why = format!(
@@ -55,6 +59,7 @@ pub(crate) async fn open_response(
     let Some((outcome, _)) = tries::stored_result(&record) else {
         return Err(ApiError::new(Code::NotFound, "The key has no stored response."));
     };
+    // An order's response opens without a client's key, so it gets an empty one.
     let key = if record.is_order() { None } else { read_key(&key) };
     let key = key.as_ref().map_or("", |key| key.as_str());
     let cipher = response_cipher(&admin, &actor, identity, &record).await?;
@@ -65,16 +70,16 @@ pub(crate) async fn open_response(
         cipher.open(outcome, key)
     };
 
+    let is_wrong_key = opened.is_none();
     // Only wrong keys count towards the limit. Once it is reached, the right key is rejected too,
     // or an attacker could go on guessing.
-    if !admin.rates.wrong_keys.allow(&actor.name, opened.is_none()) {
+    if !admin.rates.wrong_keys.allow(&actor.name, is_wrong_key) {
         return Err(ApiError::new(
             Code::TooManyRequests,
             "You have tried too many wrong keys. Wait a minute.",
         ));
     }
 
-    let is_wrong_key = opened.is_none();
     let entry = AuditEntry {
         phase: Phase::Outcome,
         subject: Some(identity.to_hex()),
@@ -115,7 +120,12 @@ fn shown_outcome(outcome: Outcome, redact: &[String]) -> OpenedResponse {
 /// Hides the value of a header that gateways do not store by default. A response can have one all
 /// the same: rules can have cookies stored, and operators can supply anything.
 fn line(name: &str, value: &[u8]) -> HeaderLine {
-    let value = if stored(name, false) { String::from_utf8_lossy(value) } else { HIDDEN.into() };
+    let are_cookies_stored = false;
+    let value = if stored(name, are_cookies_stored) {
+        String::from_utf8_lossy(value)
+    } else {
+        HIDDEN.into()
+    };
     HeaderLine { name: name.to_owned(), value: value.into_owned() }
 }
 

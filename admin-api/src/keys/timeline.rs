@@ -1,4 +1,9 @@
-//! Describes an audit entry for a key's timeline.
+//! Turns an entry of the audit log, such as an operator's release, into a line of the timeline on a
+//! key's page.
+//!
+//! A *proposal* is a change that waits for a second operator. The entry that approves or declines
+//! it names its author in `proposed_by`. `despite` has the warnings that the operator has
+//! overridden.
 
 use latchkey_api::Named as _;
 use latchkey_api::Open;
@@ -51,6 +56,8 @@ fn sentence(entry: &AuditEntry) -> String {
     format!("{action}{author}.{reason}")
 }
 
+/// Says what was done, such as `Released the key`. If the action did not take effect, says what was
+/// wanted, such as `Proposed to release the key`.
 fn describe_action(action: Action, outcome: Option<OperationOutcome>) -> String {
     let wanted = match (action, outcome) {
         (Action::Release, Some(OperationOutcome::Released)) => {

@@ -10,13 +10,13 @@ use latchkey_state::Moment;
 
 use super::headline;
 
-/// The tries of an order, oldest first. None for a key.
+/// The tries of an order, oldest first. Empty if the record is a plain key.
 pub(super) fn shown(record: &Record, moment: Moment) -> Vec<OrderTry> {
     if !record.is_order() {
         return Vec::new();
     }
 
-    // An old try becomes the current one again if its key runs again.
+    // The record has its current try last, but that can be an old try whose key has run again.
     let mut tries: Vec<_> = record.tries().collect();
     tries.sort_by_key(|tried| tried.created_at);
 
@@ -26,6 +26,7 @@ pub(super) fn shown(record: &Record, moment: Moment) -> Vec<OrderTry> {
             number,
             created_at_us: tried.created_at.0,
             upstream_key: tried.upstream_key().to_owned(),
+            // A fence identifies an attempt, and rises with each. Show the try's highest.
             fence: tried.attempts.iter().map(|attempt| attempt.fence).fold(tried.fence, Ord::max).0,
             headline: Some(headline::of_try(tried, moment).into()),
             standing: tried
@@ -48,10 +49,11 @@ pub(super) fn first_used_at(record: &Record) -> StoreTime {
     record.tries().map(|tried| tried.created_at).min().unwrap_or(record.created_at)
 }
 
-/// The latest try that the service knows by `upstream_key`. Tries without a client's key can share
-/// one.
+/// The latest try whose request reached the service with the key `upstream_key`. Tries without a
+/// client's key can share one.
 pub(super) fn record_of_try<'r>(record: &'r Record, upstream_key: &str) -> Option<&'r Record> {
-    // An observed try has its client's key, whose case counts.
+    // In observe mode the service got the client's own key, whose case counts. The case of a key
+    // that Latchkey has derived does not.
     record.tries().rfind(|tried| {
         tried.upstream_key() == upstream_key
             || tried.candidate.derived_key.eq_ignore_ascii_case(upstream_key)
@@ -66,8 +68,10 @@ pub(super) fn has_clients_key(identity: Identity, tried: &Record, key: &str) -> 
     name.is_some() && Identity::of_key(&subject) == name
 }
 
-/// The result that the key's retries get. An order has one even while it is held, if that result is
-/// unclear.
+/// The result that the key's retries get, and who recorded it.
+///
+/// An order whose result is unclear is held for an operator, to block its other keys. The retries
+/// of its current try still get that result, so this reads the try's own state.
 pub(super) fn stored_result(record: &Record) -> Option<(&Sealed, CompletedBy)> {
     let State::Completed { outcome, by } = record.own_state() else { return None };
     Some((outcome, *by))

@@ -4,6 +4,9 @@
 //! is set for the key's rule. A gateway *listens* while it waits for the response to a request that
 //! has timed out. A session has an *unseen end* if it stays taken because nobody saw its request
 //! end.
+//!
+//! A key is *stuck* if it needs an operator's decision. A *session* is a record that lets one
+//! request of a user run at a time. In *trial mode*, the server asks, but answers change no key.
 
 use latchkey_api::keys::{
     Cause, Happening, KeyDetail, KeyState, KeySummary, SentKey, StoredResponse,
@@ -27,12 +30,13 @@ const FINGERPRINT_DIGITS: usize = 16;
 /// The longest `key_prefix`, in characters.
 const PREFIX_MAX: usize = 8;
 
-/// The time at which a record is shown.
+/// What it takes to describe a record: the time, and the server's settings.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) moment: Moment,
     /// An execution in progress for longer is stuck, in µs.
     stuck_after_us: u64,
+    /// The addresses for questions, by rule.
     asked: &'a AskedRules,
 }
 
@@ -58,6 +62,8 @@ impl<'a> View<'a> {
         }
     }
 
+    /// How long the running request keeps its claim without a renewal. 0 means that its gateway is
+    /// lost, and `None` that no request is in progress.
     fn lease_left_us(&self, record: &Record) -> Option<u64> {
         let until = record.lease_until(self.moment.resumed_at)?;
         Some(until.since(self.moment.now))
@@ -84,7 +90,9 @@ impl<'a> View<'a> {
         self.is_stuck(record) && record.listening_at(self.moment.now).is_none()
     }
 
-    /// Why a person has to decide a key that they may expect the service to decide.
+    /// Tells an operator why they have to decide this key, although the service could be asked.
+    /// `None` if the key needs no decision, waits for the service, or its rule has nothing to do
+    /// with asking.
     fn not_asking_because(
         &self,
         record: &Record,
@@ -118,7 +126,7 @@ impl<'a> View<'a> {
                 "An operator has asked again, and Latchkey waits for the service's answer."
                     .to_owned(),
             ),
-            // Only the order's other keys hold a key again whose attempts have had no effect.
+            // No attempt has had an effect, so the key can only be held for its order's other keys.
             (_, Some(_)) if !record.may_have_acted() => Some(
                 "No attempt has had an effect, but the key did not run again, because its order \
                  has another key."
@@ -140,6 +148,7 @@ impl<'a> View<'a> {
             KeyState::Held | KeyState::Lost => !self.is_asking(record),
             KeyState::Exhausted => true,
             KeyState::Completed | KeyState::Retryable => false,
+            // Such a session frees itself after a while.
             KeyState::InProgress if record.has_unseen_end(self.moment.now) => false,
             KeyState::InProgress => self.moment.now.since(record.changed_at) > self.stuck_after_us,
         }

@@ -37,6 +37,7 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
+    /// Whether the failures since the last answer span a minute, and the latest of them is recent.
     fn is_failing(&self, now: StoreTime) -> bool {
         self.first_failure_us > 0
             && self.last_failure_us >= self.first_failure_us.saturating_add(FAILING_US)
@@ -98,7 +99,8 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
     let mut news = Vec::new();
     for (url, address) in admin.addresses.all().iter_mut() {
         let mut calls = std::mem::take(&mut address.unshared);
-        // An address that asks for a pause gives no answers during that pause.
+        // A failing address can ask for a pause with 429, and then gets no calls. Count the pause
+        // as a further failure, so that the address does not seem to have recovered.
         if address.shared.first_failure_us > 0 && admin.webhooks.is_paused(url) {
             calls.add(&Calls { last_failure_us: now.0, ..address.shared.clone() });
         }
@@ -137,8 +139,8 @@ pub(crate) async fn failing(admin: &Admin, url: &str) -> Result<Option<Calls>, S
     Ok(row.filter(|calls| calls.is_failing(admin.driver.moment().now)))
 }
 
-/// A URL can contain a password, and its digest would confirm a guess. So its host and its rules
-/// name the row.
+/// The name of the row for `url`. A URL can contain a password, and its digest would confirm a
+/// guess. So the name is made of its host and its rules.
 fn name(admin: &Admin, url: &str) -> Name {
     let mut parts = vec![host_of(url)];
     for (namespace, rule, asked) in admin.settings.webhooks.asked.rules() {

@@ -29,7 +29,8 @@ use crate::webhooks::CallResponse;
 /// The longest text of a service that is kept, in characters.
 const DETAIL_MAX: usize = 300;
 
-/// Each value of a list repeats its name, so a small answer could otherwise fill the memory.
+/// The limits for the headers in `response`. A header with a list of values becomes one line for
+/// each, with its name, so a small answer could otherwise fill the memory.
 const HEADER_LINES_MAX: usize = 64;
 const HEADER_NAME_MAX: usize = 256;
 
@@ -67,7 +68,8 @@ pub struct InvalidResult {
     /// The status that the service seems to mean, if it has named exactly one.
     status: Option<u16>,
     word: Option<Word>,
-    /// Whether it may be a decline under the rule's `outcomes`.
+    /// Whether it may be a decline: the rule's `outcomes` judge responses, and cannot judge this
+    /// one.
     is_unclear: bool,
 }
 
@@ -224,8 +226,10 @@ enum RawHeader {
 }
 
 impl ServiceReply {
-    /// Reads the response to a question about the latest attempt of `record`, and passes its permit
-    /// on.
+    /// Reads the response to a question about the latest attempt of `record`.
+    ///
+    /// A long response has a permit, which limits how many are in memory. It is returned too, so
+    /// that the caller can hold it for as long as the reply.
     pub(crate) async fn read(
         response: CallResponse,
         record: &Record,
@@ -247,6 +251,8 @@ impl ServiceReply {
         read.unwrap_or_else(|_| (Self::none("Reading the response was interrupted."), None))
     }
 
+    /// Parses a response with this HTTP `status` and `body`. It is an answer only if it repeats the
+    /// question's `key` and `fence`.
     pub(super) fn read_about(
         status: u16,
         body: &[u8],
@@ -318,6 +324,8 @@ pub fn printable(text: &str) -> String {
     text.chars().take(DETAIL_MAX).map(visible).collect()
 }
 
+/// The result of the answer "done". Without a `response`, that is status 200. An invalid result
+/// keeps what can be learned of its status and its word.
 fn read_done(
     response: Option<&RawValue>,
     others: OtherMembers,
@@ -340,7 +348,7 @@ fn read_done(
         .as_ref()
         .and_then(|response| u16::try_from(response.get("status")?.as_u64()?).ok());
     // The status can be in `response`, or by mistake next to it. If both places have one and they
-    // differ, neither counts.
+    // differ, neither counts. Only an invalid result uses this.
     let status = if inside == others.status { inside } else { inside.xor(others.status) };
 
     let word = response.as_ref().and_then(word_in);
@@ -386,8 +394,11 @@ fn read_response(response: Value, subject: &Subject) -> Result<DoneResult, Strin
     Ok(result)
 }
 
-/// From here on, the rule's word counts like the service's own header. So a second person sees it
-/// in the proposal.
+/// Sets the word that the rule's `outcomes` give this response, and fails if that word is not
+/// final.
+///
+/// If the status alone would mean something else, as for a decline with 200, the word is also added
+/// as a header. So a second operator who has to approve the result sees it.
 fn add_word_of_rule(result: &mut DoneResult, subject: &Subject) -> Result<(), String> {
     let lines = result.content.iter().flat_map(|content| &content.headers);
     let headers: Vec<_> =

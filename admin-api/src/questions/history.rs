@@ -6,6 +6,9 @@
 //!
 //! A *fence* names an attempt of a key, and rises with each one. In a *trial*, a server asks, but
 //! answers change no key. A *wish* is an operator's request to ask again.
+//!
+//! The closures for `update` return the change to the key's row (`None` for no write), and then the
+//! caller's result.
 
 use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
 use latchkey_core::key::identity::{Identity, framed_digest};
@@ -34,7 +37,9 @@ pub(crate) struct StoredQuestions {
     count: u32,
     /// The id of the server whose question is under way.
     asked_by: Option<String>,
+    /// When the next question is due. While one is under way, this is when its server's time is up.
     next_at_us: u64,
+    /// Why the server has left the key to a person.
     stopped_because: Option<String>,
     /// Whether an operator has asked again. That also counts if the record says that asking has
     /// ended.
@@ -45,7 +50,7 @@ pub(crate) struct StoredQuestions {
 /// A key that waits for its next question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Due {
-    /// 0 if an operator waits for it.
+    /// Since when the question is due. 0 if an operator has wished for it.
     pub(crate) since: StoreTime,
     /// How many questions its latest attempt has had.
     pub(crate) count: u32,
@@ -98,16 +103,20 @@ impl StoredQuestions {
         }
 
         if !self.is_about(attempt) {
-            // While the settings of a fleet change, a trial must not disturb a server that decides.
+            // The row is about an earlier attempt, or was written in the other mode. While the
+            // settings of a fleet change, a trial must not take this attempt from a server that
+            // follows answers.
             let is_taken = attempt.is_trial && self.fence == attempt.record.fence.0;
             return (!is_taken).then_some(Due { since: attempt.unknown.ask_from, count: 0 });
         }
 
-        // Outside of a trial, the record says when asking has ended.
+        // A trial must not change the record, so only this row says that it has stopped asking.
+        // Outside of a trial, the record says that, and the caller has checked it.
         if self.is_trial && self.stopped_because.is_some() {
             return None;
         }
         let next_at = StoreTime(self.next_at_us);
+        // No pause is this long, so the store's clock has jumped back. Do not wait for it.
         let has_clock_gone_back = next_at.since(now) > 4 * QUESTION_US;
         (next_at <= now || has_clock_gone_back).then_some(Due { since: next_at, count: self.count })
     }
@@ -116,14 +125,16 @@ impl StoredQuestions {
         self.fence == attempt.record.fence.0 && self.is_trial == attempt.is_trial
     }
 
-    /// A key that was deleted or has expired can be used again, for another request. And the tries
-    /// of an order share its row.
+    /// Drops the answers about other requests. A row outlives its key, which can be used again
+    /// after a delete or its expiry. And under `once_per`, all keys ("tries") of an order share one
+    /// row.
     fn keep_only_answers_about(&mut self, record: &Record) {
         let first_fence = record.created_at.0.min(record.fence.0);
         let is_own = |fence| std::ptr::eq(record.try_with_fence(Fence(fence)), record);
         self.answers.retain(|answer| answer.fence >= first_fence && is_own(answer.fence));
     }
 
+    /// Appends an answer, or counts it if it repeats the last one. A full list drops an old answer.
     fn add(&mut self, new: AnsweredQuestion) {
         if let Some(last) = self.answers.last_mut()
             && (last.fence, last.answer, last.status) == (new.fence, new.answer, new.status)
@@ -142,7 +153,8 @@ impl StoredQuestions {
         self.answers.push(new);
     }
 
-    /// The row lasts as long as the key would if a person resolved it at the last moment.
+    /// The write that stores this row. It lasts as long as the key would if a person resolved it at
+    /// the last moment.
     fn put(self, record: &Record) -> RowChange<Self> {
         let end = record.expires_at().plus(record.resolved_retention_us());
         RowChange::Put(self, Kept::Until(end))
@@ -215,6 +227,7 @@ pub(crate) async fn ask_again(
     let wish = |stored: Option<StoredQuestions>, moment: Moment| {
         let mut stored = stored.unwrap_or_default();
         stored.keep_only_answers_about(attempt.record);
+        // The rule did not say `ask`, and no real answer shows that the service knows the key.
         if !attempt.is_asked_anyway() && stored.answers.iter().all(|answer| answer.is_trial) {
             return (None, AskedAgain::NeverAsked);
         }

@@ -15,9 +15,9 @@ use crate::webhooks::{Caller, WebhookSecrets, WebhookUrl};
 
 /// A question about one attempt.
 pub struct Question<'a> {
-    /// The derived key.
+    /// The idempotency key that the service got, which Latchkey derives from the client's.
     pub key: &'a str,
-    /// The attempt's fence.
+    /// The attempt's fence: a number that rises with each attempt of a key.
     pub fence: Fence,
     /// The attempt's number, from 1.
     pub attempt: u32,
@@ -47,7 +47,7 @@ pub(crate) fn body(record: &Record, unknown: &UnknownOutcome, now: StoreTime) ->
 }
 
 impl Question<'_> {
-    /// It never has the client's own key, which opens the response.
+    /// The JSON. It never has the client's own key, because that key decrypts the stored response.
     fn body(&self, now: StoreTime) -> Vec<u8> {
         let Self { subject, unknown, .. } = self;
         let label = Some(&subject.label).filter(|label| !label.is_empty());
@@ -75,7 +75,7 @@ impl Question<'_> {
     }
 }
 
-/// Asks as a server does, but about keys that are in no store.
+/// Sends questions for `latchkey ask-test`: as a server does, but about keys that are in no store.
 pub struct Questioner(Caller);
 
 impl Questioner {

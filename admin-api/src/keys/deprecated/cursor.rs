@@ -19,6 +19,7 @@ pub(crate) fn passed(keys: &[&KeySummary], query: &KeyQuery) -> ApiResult<Option
         let why = "cursor: it does not work with page, sort or reverse. Use page instead.";
         return Err(ApiError::new(Code::BadRequest, why));
     }
+    // After `1.`, a cursor has the form of an identity: 64 hexadecimal digits.
     if !cursor.starts_with(START) || !cursor.get(2..).is_some_and(is_identity) {
         let why = "This cursor is invalid, or from another version. Start again at the first page.";
         return Err(ApiError::new(Code::BadCursor, why));

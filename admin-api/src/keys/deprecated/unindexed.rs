@@ -1,6 +1,10 @@
 //! A fallback for operators' searches, which finds what the search index lacks: keys that versions
 //! up to 0.2.0 have completed, keys whose index entries a crash has lost, and keys and orders that
 //! versions up to 0.5.0 have observed.
+//!
+//! The store finds a key by its *identity*, a digest of its namespace, client and key. The operator
+//! knows only the key, so this file guesses the rest. An *observed* key ran in observe mode, where
+//! the gateway only watches. A *label* is an order's readable name, such as `1001`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +22,11 @@ use crate::http::problem::ApiResult;
 /// How many identities are tried.
 const TRIED_MAX: usize = 1_000;
 
-/// An identity is made from namespace, client and key, so each client that was active lately is
-/// tried. Keys that belong to more than these have aliases.
+/// The identities under which `keys`, or an order named by the query, may be stored. Each client
+/// that was active in the last day is tried in each namespace.
+///
+/// The identity of a webhook's event can depend on more than that, so older versions stored aliases
+/// for those. Unless the server is read-only, this also converts observed keys of 0.5.0 to records.
 pub(crate) async fn identities(
     admin: &Admin,
     query: &FindKeys,
@@ -30,11 +37,13 @@ pub(crate) async fn identities(
     let mut namespaces = namespaces(admin, query, open).await?;
     namespaces.retain(|namespace| scope.has(namespace));
 
+    // The statistics of the last day name the active clients and their rules.
     let active = admin.statistics.wholes(&Scope::ALL, By::Client, 24 * 60).await?;
-    // All anonymous clients are one.
+    // All anonymous clients are one, with an empty name.
     let all_clients = || active.iter().map(|whole| whole.client.as_str()).chain([""]).collect();
     let clients: BTreeSet<_> =
         query.client.as_deref().map_or_else(all_clients, |client| [client].into());
+    // Each pair of a namespace and a client that may own the key.
     let owners = || {
         let pairs = clients
             .iter()
@@ -84,7 +93,8 @@ fn orders_named(text: &str, rules: BTreeSet<&str>) -> Vec<(String, OrderDigest)>
     for (name, label) in
         [(None, text)].into_iter().chain(named.map(|(name, label)| (Some(name), label)))
     {
-        // A label has the parts of its order, with a space between them.
+        // A label has the parts of its order, with a space between them. So `shop 17` can be one
+        // part or two.
         let readings =
             BTreeSet::from([vec![Vec::from(label)], label.split(' ').map(Vec::from).collect()]);
         orders

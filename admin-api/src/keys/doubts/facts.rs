@@ -1,6 +1,10 @@
 //! The sentences that operators read for each doubt. A doubt is a fact that speaks against a
 //! decision about a key, and that a person can check, such as "the service may still be working on
 //! it".
+//!
+//! An *order* is what a key's label names, such as an order number, and *other keys* are those that
+//! may have paid it too. A *line* is a row of a payment provider's export, by which an operator
+//! decides keys. A *gap* is a reason why the search for other keys is incomplete.
 
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};
@@ -15,7 +19,8 @@ use crate::time_text;
 pub(crate) const OTHER_KEYS_UNREADABLE: &str = "Latchkey cannot check whether another key has paid \
     this order, because the store did not return the other keys. Try again.";
 
-/// `doubt` about the key with this `record`, in sentences.
+/// Converts a doubt of `core` about the key with this `record` into the API's doubt: its kind, its
+/// sentences, and the other key that it is about, if any.
 pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
     let order = &record.subject.label;
     let (kind, fact, other) = match doubt {
@@ -124,7 +129,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
     Doubt { kind: kind.into(), fact, other_key }
 }
 
-/// What happened to the attempt that may run `until` then.
+/// Why the service may be working until `until`: how the attempt with that deadline has ended.
 fn why_it_may_run(record: &Record, until: StoreTime) -> String {
     match record.attempts.iter().find(|attempt| attempt.may_run_until() == Some(until)) {
         None | Some(Attempt { call: Call::Unreported, .. }) => {

@@ -24,12 +24,14 @@ pub(crate) fn of_case(admin: &Admin, case: &Case<'_>) -> Vec<Doubt> {
     as_facts(&doubt::doubts(case, admin.driver.moment().now), case.record)
 }
 
-/// What still speaks against it if the service has answered for the key.
+/// The doubts that remain if the decision is the upstream service's own answer to "did this request
+/// take effect?".
 pub(crate) fn after_answer(admin: &Admin, case: &Case<'_>) -> Vec<Doubt> {
     as_facts(&doubt::doubts_after_answer(case, admin.driver.moment().now), case.record)
 }
 
-/// What the other keys with its label say now against a new run of this stored error.
+/// The doubt, if any, against deleting a key that replays a stored error, so that its retry runs.
+/// It comes from other keys with the same label, such as an order number, which may have paid.
 pub(crate) async fn against_rerun(
     admin: &Admin,
     scope: &Scope,
@@ -42,6 +44,7 @@ pub(crate) async fn against_rerun(
     as_facts(doubt::against_rerun(record, &others).as_slice(), record)
 }
 
+/// Puts `doubts` into sentences for operators, without repeats.
 fn as_facts(doubts: &[doubt::Doubt], record: &Record) -> Vec<Doubt> {
     let mut facts = Vec::new();
     for doubt in doubts {

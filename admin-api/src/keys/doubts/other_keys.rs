@@ -5,6 +5,9 @@
 //! A label's history (its stored list of keys) is exact, and names every key that lived at the same
 //! time as the stuck one. The search index adds what no history has: keys of older servers, keys in
 //! other namespaces, and older successes.
+//!
+//! A key's *standing* says whether it has paid, has failed, is running or is unknown. A *gap* is a
+//! reason why the result may lack keys, such as a store that did not answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,7 +34,8 @@ const TIMEOUT_PER_KEY: Duration = Duration::from_millis(10);
 /// Where to look for other keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Search {
-    /// Everywhere, for a decision that names its keys in this way.
+    /// In the labels' histories and in the index. With `NamedBy::Key`, also for keys with the same
+    /// `Idempotency-Key` value.
     Whole(NamedBy),
     /// Only in the labels' histories. That finds each key that has run since a whole search.
     LabelHistories,
@@ -91,6 +95,8 @@ pub(crate) async fn other_keys(
     all
 }
 
+/// Reads the sources that `search` names, and the records of the keys that they list. Returns the
+/// other keys for each of `keys`. `index_limit` is the time limit for the index.
 async fn find(
     admin: &Admin,
     scope: &Scope,
@@ -159,6 +165,7 @@ async fn search_index(
     by: NamedBy,
 ) -> Result<Vec<FromIndex>, StoreError> {
     let labels: Vec<_> = subjects.iter().map(|subject| subject.label.as_str()).collect();
+    // An empty text searches for nothing, and keeps the results in line with `subjects`.
     let keys: Vec<_> = subjects
         .iter()
         .map(|subject| if by == NamedBy::Key { subject.key.as_str() } else { "" })
@@ -211,7 +218,8 @@ struct Gatherer<'a> {
 }
 
 impl Gatherer<'_> {
-    /// Returns whether the history covers the key in question.
+    /// Adds the keys in the label's history, and the gap if that history is incomplete. Returns
+    /// whether it also lists our own key. If not, an older server has written that key.
     fn add_history(&mut self, history: &Result<LabelGroup, StoreError>) -> bool {
         let Ok(history) = history else {
             self.others.gap = Some(Gap::Unreadable);
@@ -252,8 +260,10 @@ impl Gatherer<'_> {
         is_in_history
     }
 
-    /// `found` is `None` if the index could not be read. A gap in the index counts only if the
-    /// index `is_needed`, and replaces only the mildest gap, `OtherClients`.
+    /// Adds the keys that the index has `found`, which is `None` if it could not be read.
+    ///
+    /// A gap in the index counts only if the index `is_needed`, and replaces only the mildest gap,
+    /// `OtherClients`.
     fn add_index(&mut self, found: Option<&FromIndex>, is_needed: bool) {
         let mut gap = None;
         match found {
@@ -280,8 +290,8 @@ impl Gatherer<'_> {
         }
     }
 
-    /// The index does not tell labels from keys or request ids. So check that `other` has the text
-    /// as the kind of name in `shares`.
+    /// Adds `other` if it really shares the label, or the key, as `shares` says. The index finds a
+    /// text in any kind of name: one key's label may be another key's request id.
     fn add_indexed(&mut self, shares: NamedBy, identity: Identity, other: &OtherRecord) {
         let has_the_name = if shares == NamedBy::Label {
             self.has_same_label(other)
@@ -314,6 +324,7 @@ impl Gatherer<'_> {
         });
     }
 
+    /// Adds a key of which only the entry in the label's history is left.
     fn add_expired(&mut self, key: &LabelledKey) {
         let own = &self.record.subject;
         self.others.keys.push(OtherKey {
@@ -329,8 +340,10 @@ impl Gatherer<'_> {
         });
     }
 
-    /// A label's history forgets a paid key that has expired, but the index does not. The index
-    /// also counts a stored redirect as a success, so the key's own result is left out.
+    /// Adds the successes in the index, which still has paid keys that have expired from the
+    /// label's history. `None` means that it could not be read.
+    ///
+    /// The index also counts a stored redirect as a success, so the key's own result is left out.
     fn add_earlier_successes(&mut self, successes: Option<&[PastSuccess]>) {
         let Some(successes) = successes else {
             self.others.gap = Some(Gap::Unreadable);

@@ -1,4 +1,7 @@
 //! An operator's change to one key, after its checks and before the store gets it.
+//!
+//! To *release* a key lets its next retry run, and to *resolve* it records a result. A *proposal*
+//! is a change that waits for a second operator's approval.
 
 use latchkey_api::audit::{Action, AuditedKey, RecordedResponse};
 use latchkey_api::keys::doubts::Doubt;
@@ -18,43 +21,49 @@ use crate::keys::view::View;
 /// A change to one key, which was not made yet.
 pub(crate) struct Change {
     pub(super) identity: Identity,
+    /// The version of the key that the operator saw. The store changes no other version.
     pub(super) seen: SeenKey,
     pub(super) step: Step,
     pub(super) action: Action,
+    /// Whether to change the key even while its request is running.
     pub(super) force: bool,
     /// The doubts (facts that speak against the change) that the operator has overridden.
     pub(super) despite: Vec<Doubt>,
+    /// The HTTP status that a resolution records.
     pub(super) status: Option<u16>,
+    /// What the audit log keeps of the response that a resolution records.
     pub(super) response: Option<RecordedResponse>,
+    /// For how many days the key must not expire, if the change is to keep it.
     pub(super) keep_days: Option<u32>,
     /// `None` if the key was not found, or the operator cannot see it.
     pub(super) namespace: Option<String>,
     /// Who has proposed the change, if this operator approves it.
     pub(super) proposed_by: Option<String>,
-    /// How the operator signed in. A proposal ends with that.
+    /// How the operator signed in, such as a token's id. Their proposal ends if that token is
+    /// revoked.
     pub(super) proof: Option<Proof>,
-    /// Whether a proposal for this key needs an entry in the index of proposals, because lists may
-    /// not read the key itself.
+    /// Whether a proposal for this key needs an entry in the index of proposals. Lists do not
+    /// always read completed keys or those that wait for a retry, so they would miss it.
     pub(super) needs_pointer: bool,
+    /// The key's business reference, such as an order number.
     pub(super) label: Option<String>,
     pub(super) key: Option<AuditedKey>,
-    /// The label, or else the key. A completed record no longer has the key.
+    /// What people call the key: its label, or else the `Idempotency-Key` value, which a completed
+    /// record no longer has.
     pub(super) name: String,
-    /// What could not be checked before a release.
+    /// For a release: a warning for the operator about what Latchkey could not check.
     pub(super) note: Option<&'static str>,
 }
 
 /// What the store gets.
 pub(super) enum Step {
+    /// This event, which changes the key.
     Apply(Box<Event>),
     /// A proposal: the change waits for a second operator's approval.
     Propose(Box<Draft>),
     /// Nothing, because these doubts speak against the change, or because of what `detail` says.
-    Doubted {
-        doubts: Vec<Doubt>,
-        detail: String,
-    },
-    /// Nothing, because this is the result.
+    Doubted { doubts: Vec<Doubt>, detail: String },
+    /// Nothing, because the result is known already, such as "not found" or a failed read.
     Skip(Result<Reply, StoreError>),
 }
 

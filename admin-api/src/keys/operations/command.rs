@@ -33,11 +33,20 @@ pub(crate) struct Target {
 }
 
 /// A change to a key.
+///
+/// `force` allows it while the key's request is running. `grounds` says what the decision rests on,
+/// such as a provider's file, and so which doubts (facts that speak against it) may be overridden.
 pub(crate) enum What {
+    /// Lets the next retry run.
     Release { force: bool, grounds: Grounds },
+    /// Records `outcome` as the result that retries get.
     Resolve { outcome: Outcome, force: bool, grounds: Grounds },
+    /// Deletes a finished key.
     Forget { grounds: Grounds },
+    /// Keeps the key from expiring for this many days.
     Keep { days: u32 },
+    /// Marks an order's pending payment as failed. The service knows that payment by
+    /// `upstream_key`, and `fence` names the latest attempt that it has seen.
     Reopen { upstream_key: String, fence: Option<u64> },
 }
 
@@ -53,7 +62,7 @@ impl What {
         }
     }
 
-    /// What it records.
+    /// The result that a resolution records. `None` for any other change.
     pub(crate) const fn outcome(&self) -> Option<&Outcome> {
         match self {
             Self::Resolve { outcome, .. } => Some(outcome),
@@ -64,7 +73,7 @@ impl What {
         }
     }
 
-    /// `None` if no doubt can speak against the change.
+    /// What the decision rests on. `None` for changes that are not checked for doubts.
     pub(super) const fn grounds(&self) -> Option<&Grounds> {
         match self {
             Self::Release { grounds, .. }
@@ -74,7 +83,8 @@ impl What {
         }
     }
 
-    /// Deleting a key without a result lets its request run again, as a release does.
+    /// The decision that doubts are checked against. Any change that records no result counts as a
+    /// release: deleting a key lets its request run again, too.
     pub(super) fn decision(&self, subject: &Subject) -> Decision {
         self.outcome().map_or(Decision::Release, |outcome| {
             Decision::Resolve(subject.kind_of_supplied(outcome).unwrap_or_default())

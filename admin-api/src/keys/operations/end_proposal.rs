@@ -31,10 +31,10 @@ use crate::{Admin, audit};
 pub(crate) async fn withdraw(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Path(key): Path<String>,
-    Body(request, _room): Body<EndProposal>,
+    Path(identity_hex): Path<String>,
+    Body(request, _memory_permit): Body<EndProposal>,
 ) -> ApiResult<Json<Proposal>> {
-    end(&admin, &actor, &key, Action::WithdrawProposal, &request).await.map(Json)
+    end(&admin, &actor, &identity_hex, Action::WithdrawProposal, &request).await.map(Json)
 }
 
 /// Decline another operator's proposal
@@ -49,21 +49,22 @@ pub(crate) async fn withdraw(
 pub(crate) async fn decline(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Path(key): Path<String>,
-    Body(request, _room): Body<EndProposal>,
+    Path(identity_hex): Path<String>,
+    Body(request, _memory_permit): Body<EndProposal>,
 ) -> ApiResult<Json<Proposal>> {
-    end(&admin, &actor, &key, Action::DeclineProposal, &request).await.map(Json)
+    end(&admin, &actor, &identity_hex, Action::DeclineProposal, &request).await.map(Json)
 }
 
-/// `action` is to withdraw, which only the author may do, or to decline, which only others may.
+/// Removes the key's proposal between two entries of the audit log, and returns it. `action` is to
+/// withdraw, which only the author may do, or to decline, which only others may.
 async fn end(
     admin: &Admin,
     actor: &Actor,
-    key: &str,
+    identity_hex: &str,
     action: Action,
     request: &EndProposal,
 ) -> ApiResult<Proposal> {
-    let identity = identity(key)?;
+    let identity = identity(identity_hex)?;
     let reason = audit::reason(&request.reason)?;
 
     let record = visible_record(admin, actor, identity).await?;
@@ -108,7 +109,8 @@ async fn end(
         }
     };
     audited_as(admin, entry, removing).await?;
-    // Not every operator may read responses, and nobody needs this one any more.
+    // A proposal can have a response for the key's retries. Leave it out: not every operator may
+    // read responses, and nobody needs this one any more.
     Ok(Proposal { response: None, ..waiting })
 }
 

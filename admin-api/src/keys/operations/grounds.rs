@@ -15,15 +15,16 @@ pub(crate) enum Grounds {
     OneKey { despite: Vec<DoubtKind> },
     /// A person has selected several keys.
     Selection,
-    /// A line of a file asks for the decision.
+    /// A line of a payment provider's export asks for the decision.
     File(Evidence),
-    /// The service has answered a question about the key.
+    /// The upstream service has answered the server's question whether the request took effect.
     Answer,
-    /// The key has a stored error that shows no sign of an effect. A redirect has this `location`.
+    /// The key replays a stored error that shows no sign of an effect, and is deleted so that its
+    /// retry runs. If that error is a redirect, `location` is the digest of its target.
     StoredError { location: Option<LocationDigest> },
 }
 
-/// The doubts of a decision.
+/// The doubts about a decision, split by whether they still forbid it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Weighed {
     /// The doubts that the operator has overridden.
@@ -40,6 +41,8 @@ impl Grounds {
         }
     }
 
+    /// Splits `doubts`. Only a person who has looked at this one key overrides any: those of the
+    /// kinds in `despite`, and with `force` the doubt that the service may still be working.
     pub(super) fn weigh(&self, doubts: Vec<Doubt>, force: bool) -> Weighed {
         let overrides = |doubt: &Doubt| match self {
             Self::OneKey { despite } => doubt.is_overridden(despite, force),

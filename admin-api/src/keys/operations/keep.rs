@@ -1,4 +1,5 @@
-//! The handlers that keep stuck keys from expiring.
+//! The admin API's handlers that delay the expiry of stuck keys: those that wait for an operator's
+//! decision. After a key has expired, its retry would run as a new request.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use latchkey_api::keys::operations::{BulkOperated, Operated};
 use latchkey_api::keys::retention::{BulkKeep, KEEP_DAYS_MAX, Keep};
 
 use super::command::Command;
-use super::{What, one, several};
+use super::{What, change_one_key, change_several_keys};
 use crate::Admin;
 use crate::auth::extract::Operator;
 use crate::http::json::Body;
@@ -30,10 +31,10 @@ use crate::http::problem::{ApiError, ApiResult};
 pub(crate) async fn keep(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Path(text): Path<String>,
-    Body(Keep { seen, reason, days }, _room): Body<Keep>,
+    Path(identity_hex): Path<String>,
+    Body(Keep { seen, reason, days }, _memory_permit): Body<Keep>,
 ) -> ApiResult<Response> {
-    one(admin, &actor, &text, seen, command(reason, days)?).await
+    change_one_key(admin, &actor, &identity_hex, seen, keep_command(reason, days)?).await
 }
 
 /// Keep several stuck keys longer
@@ -47,12 +48,12 @@ pub(crate) async fn keep(
 pub(crate) async fn bulk_keep(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(BulkKeep { keys, reason, days }, _room): Body<BulkKeep>,
+    Body(BulkKeep { keys, reason, days }, _memory_permit): Body<BulkKeep>,
 ) -> ApiResult<Json<BulkOperated>> {
-    several(admin, &actor, keys, command(reason, days)?).await
+    change_several_keys(admin, &actor, keys, keep_command(reason, days)?).await
 }
 
-fn command(reason: String, days: u32) -> ApiResult<Command> {
+fn keep_command(reason: String, days: u32) -> ApiResult<Command> {
     check_days(days)?;
     Ok(Command { reason, what: What::Keep { days } })
 }

@@ -3,6 +3,10 @@
 //!
 //! `prepare` checks a change, and `run` makes it between two entries of the audit log. Settlements
 //! use both too, but this folder knows nothing of their files.
+//!
+//! A key's *identity* is its digest in the store. A *doubt* is a fact that speaks against a change,
+//! and `despite` lists the kinds of doubts that the operator overrides. A change's *grounds* say
+//! whether a person has looked at this one key, because only then can doubts be overridden.
 
 use std::sync::Arc;
 
@@ -65,11 +69,11 @@ const RESOLVE_BYTES_MAX: u32 = 4 << 20;
 pub(crate) async fn release(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Path(text): Path<String>,
-    Body(Release { seen, reason, force, despite }, _room): Body<Release>,
+    Path(identity_hex): Path<String>,
+    Body(Release { seen, reason, force, despite }, _memory_permit): Body<Release>,
 ) -> ApiResult<Response> {
     let what = What::Release { force, grounds: Grounds::OneKey { despite } };
-    one(admin, &actor, &text, seen, Command { reason, what }).await
+    change_one_key(admin, &actor, &identity_hex, seen, Command { reason, what }).await
 }
 
 /// Resolve a key: record its result
@@ -87,13 +91,13 @@ pub(crate) async fn release(
 pub(crate) async fn resolve(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Path(text): Path<String>,
-    Body(resolve, _room): Body<Resolve, RESOLVE_BYTES_MAX>,
+    Path(identity_hex): Path<String>,
+    Body(resolve, _memory_permit): Body<Resolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Response> {
     let Resolve { seen, reason, force, status, response, despite } = resolve;
     let grounds = Grounds::OneKey { despite };
     let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
-    one(admin, &actor, &text, seen, Command { reason, what }).await
+    change_one_key(admin, &actor, &identity_hex, seen, Command { reason, what }).await
 }
 
 /// Delete a finished key
@@ -111,11 +115,11 @@ pub(crate) async fn resolve(
 pub(crate) async fn forget(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Path(text): Path<String>,
-    Body(Forget { seen, reason, despite }, _room): Body<Forget>,
+    Path(identity_hex): Path<String>,
+    Body(Forget { seen, reason, despite }, _memory_permit): Body<Forget>,
 ) -> ApiResult<Response> {
     let what = What::Forget { grounds: Grounds::OneKey { despite } };
-    one(admin, &actor, &text, seen, Command { reason, what }).await
+    change_one_key(admin, &actor, &identity_hex, seen, Command { reason, what }).await
 }
 
 /// Release several keys
@@ -129,10 +133,10 @@ pub(crate) async fn forget(
 pub(crate) async fn bulk_release(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(BulkRelease { keys, reason, force }, _room): Body<BulkRelease>,
+    Body(BulkRelease { keys, reason, force }, _memory_permit): Body<BulkRelease>,
 ) -> ApiResult<Json<BulkOperated>> {
     let what = What::Release { force, grounds: grounds_of(&keys) };
-    several(admin, &actor, keys, Command { reason, what }).await
+    change_several_keys(admin, &actor, keys, Command { reason, what }).await
 }
 
 /// Resolve several keys with the same result
@@ -146,22 +150,25 @@ pub(crate) async fn bulk_release(
 pub(crate) async fn bulk_resolve(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(resolve, _room): Body<BulkResolve, RESOLVE_BYTES_MAX>,
+    Body(resolve, _memory_permit): Body<BulkResolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Json<BulkOperated>> {
     let BulkResolve { keys, reason, force, status, response } = resolve;
     let grounds = grounds_of(&keys);
     let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
-    several(admin, &actor, keys, Command { reason, what }).await
+    change_several_keys(admin, &actor, keys, Command { reason, what }).await
 }
 
-/// `force` overrides a doubt only for a single key, and never in a selection. Older command lines
-/// send a single key as a selection, and their `--force` must still count.
+/// The grounds of a bulk change. `force` overrides the doubt "the service may still be working"
+/// only for a single key.
+///
+/// Older command lines send a single key as a bulk change too, and their `--force` must still
+/// count.
 const fn grounds_of(keys: &[Selected]) -> Grounds {
     if keys.len() == 1 { Grounds::OneKey { despite: Vec::new() } } else { Grounds::Selection }
 }
 
-/// Does `command` to each of `keys`.
-async fn several(
+/// Does `command` to each of `keys`, and returns an outcome for each.
+async fn change_several_keys(
     admin: Arc<Admin>,
     actor: &Actor,
     keys: Vec<Selected>,
@@ -187,15 +194,16 @@ async fn several(
     Ok(Json(BulkOperated { results }))
 }
 
-/// Does `command` to the key of the identity `text`.
-async fn one(
+/// Does `command` to one key, if it is still as the operator has `seen` it. The response's status
+/// follows from the outcome, such as 409 if the key has changed.
+async fn change_one_key(
     admin: Arc<Admin>,
     actor: &Actor,
-    text: &str,
+    identity_hex: &str,
     seen: SeenKey,
     command: Command,
 ) -> ApiResult<Response> {
-    let keys = vec![Target { identity: identity(text)?, seen }];
+    let keys = vec![Target { identity: identity(identity_hex)?, seen }];
     let mut results = run(admin, actor, keys, command).await?;
     let operated = results.pop().ok_or_else(|| ApiError::not_found("key"))?;
     let status =

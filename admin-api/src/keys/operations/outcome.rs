@@ -1,4 +1,8 @@
-//! The outcome of an operation on one key, and what it means for the operator.
+//! Turns the store's reply to an operator's change of one key into an outcome, such as `Released`,
+//! and a sentence that tells the operator what it means.
+//!
+//! A *proposal* is a change that waits for a second operator's approval. `force` says that the
+//! operator has allowed the change even while the key's request is running.
 
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_core::operation::{OperatorReply, Reply};
@@ -6,10 +10,16 @@ use latchkey_state::StoreError;
 
 use crate::time_text;
 
-pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, false);
+/// `force` changes only the sentence for a release.
+const WITHOUT_FORCE: bool = false;
 
-pub(super) const NOT_FOUND_YET: &str = detail(OperationOutcome::NotFoundYet, false);
+/// For a new proposal.
+pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, WITHOUT_FORCE);
 
+/// For a call to reopen an order that the search index may not have yet.
+pub(super) const NOT_FOUND_YET: &str = detail(OperationOutcome::NotFoundYet, WITHOUT_FORCE);
+
+/// For an author who sends their own proposal again.
 pub(super) const REPEATED: &str =
     "You cannot approve your own proposal. It still waits for another operator.";
 
@@ -61,8 +71,8 @@ pub(super) fn of(
     }
 }
 
-/// Says until when a resolved or kept key blocks its request, if the key could be read after the
-/// change.
+/// For a resolved or kept key, replaces the sentence with one that names the key's expiry. Does
+/// nothing if the key could not be read after the change.
 pub(super) fn name_the_expiry(operated: &mut Operated) {
     let Some(key) = &operated.key else { return };
     let end = time_text::rfc3339(key.expires_at_us);
@@ -84,6 +94,7 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
             OperatorReply::Reopened => OperationOutcome::Reopened,
             OperatorReply::AlreadyReopened => OperationOutcome::AlreadyReopened,
             OperatorReply::Forgotten => OperationOutcome::Forgotten,
+            // The last two reply to the server's own notes about its questions to a service.
             OperatorReply::Kept | OperatorReply::StoppedAsking | OperatorReply::NotedDone => {
                 OperationOutcome::Kept
             }

@@ -1,10 +1,12 @@
-//! Changes that wait for a second operator: how they are stored, how long they wait, and who counts
-//! as their author.
+//! Proposals: operators' changes to a key that wait for a second operator. This file says how they
+//! are stored, how long they wait, and who counts as their author.
 //!
 //! The first operator's change is only stored. It is made when another operator sends the same one.
 //! So this works for one key, for a selection and for a file alike.
 //!
-//! A proposal counts only for the version of the key that its author saw.
+//! A proposal counts only for the version of the key that its author saw: its `fence` and
+//! `revision`. It has a row of its own, and the key's identity is that row's name. The closures for
+//! `update` return the change to the row (`None` for no write), and then the caller's result.
 
 use std::collections::HashMap;
 
@@ -86,7 +88,8 @@ impl Encoding<StoredProposal> for EncryptedJson {
 
     fn decode(&self, name: Name, text: &str) -> Option<StoredProposal> {
         let cipher = self.0.for_entry(name);
-        // With a secret, the store's administrators cannot propose in another's name.
+        // With a secret, accept no plain text. Otherwise the store's administrators could write a
+        // proposal in another's name.
         let json = if cipher.has_secret() { cipher.open(text)?.0 } else { text.into() };
         serde_json::from_slice(&json).ok()
     }
@@ -105,7 +108,8 @@ pub(super) enum Removal {
     Gone,
 }
 
-/// Names all that a proposal says. It is long enough that its author cannot make two with one id.
+/// A proposal's id: a digest of all that it says. It is long enough that its author cannot make two
+/// with one id.
 #[must_use]
 pub fn id(proposal: &Proposal) -> String {
     let content = Proposal { id: String::new(), ..proposal.clone() };
@@ -141,6 +145,7 @@ pub(crate) async fn read(
     Ok(find(admin, identity, record).await?.waiting)
 }
 
+/// Reads the key's proposal, and checks whether it still waits.
 pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> ApiResult<Lookup> {
     if !record.terms.second_person {
         return Ok(Lookup::default());
@@ -149,7 +154,8 @@ pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> 
     let name = Name(identity.0);
     let cipher = match Cipher::new(&admin.settings.secrets, name).await {
         Ok(cipher) => cipher,
-        // A key without a proposal must work while the secret's file is missing.
+        // The secret's file is missing, so no proposal can be decrypted. Fail only if the key has
+        // one, so that other keys keep working.
         Err(error) => {
             let texts =
                 Table::with_encoding(admin.driver.side_data(), Collection::Proposals, PlainText);
@@ -193,7 +199,8 @@ pub(crate) async fn authors(
     Ok(authors)
 }
 
-/// The `stored` proposal, unless it has ended.
+/// The `stored` proposal, unless it has ended: it has expired, the key has changed, or its author
+/// has lost the right to change the key.
 async fn waiting(
     admin: &Admin,
     stored: StoredProposal,
@@ -214,9 +221,9 @@ async fn waiting(
     let since_us = until_us.saturating_sub(LIFETIME_US);
     let author = Author { name: &proposal.actor, proof: proof.as_ref(), since_us };
     let author = admin.access.author(&admin.driver, author).await?;
-    let valid = admin.access.token_ids(&admin.driver, &proposal.actor).await?;
+    let valid_token_ids = admin.access.token_ids(&admin.driver, &proposal.actor).await?;
     let has_right = author.is_some_and(|author| author.changes().has(&record.subject.namespace))
-        && token_ids.iter().all(|token| valid.contains(token));
+        && token_ids.iter().all(|token| valid_token_ids.contains(token));
     Ok(has_right.then(|| Proposal { id: id(&proposal), ..proposal }))
 }
 
@@ -309,10 +316,10 @@ pub(super) async fn remove(
     Ok(table(admin, cipher).update(name, delete).await?)
 }
 
-/// Whether both ask for the same change.
+/// Whether `second` asks for the same change as `first`, and so can approve it.
 pub(super) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
-    // A doubt that has ended needs no override, but the first operator must have seen each that
-    // remains.
+    // `despite` lists the warnings ("doubts") that an operator has overridden. Some may have ended
+    // since `first`, but the first operator must have seen each that remains.
     let has_seen_doubts = second.despite.iter().all(|kind| first.despite.contains(kind));
     if !has_seen_doubts {
         return false;

@@ -1,8 +1,9 @@
-//! An index of proposals: changes that wait for a second operator's approval. It covers the keys
-//! that no list is sure to read: completed ones, and those that wait for a retry.
+//! An index of proposals: changes to a key that wait for a second operator's approval.
 //!
-//! The store cannot list proposals. So the proposal for such a key gets a listed pointer in the
-//! same collection. A pointer gives no right: only the proposal says whether a change waits.
+//! Operators' lists find most proposals by reading the key. But they do not always read completed
+//! keys, or those that wait for a retry, and the store cannot list proposals. So the proposal for
+//! such a key gets a *pointer*: a row that names the key, and that the store can list. A pointer
+//! gives no right: only the proposal says whether a change waits.
 
 use latchkey_api::keys::KeyState;
 use latchkey_api::keys::operations::SeenKey;
@@ -35,8 +36,8 @@ pub(super) fn table(admin: &Admin) -> Table<Pointer> {
     Table::new(admin.driver.side_data(), Collection::Proposals)
 }
 
-/// Each version of a key has its own pointer, so a slow proposal for an old version cannot hide a
-/// newer proposal. The proposal itself has the key's identity as its name.
+/// The name of a pointer's row. Each version of a key has its own, so a slow proposal for an old
+/// version cannot hide a newer proposal. The proposal's own row is named by the key's identity.
 fn name(identity: Identity, SeenKey { fence, revision }: SeenKey) -> Name {
     Name(Sha256::digest(format!("pointer/{}/{fence}/{revision}", identity.to_hex())).into())
 }

@@ -1,5 +1,8 @@
-//! Finds the keys with a change that waits for a second operator's approval, through the index in
-//! `proposal_pointers`.
+//! Finds the keys with a proposal (a change that waits for a second operator's approval) among
+//! those that operators' lists may not read, such as completed keys.
+//!
+//! The store cannot list proposals. So each such proposal has a *pointer*: a listed row that names
+//! its key, and the version of the key that it is for.
 
 use std::collections::HashMap;
 
@@ -32,7 +35,7 @@ pub(crate) struct ProposedKeys {
     pub(crate) is_cut: bool,
 }
 
-/// Follows the pointers.
+/// Reads the key of each pointer, and returns those whose proposal still waits.
 pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
     let pointers = table(admin).rows(POINTERS_MAX).await?;
     let is_cut = pointers.len() == POINTERS_MAX;

@@ -1,6 +1,8 @@
-//! Reopens an order, so that it can be paid again, if its payment has failed after its response, as
-//! after 202 or 3-D Secure. Under `once_per` an order succeeds at most once, and each key that is
-//! sent for it is a "try".
+//! The admin API's handler that reopens an order, so that it can be paid again. A payment can fail
+//! after its response, as after 202 or 3-D Secure.
+//!
+//! Under `once_per` an order succeeds at most once. Each key that is sent for it is a *try*, which
+//! the service knows by its *upstream key*.
 //!
 //! A service calls this, and repeats the call until it gets 200. The call names a try, and not a
 //! version of the order, so a late copy changes no newer try.
@@ -72,7 +74,7 @@ struct FoundTry {
 pub(crate) async fn reopen(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(request, _room): Body<Reopen>,
+    Body(request, _memory_permit): Body<Reopen>,
 ) -> ApiResult<Response> {
     let reason = audit::reason(&request.reason)?;
     let upstream_key = valid_upstream_key(&request.upstream_key)?;
@@ -123,7 +125,7 @@ async fn find(
         return Ok(Some(found));
     }
 
-    // The index lacks a try that is running or stuck.
+    // The index lacks a try that is running or stuck. So look among the keys without a result.
     let open = open_keys(admin, WaitingKeys::Skipped).await?;
     let identities = open
         .within(&actor.sees())
@@ -133,6 +135,7 @@ async fn find(
     find_among(admin, actor, upstream_key, identities).await
 }
 
+/// The try with `upstream_key` among the orders with these `identities`. Fails if several have one.
 async fn find_among(
     admin: &Admin,
     actor: &Actor,
@@ -147,8 +150,9 @@ async fn find_among(
         }
         let Some(named) = tries::record_of_try(&record, upstream_key) else { continue };
 
-        // Version 0.5.0 stored only an order's first observed payment, and counted the others
-        // elsewhere. To reopen that one must not free an order that another one has paid.
+        // In observe mode, version 0.5.0 stored only an order's first payment, and counted the
+        // others elsewhere. If that payment has failed, another may still have paid, so the order
+        // must not be reopened.
         if named.is_observed() && named.try_key().is_none() {
             let namespace = &record.subject.namespace;
             let payments =
@@ -169,7 +173,8 @@ async fn find_among(
     Ok(found)
 }
 
-/// If the service gives up, only these entries show that a payment has failed.
+/// Writes the call to the audit log although no order was found. If the service gives up, only
+/// these entries show that a payment has failed.
 async fn note_not_found(admin: &Admin, by: Requester<'_>, upstream_key: &str) -> ApiResult<()> {
     let key = AuditedKey {
         client: String::new(),
@@ -201,7 +206,10 @@ fn not_found_yet() -> Operated {
     }
 }
 
+/// The HTTP response, with sentences for a service. It has `Retry-After` if the same call can
+/// succeed later without a person.
 fn response(mut operated: Operated) -> Response {
+    // `Live` means that the try has no final answer, and `Changed` that it has had a newer attempt.
     if operated.outcome == OperationOutcome::Live {
         NO_ANSWER_YET.clone_into(&mut operated.detail);
     } else if operated.outcome == OperationOutcome::Changed {

@@ -35,6 +35,7 @@ use crate::{Admin, audit};
 /// A change that is in the audit log, and was not made yet.
 struct Intent {
     change: Change,
+    /// The number of its entry in the audit log.
     number: u64,
     entry: AuditEntry,
 }
@@ -47,6 +48,7 @@ pub(super) async fn run(
     command: Command,
 ) -> ApiResult<Vec<Operated>> {
     let reason = audit::reason(&command.reason)?;
+    // Changes with grounds are checked for doubts, such as another key that has paid the order.
     let mut others = match command.what.grounds() {
         Some(_) => search_others(&admin, actor, &keys).await,
         None => HashMap::new(),
@@ -86,7 +88,8 @@ pub(crate) async fn search_others(
     keys.iter().map(|(identity, _)| *identity).zip(others).collect()
 }
 
-/// Makes the changes, between their entries in the audit log.
+/// Makes the changes, between their entries in the audit log, and returns an outcome for each.
+/// `bulk` marks those entries as parts of one change to several keys.
 pub(crate) async fn commit(
     admin: Arc<Admin>,
     actor: &Actor,
@@ -103,7 +106,8 @@ pub(crate) async fn commit(
     let mut unknown = Vec::with_capacity(changes.len());
     for ((change, number), entry) in changes.into_iter().zip(numbers).zip(entries) {
         // The result to return if the task below panics.
-        unknown.push(operated(&change, outcome::of(None, false)));
+        let (no_result, force) = (None, false);
+        unknown.push(operated(&change, outcome::of(no_result, force)));
         intents.push(Intent { change, number, entry });
     }
 
@@ -159,10 +163,12 @@ async fn carry_out(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             ..entry
         });
 
+        // A change has no namespace if its key is missing, or hidden from the operator.
         let visible_key = change.namespace.is_some().then_some(change.identity);
         done.push((visible_key, operated));
     }
 
+    // Write the outcomes and read the changed keys at the same time, because the operator waits.
     let writing = timeout(READ_TIMEOUT, admin.log.append(&entries));
     let deadline = Instant::now() + READ_TIMEOUT;
     let reading = done.into_iter().map(async |(visible_key, operated)| match visible_key {
@@ -190,6 +196,8 @@ struct StoreResults {
     proposed: std::vec::IntoIter<Result<(), ChangeError>>,
 }
 
+/// Applies the events, and at the same time stores the proposals, which are changes that wait for a
+/// second operator.
 async fn send_to_store(admin: &Admin, intents: &[Intent]) -> StoreResults {
     let mut operations = Vec::new();
     let mut proposing = Vec::new();
@@ -234,6 +242,7 @@ impl StoreResults {
     fn next_outcome(&mut self, change: &Change, number: u64) -> Operated {
         let result = match &change.step {
             Step::Apply(_) => self.applied.next().map(|result| result.map_err(ChangeError::Store)),
+            // A doubt has stopped this change before the store. It is refused below.
             Step::Doubted { .. } => None,
             Step::Skip(result) => Some(result.clone().map_err(ChangeError::Store)),
             Step::Propose(draft) => match self.proposed.next() {
@@ -277,6 +286,8 @@ async fn with_current_key(
     operated
 }
 
+/// What the operator gets for one key. The warning in `note` is only for a release that was made or
+/// proposed.
 fn operated(change: &Change, (outcome, detail): (OperationOutcome, &str)) -> Operated {
     let is_release =
         matches!(outcome, OperationOutcome::Released | OperationOutcome::NeedsApproval);

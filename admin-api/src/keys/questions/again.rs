@@ -1,11 +1,9 @@
-//! The handler that has the server ask the upstream service at once whether a key's request took
-//! effect. An operator calls it, for example after the service's endpoint was repaired.
+//! The admin API's handler with which an operator has the server ask the upstream service, at once,
+//! whether a key's request took effect. That helps after the service's endpoint was repaired.
 //!
-//! That only makes a question due. Its answer meets the same checks as any other, and goes into the
-//! audit log if it changes the key.
-//!
-//! The request is stored only in the key's row of the collection `questions`, and not in its
-//! record.
+//! The handler only marks each key's next *question* as due, in the key's row of the collection
+//! `questions`. It does not change the key's record. A background task sends the question. The
+//! answer meets the same checks as any other, and goes into the audit log if it changes the key.
 
 use std::sync::Arc;
 
@@ -25,11 +23,19 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::names::identity;
 use crate::questions::history::{self, AskedAgain};
 
-/// The longest request, in bytes.
+/// The longest body of the operator's call, in bytes.
 const REQUEST_BYTES_MAX: u32 = 128 << 10;
 
 /// How many keys are looked up at once.
 const KEYS_AT_ONCE: usize = 50;
+
+/// Whether the service will be asked about one key.
+enum NextQuestion {
+    /// A question is due now, or is already under way.
+    Due,
+    /// No question can be sent. The text tells the operator why.
+    Refused(&'static str),
+}
 
 /// Ask the service again
 ///
@@ -42,7 +48,7 @@ const KEYS_AT_ONCE: usize = 50;
 pub(crate) async fn ask_again(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(AskAgain { identities }, _room): Body<AskAgain, REQUEST_BYTES_MAX>,
+    Body(AskAgain { identities }, _memory_permit): Body<AskAgain, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<AskedKeys>> {
     if !(1..=ASK_AGAIN_MAX).contains(&identities.len()) {
         return Err(ApiError::unprocessable(format!(
@@ -56,11 +62,11 @@ pub(crate) async fn ask_again(
 
     let mut result = AskedKeys::default();
     for chunk in keys.chunks(KEYS_AT_ONCE) {
-        let obstacles = join_all(chunk.iter().map(|key| make_due(&admin, &actor, *key))).await;
-        for (key, obstacle) in chunk.iter().zip(obstacles) {
-            match obstacle? {
-                None => result.asked += 1,
-                Some(why) => result
+        let questions = join_all(chunk.iter().map(|key| make_due(&admin, &actor, *key))).await;
+        for (key, question) in chunk.iter().zip(questions) {
+            match question? {
+                NextQuestion::Due => result.asked += 1,
+                NextQuestion::Refused(why) => result
                     .not_asked
                     .push(NotAskedKey { identity: key.to_hex(), why: why.to_owned() }),
             }
@@ -69,30 +75,36 @@ pub(crate) async fn ask_again(
     Ok(Json(result))
 }
 
-/// Returns why no question can be sent, if so.
+/// Marks the key's next question as due now, if the operator may change the key and the service can
+/// be asked about it.
 async fn make_due(
     admin: &Admin,
     actor: &Actor,
     identity: Identity,
-) -> Result<Option<&'static str>, StoreError> {
+) -> Result<NextQuestion, StoreError> {
     let record = admin.driver.get(identity).await?;
     let Some(record) = record.filter(|record| actor.sees().has(&record.subject.namespace)) else {
-        return Ok(Some("The key was not found."));
+        return Ok(NextQuestion::Refused("The key was not found."));
     };
     if !actor.changes().has(&record.subject.namespace) {
-        return Ok(Some("You can read the key's namespace, but not change its keys."));
+        return Ok(NextQuestion::Refused(
+            "You can read the key's namespace, but not change its keys.",
+        ));
     }
 
     let never_asked = "The rule did not say `on_ambiguous: ask` when the request ran.";
     if let Some(key) = AskedKey::of(admin, identity, &record) {
-        let asked = history::ask_again(admin, key.attempt).await?;
-        return Ok((asked == AskedAgain::NeverAsked).then_some(never_asked));
+        return Ok(match history::ask_again(admin, key.attempt).await? {
+            AskedAgain::Due => NextQuestion::Due,
+            AskedAgain::NeverAsked => NextQuestion::Refused(never_asked),
+        });
     }
 
+    // This server cannot ask about the key now. The rest only finds the reason to show.
     let Moment { now, resumed_at, .. } = admin.driver.moment();
     let address =
         admin.settings.webhooks.asked.find(&record.subject.namespace, &record.subject.rule);
-    Ok(Some(if !record.needs_decision(now, resumed_at) {
+    Ok(NextQuestion::Refused(if !record.needs_decision(now, resumed_at) {
         "The key's outcome is not unknown."
     } else if address.is_none() {
         "This server has no address for the key's rule. Start every server with --ask RULE=URL."

@@ -20,7 +20,8 @@ use crate::questions::history::{self, QUESTION_US};
 use crate::questions::question;
 use crate::secrets::random::random_hex;
 
-/// Asks about the key, if it is still due. `server` is this server's id.
+/// Asks about the key, if it is still due, and returns the answer. `Ok(None)` if no question was
+/// sent. `server` is this server's id.
 pub(super) async fn about(admin: Arc<Admin>, server: String, identity: Identity) -> Asked {
     let limit = Duration::from_micros(QUESTION_US);
     // The call to the service has a shorter limit, so only the store can take this long.
@@ -28,13 +29,17 @@ pub(super) async fn about(admin: Arc<Admin>, server: String, identity: Identity)
     timeout(limit, ask(&admin, &server, identity)).await.unwrap_or_else(late)
 }
 
+/// Sends one question, applies its answer to the key, and adds both to the key's history.
 async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
     let Some(record) = admin.driver.get(identity).await? else { return Ok(None) };
     let Some(key) = AskedKey::of(admin, identity, &record) else { return Ok(None) };
+    // Reserve the question in the store, so that no other server sends it too.
     let Some(begun) = history::begin(admin, key.attempt, server).await? else { return Ok(None) };
 
     let id = format!("msg_{}", random_hex::<16>());
     let body = question::body(&record, &key.attempt.unknown, admin.driver.moment().now);
+    // Only a few long responses may be in memory at once. The permit counts this one until we
+    // return.
     let (reply, _permit) = match admin.webhooks.post(key.url, &id, body).await {
         Ok(response) => ServiceReply::read(response, &record).await,
         Err(error) => {
@@ -46,7 +51,8 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
     let now = admin.driver.moment().now;
     let is_trial = key.attempt.is_trial;
     admin.question_counts.add(&record.subject.rule, answer);
-    admin.addresses.note(key.url, (answer == Answer::NoAnswer).then_some(&reply.detail), now);
+    let failure = (answer == Answer::NoAnswer).then_some(&reply.detail);
+    admin.addresses.note(key.url, failure, now);
     let mut entry = AnsweredQuestion {
         at_us: now.0,
         count: 1,
@@ -59,6 +65,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
         is_trial,
     };
 
+    // Change the key as the answer says. The text in `next` tells operators what came of that.
     let next = match reply.statement {
         Statement::StillWorking | Statement::NoAnswer => Next::AskAgain(String::new()),
         Statement::Done(result) => decide::done(admin, &key, &id, result).await,

@@ -4,6 +4,9 @@
 //!
 //! In trial mode, answers are only shown, and change no key. A *receipt* is a response that may
 //! mean a successful payment.
+//!
+//! A key's *fence* names its latest attempt. The key's *history* is the list of questions and
+//! answers that operators see on its page.
 
 use std::sync::Arc;
 
@@ -37,7 +40,9 @@ const TRIAL: &str = "Trial mode: the answer has changed nothing.";
 pub(super) enum Next {
     /// The key is decided, or no longer waits for this answer.
     Nothing(String),
+    /// The key is still undecided, and the server asks again after a pause.
     AskAgain(String),
+    /// The server stops asking, and an operator has to decide the key.
     LeaveToPerson(String),
 }
 
@@ -49,7 +54,8 @@ impl Next {
     }
 }
 
-/// Resolves the key. `question_id` goes into the audit log.
+/// Applies the answer "done": resolves the key, so that its retries get `result`. `question_id`
+/// goes into the audit log.
 pub(super) async fn done(
     admin: &Arc<Admin>,
     key: &AskedKey<'_>,
@@ -66,6 +72,7 @@ pub(super) async fn done(
     let status = result.as_ref().map_or(200, |result| result.status);
     match success::note(admin, &key.attempt, status, kind).await {
         Ok(None) => resolve(admin, key, question_id, result).await,
+        // The success is stored, and shows that the client may have paid twice.
         Ok(Some(warning)) => resolve(admin, key, question_id, result).await.with_warning(warning),
         Err(error) => {
             warn!(identity = %key.attempt.identity.to_hex(), %error, "cannot store the answer \"done\"");
@@ -74,6 +81,8 @@ pub(super) async fn done(
     }
 }
 
+/// Records `result` as the key's outcome. Leaves the key to a person if that result is invalid, or
+/// may be the refusal of a forged webhook.
 async fn resolve(
     admin: &Arc<Admin>,
     key: &AskedKey<'_>,
@@ -83,6 +92,7 @@ async fn resolve(
     let result = result.map_err(|invalid| invalid.why);
     let outcome = match result.and_then(|result| outcome(result, key.attempt.record)) {
         Ok(outcome) => outcome,
+        // The result is invalid, but the key no longer waits for it, so nobody has to look.
         Err(_) if matches!(current_record(admin, key).await, Ok(None)) => {
             return Next::Nothing(CHANGED.to_owned());
         }
@@ -103,7 +113,7 @@ async fn resolve(
     }
 
     let what = What::Resolve { outcome, force: false, grounds: Grounds::Answer };
-    follow(admin, key, question_id, &what).await
+    follow_answer(admin, key, question_id, &what).await
 }
 
 /// Lets the next retry run, unless the service has called the key done before.
@@ -119,7 +129,7 @@ pub(super) async fn not_done(
         return Next::LeaveToPerson(why.to_owned());
     }
     let what = What::Release { force: false, grounds: Grounds::Answer };
-    follow(admin, key, question_id, &what).await
+    follow_answer(admin, key, question_id, &what).await
 }
 
 /// Leaves the key to a person. If the key changes at this moment, the event does nothing, and the
@@ -144,7 +154,14 @@ async fn current_record(admin: &Admin, key: &AskedKey<'_>) -> Result<Option<Reco
     Ok(still_waits.then_some(record))
 }
 
-async fn follow(admin: &Arc<Admin>, key: &AskedKey<'_>, question_id: &str, what: &What) -> Next {
+/// Makes the change that the answer asks for, except in trial mode. After an outage of the store
+/// the server asks again, and after any other error a person decides.
+async fn follow_answer(
+    admin: &Arc<Admin>,
+    key: &AskedKey<'_>,
+    question_id: &str,
+    what: &What,
+) -> Next {
     if key.attempt.is_trial {
         return Next::LeaveToPerson(TRIAL.to_owned());
     }
@@ -157,6 +174,8 @@ async fn follow(admin: &Arc<Admin>, key: &AskedKey<'_>, question_id: &str, what:
     }
 }
 
+/// Checks and commits the change with the service as its operator, if the key still waits for this
+/// answer.
 async fn change_key(
     admin: &Arc<Admin>,
     key: &AskedKey<'_>,
@@ -207,6 +226,7 @@ async fn too_late(
          happened.")
 }
 
+/// What follows the answer, given the outcome of the change that it has caused.
 fn next_after(operated: &Operated) -> Next {
     match operated.outcome.or_unknown() {
         OperationOutcome::Resolved => Next::Nothing("The key is resolved.".to_owned()),
@@ -251,7 +271,8 @@ fn next_after(operated: &Operated) -> Next {
     }
 }
 
-/// The name has only the address's host and port, because the rest can contain a secret.
+/// The service as an operator, for the audit log. Its name has only the host and port of its URL,
+/// because the rest can contain a secret.
 fn actor(key: &AskedKey<'_>, question_id: &str) -> Actor {
     let name = names::of_service(&host_of(key.url), &key.attempt.record.subject.rule);
     let mut actor = Actor::without_token(&name, "");
@@ -259,7 +280,8 @@ fn actor(key: &AskedKey<'_>, question_id: &str) -> Actor {
     actor
 }
 
-/// Checks the service's response like one that an operator supplies.
+/// The outcome to store for the service's response, or why that response is invalid. It meets the
+/// same checks as a response that an operator supplies.
 fn outcome(
     DoneResult { status, content, .. }: DoneResult,
     record: &Record,
@@ -275,7 +297,8 @@ fn outcome(
 
     let checked = supplied::outcome(status, Some(content.as_supplied()));
     let mut outcome = checked.map_err(|error| error.detail)?;
-    // The checks have seen a text in place of a binary body. Put the real bytes back.
+    // The checks take only text, so `as_supplied` gave them a stand-in for a binary body. Put the
+    // real bytes back.
     if let Outcome::Response(response) = &mut outcome {
         response.body = content.body;
     }

@@ -1,5 +1,8 @@
 //! Finds the keys with an unknown outcome for which it is time to ask the service whether the
 //! request took effect.
+//!
+//! The server's settings give each rule an *address*: the URL at which its service takes such
+//! questions. The collection `questions` has a row for each key, with its *history* of questions.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +39,8 @@ impl<'a> AskedKey<'a> {
     }
 }
 
-/// The keys that are due for a question, by address. Without held keys, this is one read of the
-/// running keys.
+/// The keys that are due for a question, by address. While no key has an unknown outcome, this
+/// costs only the read of the running keys.
 pub(super) async fn due_keys(
     admin: &Admin,
 ) -> Result<BTreeMap<String, Vec<WaitingKey>>, StoreError> {
@@ -60,6 +63,7 @@ pub(super) async fn due_keys(
             let Ok(stored) = row else { continue };
             if let Some(due) = stored.unwrap_or_default().due(&key.attempt, now) {
                 let AskedAttempt { identity, unknown, .. } = key.attempt;
+                // A key is overdue if no answer has decided it for 30 minutes.
                 let overdue_since = unknown.is_overdue(now).then_some(unknown.ask_from);
                 let waiting = WaitingKey { identity, due, overdue_since };
                 by_address.entry(key.url.to_owned()).or_default().push(waiting);

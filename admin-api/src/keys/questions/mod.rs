@@ -1,4 +1,7 @@
-//! Asks services about keys whose outcome is unknown, and applies their answers.
+//! The server's background task that asks upstream services whether a key's request took effect, if
+//! its outcome is unknown, and applies their answers.
+//!
+//! An *address* is the URL at which a service takes such questions.
 //!
 //! `find` looks for keys that are due, and `queue` paces them for each address. `ask` sends one
 //! question, and `decide` changes its key as an operator would. `success` stores a "done" before
@@ -41,6 +44,7 @@ pub struct Asker {
     running: JoinSet<Asked>,
     /// The address of each question that is under way.
     addresses: HashMap<Id, String>,
+    /// The latest error of the store during a question. The next [`Self::find_keys`] returns it.
     failure: Option<StoreError>,
 }
 
@@ -67,6 +71,7 @@ impl Asker {
     /// # Errors
     /// If the store cannot be reached, or has failed during a question since the last call.
     pub async fn find_keys(&mut self) -> Result<(), StoreError> {
+        // Empty all queues first, because `due_keys` leaves out the addresses that have no due key.
         for queue in self.queues.values_mut() {
             queue.replace(Vec::new());
         }
@@ -74,6 +79,7 @@ impl Asker {
         for (url, keys) in find::due_keys(&self.admin).await? {
             self.queues.entry(url).or_insert_with(|| Queue::new(rate)).replace(keys);
         }
+        // Let the other servers know which addresses have answered, and which have failed.
         addresses::share(&self.admin).await?;
         self.failure.take().map_or(Ok(()), Err)
     }
@@ -113,6 +119,7 @@ impl Asker {
         true
     }
 
+    /// Tells the queue of a finished question how it has ended, so that the next one can start.
     fn note_end(&mut self, ended: Result<(Id, Asked), JoinError>) {
         let (id, answer) = match ended {
             Ok((id, Ok(answer))) => (id, answer),

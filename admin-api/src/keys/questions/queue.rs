@@ -1,6 +1,8 @@
-//! A rate-limited queue of questions ("did this key's request take effect?") for one service URL.
+//! The server's rate-limited queue of questions ("did this key's request take effect?") for one
+//! address, which is the URL of an upstream service.
 //!
-//! Each address has its own limits, so a slow service holds up no other.
+//! Each address has its own limits, so a slow service holds up no other. An address that keeps
+//! failing gets only *probes*: the same questions at a low rate, until it answers one.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -110,7 +112,8 @@ impl Queue {
         Some(key.identity)
     }
 
-    /// `answer` is `None` if the question says nothing about the service.
+    /// Counts the end of a question. `answer` is `None` if the question says nothing about the
+    /// service's health, for example because another server had already sent it.
     pub(super) fn end(&mut self, answer: Option<Answer>, now: StoreTime) {
         self.ended.push_back(now);
         self.running = self.running.saturating_sub(1);

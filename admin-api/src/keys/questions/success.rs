@@ -2,6 +2,9 @@
 //!
 //! This comes before the key is resolved, because resolving can fail or wait for a second person.
 //! Until then, the record raises a warning (a doubt) against letting a retry run.
+//!
+//! If the success shows that a client may have paid twice, it counts as a *suspected duplicate*,
+//! which operators see in a list. A *label* is a business reference, such as an order number.
 
 use latchkey_core::doubt::has_other_key_paid;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
@@ -21,14 +24,19 @@ const DECIDED_OTHERWISE: &str = "The request may have run twice, because the key
 const PAID_TWICE: &str =
     "The order may have been paid twice, because another key has paid it too, or is running.";
 
-/// Returns a warning for the key's history if the success now counts as a suspected duplicate.
+/// Stores the success in the key's record, and then checks whether another key with its label has
+/// paid too. Returns a warning for operators if it is a suspected duplicate, and otherwise `None`.
 pub(super) async fn note(
     admin: &Admin,
     attempt: &AskedAttempt<'_>,
     status: u16,
     kind: FinalKind,
 ) -> Result<Option<&'static str>, StoreError> {
-    if apply(admin, attempt, status, kind, false).await? {
+    // The other keys are read only after this first write.
+    let is_order_paid_twice = false;
+    let was_decided_otherwise =
+        store_success(admin, attempt, status, kind, is_order_paid_twice).await?;
+    if was_decided_otherwise {
         return Ok(Some(DECIDED_OTHERWISE));
     }
 
@@ -38,14 +46,15 @@ pub(super) async fn note(
     let others = other_keys(admin, &Scope::ALL, &keys, Search::LabelHistories).await;
     let is_paid_twice =
         kind.is_success() && others.iter().any(|others| has_other_key_paid(attempt.record, others));
-    if is_paid_twice && apply(admin, attempt, status, kind, true).await? {
+    if is_paid_twice && store_success(admin, attempt, status, kind, is_paid_twice).await? {
         return Ok(Some(PAID_TWICE));
     }
     Ok(None)
 }
 
-/// Returns whether a suspected duplicate was counted.
-async fn apply(
+/// Writes the success into the record, and reports the incidents that this causes. Returns whether
+/// one of them is a suspected duplicate.
+async fn store_success(
     admin: &Admin,
     attempt: &AskedAttempt<'_>,
     status: u16,

@@ -4,6 +4,9 @@
 //! A rule with `second_person` needs two operators for a change: the first one's is only stored as
 //! a proposal, and the second one approves it by making the same change. A *rerun* deletes a key
 //! that replays a stored error, so that its retry runs.
+//!
+//! A *doubt* is a fact that speaks against a change, such as another key that has paid the same
+//! order. A service can be the first operator too, if the server has asked it about the key.
 
 use latchkey_api::audit::Action;
 use latchkey_api::keys::doubts;
@@ -22,7 +25,11 @@ use crate::keys::operations::{outcome, proposal, proposal_pointers, supplied};
 use crate::keys::view::View;
 
 impl PendingDecision<'_> {
-    /// `unchanged` is the reply if the decision would change nothing.
+    /// Returns the step for the store: the change itself if it approves another operator's
+    /// proposal, and otherwise a proposal.
+    ///
+    /// `unchanged` is the key's reply if the decision would change nothing, such as "already
+    /// released". That reply is then the result, and nothing is proposed.
     pub(super) async fn propose_or_approve(&mut self, unchanged: Option<Reply>) -> ApiResult<Step> {
         let identity = self.change.identity;
         let Lookup { stored_id, waiting } =
@@ -37,6 +44,7 @@ impl PendingDecision<'_> {
             return Err(ApiError::unprocessable(why));
         }
 
+        // An operator approves a rerun by deleting the key, so that delete needs a rerun's checks.
         let mut is_rerun = matches!(self.grounds, Grounds::StoredError { .. });
         let is_plain_delete = self.change.action == Action::Forget && !is_rerun;
         let is_rerun_proposed = waiting.as_ref().is_some_and(|first| first.is_rerun);
@@ -47,6 +55,7 @@ impl PendingDecision<'_> {
             is_rerun = true;
         }
 
+        // Lists do not read every key, and find the proposals of the others through an index.
         self.change.needs_pointer =
             proposal_pointers::needs_pointer(View::now(self.admin), self.record);
         if let Some(reply) = unchanged {
@@ -54,6 +63,8 @@ impl PendingDecision<'_> {
         }
 
         let own = self.to_proposal(is_rerun);
+        // `first` is the proposal that waits. `begin_approval` marks it in the store, so that its
+        // author cannot withdraw it now, and returns `false` if it is gone.
         let (proposal, detail) = match waiting {
             Some(first) if !proposal::is_same_change(&first, &own) => (own, outcome::REPLACED),
             Some(first) if proposal::is_same_author(&first, &own) => (first, outcome::REPEATED),
@@ -87,7 +98,8 @@ impl PendingDecision<'_> {
             }
         }
 
-        // Anna has proposed to delete one try, and a plain delete would take the whole order.
+        // Under `once_per`, one record has all keys ("tries") of an order. Anna has proposed to
+        // delete one try, and a plain delete would take the whole order.
         if self.record.is_order()
             && let State::Completed { outcome, .. } = &self.record.state
         {

@@ -1,8 +1,10 @@
-//! Weighs the doubts about a release, a resolution or a delete.
+//! Checks an operator's decision about a key before the store gets it: a release (let a retry run),
+//! a resolution (record a result) or a delete.
 //!
-//! A doubt is a fact that speaks against the decision, such as another key that has paid the same
-//! order. An *answer* is a decision by the service, which was asked whether the request took
-//! effect.
+//! A *doubt* is a fact that speaks against the decision. Many come from *other keys*: those with
+//! the same label (a business reference, such as an order number), which may have made the same
+//! payment. An *answer* is a decision by the upstream service, which the server has asked whether
+//! the request took effect.
 
 use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply};
@@ -22,6 +24,7 @@ pub(super) struct PendingDecision<'a> {
     pub(super) by: Requester<'a>,
     pub(super) record: &'a Record,
     pub(super) what: &'a What,
+    /// What the decision rests on, such as one person's look at the key, or a provider's file.
     pub(super) grounds: &'a Grounds,
     /// What the store gets if the decision passes all checks.
     pub(super) event: OperatorEvent,
@@ -29,8 +32,10 @@ pub(super) struct PendingDecision<'a> {
 }
 
 impl PendingDecision<'_> {
-    /// Returns what the store gets. Without `others`, it searches for the order's other keys.
+    /// Returns the step for the store: the event, a proposal for a second operator, or nothing and
+    /// why. `others` are the other keys, if the caller has already searched for them.
     pub(super) async fn check(&mut self, others: Option<OtherKeys>) -> ApiResult<Step> {
+        // A dry run on the record. It gives a reply only if the event would change nothing.
         let unchanged = reply_if_unchanged(self.admin, self.record, &self.guarded_event());
 
         // Stop here if the request still runs, or the key has only just changed. Both end with time
@@ -77,14 +82,15 @@ impl PendingDecision<'_> {
         self.change.if_as_seen(self.event.clone())
     }
 
+    /// The step that changes nothing, and shows the operator the doubts that forbid the decision.
     pub(super) fn objection(&self, weighed: Weighed) -> Step {
         let detail = self.grounds.objection(&weighed.standing);
         Step::Doubted { doubts: weighed.standing, detail }
     }
 
     async fn find_other_keys(&self) -> OtherKeys {
-        // Other keys cannot speak against a service's "done". Only a person who approves that
-        // answer must see them.
+        // Other keys cannot speak against a service's "done". So search only if a second person has
+        // to approve that answer, and must see them.
         let service_says_done = self.is_answer() && self.what.outcome().is_some();
         if service_says_done && !self.record.terms.second_person {
             return OtherKeys::default();
@@ -93,7 +99,8 @@ impl PendingDecision<'_> {
         let search = match self.grounds {
             // A stored error that is to run again has passed a stricter search already.
             Grounds::StoredError { .. } => return OtherKeys::default(),
-            // A settlement's plan has searched the index for the keys of its file.
+            // The preview of a provider's file has searched the index. Only newer keys are left to
+            // find, and each label's own list of keys has those.
             Grounds::File(_) => Search::LabelHistories,
             Grounds::OneKey { .. } | Grounds::Selection | Grounds::Answer => {
                 Search::Whole(NamedBy::Label)
@@ -104,6 +111,8 @@ impl PendingDecision<'_> {
         found.into_iter().next().unwrap_or_default()
     }
 
+    /// Finds the doubts, and splits them into those that are overridden and those that forbid the
+    /// decision.
     fn weigh(&self, others: &OtherKeys) -> Weighed {
         let case = Case {
             record: self.record,
@@ -118,8 +127,11 @@ impl PendingDecision<'_> {
     }
 }
 
-/// Another key with the label has paid, or may have. The operator has seen that, or no doubt has
-/// objected to it.
+/// Writes into `event` that the operator decides although another key with the label has paid, or
+/// may have. They have overridden that doubt, or none was raised.
+///
+/// A release then lets the retry run despite that key. A recorded failure is marked, so that nobody
+/// takes it as proof that the order is unpaid.
 fn note_taken_order(event: &mut OperatorEvent) {
     if let OperatorEvent::Release { accepts_other_keys, .. } = event {
         *accepts_other_keys = true;
@@ -128,9 +140,11 @@ fn note_taken_order(event: &mut OperatorEvent) {
     }
 }
 
-/// An answer overrides no doubt, but it ends some. Under `second_person`, the operator who approves
-/// the answer gets all doubts again, and can approve only a proposal that names them. So the
-/// proposal lists them as overridden.
+/// The doubts about a service's answer. A service cannot override a doubt, but its answer settles
+/// some, such as "it may still be working". Only the rest forbid the decision.
+///
+/// Under `second_person`, the operator who approves the answer gets all doubts again, and can
+/// approve only a proposal that names them. So the proposal lists them all as overridden.
 fn weigh_answer(admin: &Admin, case: &Case<'_>) -> Weighed {
     let overridden =
         if case.record.terms.second_person { of_case(admin, case) } else { Vec::new() };

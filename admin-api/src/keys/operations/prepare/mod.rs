@@ -43,7 +43,10 @@ pub(crate) async fn prepare(
     prepare_with(admin, by, key, what, None, deadline).await
 }
 
-/// The same with the key's `others`, if the caller has just searched for them.
+/// As [`prepare`]. `others` are the keys that may have made the same payment, if the caller has
+/// just searched for them.
+///
+/// It changes no key. The `step` of the returned change says what the store is to get.
 pub(crate) async fn prepare_with(
     admin: &Admin,
     by: Requester<'_>,
@@ -57,9 +60,10 @@ pub(crate) async fn prepare_with(
     let read = timeout_at(deadline, admin.driver.get(key.identity)).await;
     let record = match read.unwrap_or_else(|_| Err(late())) {
         Ok(Some(record)) if by.actor.sees().has(&record.subject.namespace) => record,
-        // A new change says "not found", which also holds for a key in a hidden namespace.
+        // The key is missing, or hidden from this operator. `Change::new` has set "not found".
         Ok(_) => return Ok(change),
-        // One part of a store that is away must not hold up the release of other keys.
+        // A store can be partly down. Fail only this key then, so that the other keys of a bulk
+        // release go on. For a resolution, the next arm fails the whole call.
         Err(error) if what.outcome().is_none() => {
             return Ok(Change { step: Step::Skip(Err(error)), ..change });
         }
@@ -91,7 +95,8 @@ pub(crate) async fn prepare_with(
         }
     };
 
-    // To keep a key raises no doubt, and must not replace the proposal that waits for the key.
+    // Only `Keep` gets here without grounds. It raises no doubt and needs no second person, so it
+    // never replaces a change that waits for approval.
     let Some(grounds) = what.grounds() else {
         return Ok(Change { step: Step::Apply(change.if_as_seen(event)), ..change });
     };
@@ -112,7 +117,8 @@ fn ensure_may_change(actor: &Actor, namespace: &str) -> ApiResult<()> {
     Err(ApiError::new(Code::Forbidden, why))
 }
 
-/// What the supplied `outcome` means for this key.
+/// Whether the `outcome` that an operator or a service supplies counts as a success, a decline or
+/// another kind of result. Fails if that is not clear enough for this key.
 fn kind_of_resolution(
     record: &Record,
     outcome: &Outcome,
@@ -137,14 +143,16 @@ fn kind_of_resolution(
     })
 }
 
-/// The reply if `event` would change nothing now.
+/// Tries `event` on a copy of `record`. Returns the reply if it changes nothing, such as "already
+/// released", and `None` if it would change the key.
 fn reply_if_unchanged(admin: &Admin, record: &Record, event: &Event) -> Option<Reply> {
     let env = Env::from(admin.driver.moment());
     let step = transition::apply(Some(record.clone()), event, &env);
     (!step.changed).then_some(step.reply)
 }
 
-/// Fails as resolving the key would, if the server or the token lacks the gateways' secret.
+/// Fails if resolving the key would fail for lack of the secret that encrypts stored responses: the
+/// server must have it, and the token must be signed with it. A key that is not found passes.
 pub(crate) async fn check_secret(
     admin: &Admin,
     actor: &Actor,

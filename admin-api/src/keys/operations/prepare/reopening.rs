@@ -1,4 +1,9 @@
-//! Checks the reopening of an order, which lets a client pay it again.
+//! Prepares the reopening of an order: a service or an operator reports that a pending payment has
+//! failed, so that the client may pay the order again.
+//!
+//! A *try* is one key that was sent for the order, and the service knows it by its *upstream key*.
+//! A *proposal* is a change that waits for a second operator, which rules with `second_person`
+//! need.
 
 use latchkey_api::audit::{Action, AuditedKey};
 use latchkey_api::keys::operations::{Proposal, SeenKey};
@@ -14,12 +19,11 @@ use crate::keys::operations::proposal::{Draft, Lookup};
 use crate::keys::operations::{outcome, proposal, proposal_pointers};
 use crate::keys::view::View;
 
-/// Prepares that the try with `upstream_key` counts as declined. A try is one key that was sent for
-/// the order.
+/// Sets the step of `change` that makes the try with `upstream_key` count as declined. `fence`
+/// names the latest attempt that the caller knows of.
 ///
-/// With `second_person`, the call is a proposal that waits for another operator, as a service's
-/// answer to a question is. A service repeats its calls, so this one never replaces a different
-/// proposal.
+/// With `second_person`, the first caller only proposes that, and a second one approves it with the
+/// same call. A service repeats its calls, so this one never replaces a different proposal.
 pub(super) async fn prepare_reopening(
     admin: &Admin,
     Requester { actor, reason }: Requester<'_>,
@@ -57,6 +61,8 @@ pub(super) async fn prepare_reopening(
     let Lookup { stored_id, waiting } = proposal::find(admin, change.identity, record).await?;
     change.needs_pointer = proposal_pointers::needs_pointer(View::now(admin), record);
 
+    // `first` is the proposal that waits. `begin_approval` marks it in the store, so that its
+    // author cannot withdraw it now, and returns `false` if it is gone.
     let (proposal, detail) = match waiting {
         Some(first) if !proposal::is_same_change(&first, &own) => {
             let detail = format!(

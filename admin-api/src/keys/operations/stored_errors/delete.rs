@@ -1,5 +1,8 @@
 //! Deletes keys that replay a stored error, so that their next retry runs. It takes the keys of an
 //! operator's preview that still qualify. Rights, approvals and the audit log work as for one key.
+//!
+//! A key *qualifies* if its error shows that the service did nothing, and no other key may pay its
+//! order. A key must also *rest*: it cannot be deleted in the first moments after its last change.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,6 +27,7 @@ use crate::keys::operations::{Change, Grounds, Requester, Target, What, commit};
 /// How far this server's estimate of the store's clock may be ahead.
 const CLOCK_MARGIN: Duration = Duration::from_millis(250);
 
+/// Deletes those of `targets` that qualify, in chunks, and counts what happened to all of them.
 pub(super) async fn all(
     admin: Arc<Admin>,
     actor: Actor,
@@ -47,7 +51,8 @@ pub(super) async fn all(
     Ok(result)
 }
 
-/// Adds to `result` only if it succeeds.
+/// Checks `targets` again, and deletes those that qualify and have not changed since the preview.
+/// Adds the counts to `result` only if it succeeds.
 async fn delete_chunk(
     admin: &Arc<Admin>,
     by: Requester<'_>,
@@ -57,6 +62,7 @@ async fn delete_chunk(
 ) -> ApiResult<()> {
     let identities: Vec<_> = targets.iter().map(|target| target.identity).collect();
     let mut verdicts = criteria.judge(admin, by.actor, &identities).await?;
+    // Wait for keys that are too young to delete. They may change meanwhile, so judge them again.
     if let Some(rest) = rest_left(admin, &verdicts) {
         tokio::time::sleep(rest).await;
         verdicts = criteria.judge(admin, by.actor, &identities).await?;
@@ -96,6 +102,7 @@ async fn delete_chunk(
     }
 
     let now = admin.driver.moment().now;
+    // Mark the error as dealt with, so that the overview stops showing it.
     let selection = &criteria.selection;
     let replayed_errors = admin.endpoint.replayed_errors();
     for namespace in changed_namespaces {

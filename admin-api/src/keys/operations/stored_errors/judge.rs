@@ -1,5 +1,10 @@
-//! An operator has selected keys that replay a stored error. This file reads what `core` needs to
-//! know about them, and asks it whether their requests may run again.
+//! Decides which keys that replay a stored error may be deleted, so that their requests run again
+//! (a *rerun*).
+//!
+//! For example, a broken deployment has answered 400 for an hour, and retries still get that 400.
+//! An operator selects those keys by rule, status and time. A key *qualifies* if its error shows
+//! that the service did nothing, and no other key with its label (such as an order number) may pay
+//! the same order. `core` has these rules, and this file reads what they need.
 
 use futures_util::StreamExt as _;
 use latchkey_api::keys::operations::SeenKey;
@@ -25,9 +30,10 @@ use crate::keys::operations::command::late;
 use crate::keys::secret::response_cipher;
 use crate::{Admin, time_text};
 
-/// A valid selection.
+/// The operator's selection, after its checks.
 pub(super) struct Criteria {
     pub(super) selection: Selection,
+    /// For a redirect: the exact `Location` that marks it as an error, such as `/login`.
     location: Option<String>,
 }
 
@@ -76,6 +82,7 @@ impl Criteria {
         let records = read_records(admin, identities).await?;
 
         let mut verdicts = Vec::with_capacity(identities.len());
+        // The keys that qualify by their own records, and where each has its verdict in `verdicts`.
         let mut qualified = Vec::new();
         let mut indexes = Vec::new();
         for (index, (identity, record)) in identities.iter().zip(&records).enumerate() {

@@ -2,6 +2,9 @@
 //!
 //! A preview stores nothing. It returns the keys that qualify, and the change checks each of them
 //! again. [`latchkey_core::transition::stored_error`] says which keys qualify.
+//!
+//! For example, a broken deployment has answered 400, and retries still get that 400 as a replay. A
+//! *rerun* deletes such keys. A *run* is something else: a sudden burst of one error.
 
 mod delete;
 mod judge;
@@ -41,6 +44,7 @@ const RECENT_US: u64 = HOUR_US;
 const READ_MAX: usize = 20_000;
 const READ_TIME: Duration = Duration::from_secs(4);
 
+/// How many labels, such as order numbers, a preview shows as examples.
 const LABELS_MAX: usize = 5;
 
 /// The longest request for a change, in bytes.
@@ -69,6 +73,8 @@ pub(crate) async fn recent(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Replay
     Ok(errors)
 }
 
+/// The replayed errors in `scope`, by namespace, rule and status. Those with a current burst come
+/// first.
 async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> {
     let groups = admin.endpoint.replayed_errors().read(&admin.driver).await?;
     let is_cut = groups.len() >= GROUPS_MAX;
@@ -76,12 +82,12 @@ async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> 
 
     let mut errors = Vec::new();
     for group in groups {
+        // `count` is the replays of this error, and `run` the requests in its latest burst.
         if (group.count == 0 && group.run == 0) || !scope.has(&group.namespace) {
             continue;
         }
 
-        // `count` is the replays of this error, and `run` the requests in its latest burst. A burst
-        // is open if it is recent, and no operator has let its keys run again since.
+        // A burst is open if it is recent, and no operator has let its keys run again since.
         let last_at_us = group.last_at_us.max(group.run_at_us);
         let is_run_open = group.run_at_us > group.rerun_at_us.max(since_us);
         errors.push(ReplayedError {
@@ -114,7 +120,7 @@ async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> 
 pub(crate) async fn preview(
     State(admin): State<Arc<Admin>>,
     OperatorRole(actor): OperatorRole,
-    Body(errors, _room): Body<StoredErrors>,
+    Body(errors, _memory_permit): Body<StoredErrors>,
 ) -> ApiResult<Json<RerunPreview>> {
     let criteria = Criteria::new(&errors)?;
     let after = errors.after.as_deref().map(identity).transpose()?;
@@ -170,7 +176,7 @@ fn add_to_preview(preview: &mut RerunPreview, verdict: RerunVerdict) {
 pub(crate) async fn rerun(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(Rerun { errors, keys, reason }, _room): Body<Rerun, RERUN_BYTES_MAX>,
+    Body(Rerun { errors, keys, reason }, _memory_permit): Body<Rerun, RERUN_BYTES_MAX>,
 ) -> ApiResult<Json<RerunResult>> {
     let criteria = Criteria::new(&errors)?;
     let reason = format!("{} ({})", audit::reason(&reason)?, judge::description(&errors));

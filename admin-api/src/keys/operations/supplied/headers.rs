@@ -1,4 +1,5 @@
-//! Which headers an operator may supply.
+//! Checks the headers of a response that an operator supplies as a key's result. The gateway
+//! replays that response to the client's retries.
 //!
 //! The response comes from your own address, so browsers and proxies obey it. It may describe the
 //! result, also with your API's own headers. It must not set cookies, grant access, run scripts or
@@ -76,8 +77,8 @@ const FORBIDDEN: [(&str, &[&str]); 6] = [
     ),
 ];
 
-/// Gateways leave some headers out of a stored response. These are left out only because they
-/// describe one moment or one trace, so an operator may supply them. The others have credentials.
+/// Headers that gateways do not store only because they describe one moment or one trace. An
+/// operator may supply these. The other headers that gateways do not store have credentials.
 const MOMENTARY: [&str; 16] = [
     "age",
     "b3",
@@ -121,6 +122,7 @@ const DATA_TYPES: [&str; 18] = [
 
 /// Says why an operator cannot supply `line`, and what to do.
 pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<(), String> {
+    // An empty value is valid, so this checks the name alone.
     if !is_valid(name, b"") {
         return Err(format!(
             "{name:?} is not a header's name in lower case. Write it like x-payment-id."
@@ -132,6 +134,7 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
 
     // Some proxies and frameworks read `_` as `-`.
     let plain_name = name.replace('_', "-");
+    // This header of ours says what the response means, if its status does not.
     if plain_name == OUTCOME_HEADER {
         if name == OUTCOME_HEADER && Word::read(value.as_bytes()).is_some_and(Word::is_final) {
             return Ok(());
@@ -167,11 +170,12 @@ fn why_forbidden(name: &str) -> Option<&'static str> {
             name == *pattern || (pattern.ends_with('-') && name.starts_with(pattern))
         })
     };
+    let are_cookies_stored = false;
     if let Some((why, _)) = FORBIDDEN.iter().find(|(_, patterns)| is_among(patterns)) {
         Some(why)
     } else if is_ours_in_responses(name) {
         Some("only the gateway sets it")
-    } else if !stored(name, false) && !is_among(&MOMENTARY) {
+    } else if !stored(name, are_cookies_stored) && !is_among(&MOMENTARY) {
         Some("it gives the client credentials, or asks for them")
     } else {
         None
@@ -191,13 +195,15 @@ fn addresses<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     }
 }
 
-/// Browsers trim spaces, read a backslash as a slash, and drop tabs (WHATWG URL, "URL parsing").
+/// Whether a browser could read `address` as one on another host. Browsers trim spaces, read a
+/// backslash as a slash, and drop tabs (WHATWG URL, "URL parsing").
 fn may_leave_host(address: &str) -> bool {
     let first_segment = address.split(['/', '?', '#']).next().unwrap_or_default();
     let has_scheme = first_segment.contains(':');
     has_scheme || address.trim_start().starts_with("//") || address.contains(['\\', '\t'])
 }
 
+/// Whether this `Content-Type` names data, and nothing that a browser would run.
 fn is_data(line: &HeaderLine) -> bool {
     let kind = media_type(line);
     // Of several types, browsers take the last.

@@ -1,5 +1,5 @@
-//! The response that an operator supplies for a key, with the limits for its body and its number of
-//! headers.
+//! Checks and converts the response that an operator supplies when they record a key's result. The
+//! key's retries get that response.
 
 use latchkey_api::audit::RecordedResponse;
 use latchkey_api::keys::HeaderLine;
@@ -57,7 +57,8 @@ pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiRes
     Ok(Outcome::Response(Response::new(status, headers, body.into_bytes())))
 }
 
-/// `outcome` as retries get it. Its meaning is stored next to it, and not among its headers.
+/// `outcome` as retries get it: without the header `Idempotency-Outcome`. That header only tells
+/// Latchkey whether the response is a success or a decline, which is stored next to it.
 pub(super) fn for_replays(outcome: &Outcome) -> Outcome {
     let mut outcome = outcome.clone();
     if let Outcome::Response(response) = &mut outcome {
@@ -66,7 +67,8 @@ pub(super) fn for_replays(outcome: &Outcome) -> Outcome {
     outcome
 }
 
-/// What an operator has to send to get `outcome`.
+/// The reverse of [`outcome`]: the response as the operator sent it, without the header that the
+/// server has added. `None` if they gave only a status.
 pub(super) fn as_supplied(outcome: &Outcome) -> Option<SuppliedResponse> {
     let Outcome::Response(Response { headers, body, .. }) = outcome else { return None };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -79,7 +81,7 @@ pub(super) fn as_supplied(outcome: &Outcome) -> Option<SuppliedResponse> {
 pub(super) fn recorded(outcome: &Outcome) -> Option<RecordedResponse> {
     let Outcome::Response(Response { headers, body, .. }) = outcome else { return None };
     let line = |(name, value): &(String, Vec<u8>)| {
-        // A bulk change repeats them for each key.
+        // Cut long values, because a bulk change repeats them in the entry of each key.
         let value = String::from_utf8_lossy(value).chars().take(256).collect();
         HeaderLine { name: name.clone(), value }
     };
