@@ -16,8 +16,8 @@ use crate::Admin;
 
 const FIRST_PAGE: &str = "index.html";
 
-/// Their files are there to be read. As a page or a script, an example would run with the
-/// operator's session.
+/// The folders whose files are always sent as plain text. As a page or a script, an example would
+/// run with the operator's session.
 const TEXT_FOLDERS: [&str; 2] = ["examples/", "repository/"];
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -89,7 +89,7 @@ fn redirect(admin: &Admin, path: &str) -> Response {
 
 fn no_manual(path: &str) -> Response {
     let name = path.trim_end_matches(".html").trim_end_matches(".md");
-    // Whoever writes a link must not choose what this server says.
+    // Repeat only a plain name. Otherwise the author of a link could choose what this server says.
     let is_page_name =
         name.len() <= 32 && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
     let mut text = NO_MANUAL.to_owned();

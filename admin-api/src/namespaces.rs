@@ -1,6 +1,7 @@
-//! Stores the namespaces (such as staging and production) of all gateways, for operators who look
-//! for a completed key. A key's digest in the store includes its namespace, and the server that
-//! they ask may have no gateways.
+//! Stores the namespaces (such as staging and production) of all gateways.
+//!
+//! An operator's search needs them, because the store finds a completed key by a digest that
+//! includes its namespace. The server that searches may have no gateways of its own to ask.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use sha2::{Digest as _, Sha256};
 /// How many namespaces are kept. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
 
-/// Adds the namespaces of `gateways` that are not in `known` to the store.
+/// Adds the namespaces of `gateways` to the store. `known` has those that this server has already
+/// stored, and gets the new ones.
 pub async fn add(
     driver: &Driver,
     gateways: &Gateways,

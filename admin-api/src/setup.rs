@@ -1,5 +1,8 @@
 //! The facts for `latchkey check --production`. Servers do not know each other, so each describes
 //! itself in the store.
+//!
+//! A *configuration* is the filter's configuration in a gateway, known by its hash. A *worker* is
+//! one of Envoy's threads, each of which calls the server on its own.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -23,9 +26,10 @@ use crate::notifications::was_notified;
 use crate::secrets::random::random;
 use crate::{Signer, parse_token, token_texts};
 
-/// These entries are no accounts. But an older `latchkey store backup` fails on a collection that
-/// it does not know. Every release knows this one, and reads only the names of its own entries
-/// there.
+/// These entries have nothing to do with accounts, but a new collection would make an older
+/// `latchkey store backup` fail.
+///
+/// Every release knows this collection, and reads only the names of its own entries there.
 const COLLECTION: Collection = Collection::Accounts;
 
 // The fixed names of two entries: the list of servers, and the time of the last backup.
@@ -35,7 +39,8 @@ const BACKUP: Name = Name([2; 32]);
 const SERVERS_MAX: usize = 64;
 const CONFIGURATIONS_MAX: usize = 32;
 
-/// Renews this server's entry, and shares its gateways with the other servers.
+/// Renews this server's entry in the list of servers, and drops those that were silent for a
+/// minute. If it listens for gateways, it also shares them with the other servers.
 ///
 /// # Errors
 /// If the store cannot be written.
@@ -69,6 +74,7 @@ pub async fn note_server(
     Ok(())
 }
 
+/// The configurations that this server's gateways use, the most recently seen first.
 fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
     // For each configuration: when its newest worker started, and when any of them last called.
     let mut times = BTreeMap::<_, [u64; 2]>::new();
@@ -110,6 +116,7 @@ pub async fn is_same_store(one: &Driver, other: &Driver) -> Result<bool, StoreEr
     Ok(is_seen)
 }
 
+/// The entries that hold only a time, in µs.
 fn times(driver: &Driver) -> Table<u64> {
     Table::new(driver.side_data(), COLLECTION)
 }
@@ -169,6 +176,8 @@ pub async fn has_operator_token(driver: &Driver, signer: &Signer) -> Result<bool
     Ok(tokens.any(|token| token.role == Role::Operator && token.warning.is_none()))
 }
 
+/// Whether anybody can resolve a key through this server. That needs changes to be enabled, the
+/// gateways' secret, and an operator's token or group.
 async fn has_operator(admin: &Admin) -> Result<bool, StoreError> {
     let settings = &admin.settings;
     let signer = settings.secrets.signer().await;

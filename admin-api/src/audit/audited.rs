@@ -15,7 +15,8 @@ pub(crate) struct About {
     pub(crate) label: String,
 }
 
-/// Makes the `change`. If that fails, the log has only its intent.
+/// Runs `change` between two entries of the audit log. If the intent cannot be written, `change`
+/// does not run. If `change` fails, the log has only its intent.
 pub(crate) async fn audited<T, E: Into<ApiError>>(
     admin: &Admin,
     actor: &Actor,
@@ -32,12 +33,13 @@ pub(crate) async fn audited<T, E: Into<ApiError>>(
     audited_as(admin, intent, change).await
 }
 
-/// The same with an `entry` that the caller has filled in.
+/// As [`audited`], with an intent that the caller has filled in.
 pub(crate) async fn audited_as<T, E: Into<ApiError>>(
     Admin { driver, log, .. }: &Admin,
     entry: AuditEntry,
     change: impl Future<Output = Result<T, E>>,
 ) -> ApiResult<T> {
+    // The outcome's entry refers to the intent by this number.
     let intent = log.append(std::slice::from_ref(&entry)).await?.pop();
     let changed = change.await.map_err(Into::into)?;
     let at_us = driver.moment().now.0;

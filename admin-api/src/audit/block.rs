@@ -5,6 +5,9 @@
 //!
 //! Entries and blocks have numbers, which are times in µs since the Unix epoch. To *trim* the log
 //! is to delete its expired entries.
+//!
+//! The chain should be one line. After a loss of data it can have a second *branch*, which ends in
+//! a block that no other block continues.
 
 use latchkey_core::hex;
 use latchkey_core::time::SECOND_US;
@@ -58,6 +61,7 @@ pub(super) struct Digest([u8; 32]);
 pub(super) struct StoredBlock {
     /// The number in the row's name, which the store's administrator can change.
     pub(super) row_number: u64,
+    /// Whether the row's name has a form that Latchkey writes.
     pub(super) has_valid_name: bool,
     pub(super) digest: Digest,
     /// Empty if the row is damaged.
@@ -70,6 +74,7 @@ pub(super) struct StoredBlock {
 }
 
 impl StoredBlock {
+    /// Parses a row, which is JSON with an optional signature after it, and checks that signature.
     pub(super) fn read(row: &LogRow, signer: &Signer) -> Self {
         let (json, is_valid) = signer.verify(&row.text);
         let signature = row.text.strip_prefix(json).unwrap_or_default();
@@ -87,7 +92,8 @@ impl StoredBlock {
         }
     }
 
-    /// The number of the block after this one. Servers of all versions must compute the same.
+    /// The number of the block after this one: the time of this block's latest entry, but at least
+    /// one more than its own number. Servers of all versions must compute the same.
     pub(super) fn next_number(&self) -> u64 {
         self.block.latest_entry().max(self.row_number.saturating_add(1))
     }

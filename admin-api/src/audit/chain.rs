@@ -54,21 +54,22 @@ impl AuditLog {
         for (&number, digest) in numbers.iter().zip(digests) {
             block.entries.push(Reference { number, digest });
         }
-        let block = String::from(self.add_block(block).await?);
+        let block_digest = String::from(self.add_block(block).await?);
 
-        // For log systems. The reason stays out, because it can name a client's key.
+        // Repeat the outcomes in the server's log, for log systems. The reason stays out, because
+        // it can name a client's key.
         for entry in
             entries.iter().filter(|entry| entry.intent.is_some() || entry.outcome.is_some())
         {
             let action = entry.action.name();
             let subject = entry.subject.as_deref();
-            tracing::info!(actor = entry.actor, action, subject, outcome = ?entry.outcome, link = block, "audit");
+            tracing::info!(actor = entry.actor, action, subject, outcome = ?entry.outcome, link = block_digest, "audit");
         }
         Ok(numbers)
     }
 
-    /// Whether others sign the chain, while this log has no secret. A verification reports what it
-    /// appends as not covered.
+    /// Whether this process has no secret, although others sign the chain. `latchkey audit verify`
+    /// then reports the entries of this process as not covered by a signature.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -1,4 +1,7 @@
-//! The audit log as a CSV file, in which an intent and its outcome are one line.
+//! The admin API's export of the audit log as a CSV file.
+//!
+//! The log has two entries for each change: an *intent* before it, and an *outcome* after it. The
+//! file has one line for both.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -21,8 +24,8 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::time_text::date_and_time;
 
-/// An intent at 23:59:59 can have its outcome on the next day. So the export begins to read this much after
-/// the last day, in µs.
+/// An intent at 23:59:59 can have its outcome on the next day, and would look unfinished without
+/// it. The export reads backwards, so it starts this long after the last day, in µs.
 const OUTCOME_DELAY_MAX_US: u64 = HOUR_US;
 
 /// Export the audit log as CSV, newest first
@@ -49,10 +52,12 @@ pub(crate) async fn export(
     download::start(admin, &actor, decisions).await
 }
 
+/// An export in progress. It reads the log from the newest entry to the oldest.
 struct Decisions {
     query: AuditQuery,
     scope: Scope,
-    /// An entry's number is its time.
+    /// The times to export, in µs. They are also entry numbers, because an entry's number is its
+    /// time.
     times: Range<u64>,
     /// The number of the last entry that was read.
     before: Option<u64>,
@@ -96,16 +101,16 @@ impl Parts for Decisions {
             // The log is read backwards, so an outcome comes before its intent. An intent gets a
             // line only if it has no outcome.
             let has_outcome = self.ended_intents.remove(&number);
-            let is_due = !has_outcome && self.times.contains(&number);
+            let needs_line = !has_outcome && self.times.contains(&number);
             let Ok(entry) = serde_json::from_str::<AuditEntry>(&text) else {
-                if is_due {
+                if needs_line {
                     lines.push_str(&unreadable_line(number));
                 }
                 continue;
             };
 
             self.ended_intents.extend(entry.intent);
-            if is_due && wanted(&entry, &self.query, &self.scope) {
+            if needs_line && wanted(&entry, &self.query, &self.scope) {
                 lines.push_str(&line(&entry));
             }
         }

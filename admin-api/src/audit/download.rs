@@ -22,7 +22,8 @@ use crate::http::slots::Slot;
 /// Without it, Excel does not read a file as UTF-8.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// An auditor may start both files at once.
+/// The most downloads of one user at a time. An auditor may want the audit log and the list of
+/// duplicates at once.
 const DOWNLOADS_MAX: usize = 2;
 
 /// Excel shows a longer number as 1.2E+11, and saves it like that.
@@ -63,7 +64,8 @@ fn as_text(cell: &str) -> String {
     }
 }
 
-/// `0042`, `1.50` and `12e3` would change. `7012` stays as it is.
+/// Whether a spreadsheet would read `text` as a number, and write it differently. `0042`, `1.50`
+/// and `12e3` would change. `7012` stays as it is.
 fn is_changed_as_number(text: &str) -> bool {
     if is_digits(text) {
         return text.len() > DIGITS_MAX || (text.len() > 1 && text.starts_with('0'));
@@ -106,8 +108,10 @@ struct Download<P> {
     admin: Arc<Admin>,
     /// How the reader signed in.
     proof: Option<Proof>,
+    /// The header line and the first part, until they are sent.
     beginning: Option<String>,
     parts: P,
+    /// Counts against the user's limit of downloads until it is dropped.
     _slot: Slot,
 }
 
@@ -116,6 +120,7 @@ impl<P: Parts> Download<P> {
         if let Some(beginning) = self.beginning.take() {
             return Ok(Some((beginning, self)));
         }
+        // Break off if the reader's token has ended meanwhile.
         self.admin.access.check_reader(&self.admin.driver, self.proof.as_ref()).await?;
         let part = self.parts.next(&self.admin).await;
         let lines = part.map_err(|error| io::Error::other(error.detail))?;

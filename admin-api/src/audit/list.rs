@@ -1,4 +1,8 @@
-//! The handlers that list and export the audit log.
+//! The admin API's handlers that list and export the audit log.
+//!
+//! An entry's number is its time in µs, and the log is read from the newest entry backwards. Each
+//! change has two entries: an *intent* before it, and an *outcome* after it. A *bulk change* has
+//! both for each of its keys, and a *grouped* page shows all of them as one entry.
 
 use std::io;
 use std::sync::Arc;
@@ -24,13 +28,14 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::{QueryParams, within};
 use crate::http::slots::Slot;
 
+/// The default page size, and the largest.
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 500;
 
 /// How many entries are looked at for one page at most.
 const SCAN_MAX: usize = 5_000;
 
-/// The same for a page with groups. A settlement of 3,000 keys has 6,000 entries.
+/// The same for a grouped page. A provider's file that decides 3,000 keys has 6,000 entries.
 const GROUPED_SCAN_MAX: usize = 10_000;
 
 /// The requested number of entries, or `most` by default.
@@ -38,8 +43,8 @@ fn limit(query: &AuditQuery, most: usize) -> ApiResult<usize> {
     query.limit.map_or(Ok(most), |limit| within("limit", limit, LIMIT_MAX))
 }
 
-/// Moves `before` to the end of the query's last day, and returns the start of its first day. An entry's number
-/// is its time.
+/// Limits `query.before` to the end of the query's last day. Returns the start of its first day,
+/// which is the lowest number to read.
 fn narrow_to_days(query: &mut AuditQuery) -> ApiResult<u64> {
     let times = days::range(query.from.as_deref(), query.to.as_deref())?;
     if query.to.is_some() {
@@ -48,6 +53,7 @@ fn narrow_to_days(query: &mut AuditQuery) -> ApiResult<u64> {
     Ok(times.start)
 }
 
+/// Whether `entry` passes the query's filters, and the reader's `scope` has all its namespaces.
 pub(super) fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> bool {
     let is_in_scope = *scope == Scope::ALL || scope.covers(&Scope::of([&entry.namespaces]));
 
@@ -115,11 +121,12 @@ pub(crate) async fn list(
             // between them, the intents on the next page would seem to have no outcomes. So the
             // scan may go on within a bulk change. As it reads backwards, an outcome after an
             // intent begins another change.
-            let is_inside = is_grouped
+            let is_inside_bulk_change = is_grouped
                 && entry.bulk
                 && (entry.phase, last_phase) != (Phase::Outcome, Phase::Intent);
+            // An entry that joins a group on the page takes no further place.
             let is_full = page.entries.len() == limit && page.group_of(&entry).is_none();
-            let scan_limit = if is_inside { scan_max + 2 * BULK_MAX } else { scan_max };
+            let scan_limit = if is_inside_bulk_change { scan_max + 2 * BULK_MAX } else { scan_max };
             if is_full || scanned >= scan_limit {
                 return Ok(Json(AuditPage { entries: page.entries, next: before }));
             }
@@ -182,6 +189,7 @@ struct Export {
     left: usize,
     /// The first chunk, which was read before the response began, until it is sent.
     next: Option<Vec<AuditEntry>>,
+    /// Counts against the user's limit of exports until it is dropped.
     _slot: Slot,
 }
 

@@ -36,10 +36,11 @@ pub use verify::VerifyOptions;
 /// What the audit log has as the address of commands that open the store.
 pub const COMMAND_ADDRESS: &str = "local";
 
-/// How many are read from the store at once.
+/// How many entries are read from the store at once.
 const CHUNK: usize = 500;
 
-/// An intent of `actor`'s, to be filled in.
+/// A new entry that says that `actor` intends `action` now. The caller fills in the details, and
+/// the log gives it its number.
 pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
     AuditEntry {
         number: 0,

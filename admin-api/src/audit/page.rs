@@ -1,4 +1,9 @@
-//! A page of the audit log, on which the entries of a bulk change can count as one.
+//! Builds a page of the audit log for operators, from the newest entry backwards.
+//!
+//! A *bulk change* writes two entries for each of its keys: an intent, and later an outcome. A page
+//! can show all of them as one *group*: a single entry that counts the keys by outcome. Entries
+//! have no id of their bulk change, so a group is those with the same actor, action, reason and
+//! options that follow each other closely.
 
 use std::collections::HashSet;
 
@@ -18,13 +23,14 @@ pub(super) struct Page {
 struct Group {
     /// The index in `entries` of the bulk change's latest entry, which stands for the whole change.
     index: usize,
+    /// The time of its oldest entry so far.
     oldest_us: u64,
     /// The subjects of its entries, so that each key counts once.
     keys: HashSet<Option<String>>,
 }
 
 impl Page {
-    /// The group that `entry` belongs to, if the page has it.
+    /// The index in `groups` of the group that `entry` belongs to, if the page has it.
     pub(super) fn group_of(&self, entry: &AuditEntry) -> Option<usize> {
         self.groups.iter().position(|group| {
             let latest = &self.entries[group.index];
@@ -37,7 +43,8 @@ impl Page {
         })
     }
 
-    /// Adds an entry that is older than all others.
+    /// Adds an entry that is older than all others. If the page `is_grouped`, an entry of a bulk
+    /// change is only counted in its group.
     pub(super) fn add(&mut self, entry: AuditEntry, is_grouped: bool) {
         if !(is_grouped && entry.bulk) {
             return self.entries.push(entry);
@@ -55,7 +62,8 @@ impl Page {
         let group = &mut self.groups[group];
         group.oldest_us = entry.at_us;
 
-        // A key's latest entry is its outcome, unless that is missing.
+        // Count each key once, by the first entry that we meet. That is its outcome, or else an
+        // intent whose outcome was never written.
         if group.keys.insert(entry.subject) {
             let outcome = match entry.outcome {
                 Some(outcome) if entry.phase == Phase::Outcome => outcome,

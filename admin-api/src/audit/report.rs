@@ -22,7 +22,8 @@ pub struct Verified {
     pub latest_block: Option<String>,
     /// Whether signatures were checked, which needs the gateways' secret.
     pub checked_signatures: bool,
-    /// Whether the chain has the block that you know, if you gave one.
+    /// Whether the chain has the block whose digest you have kept outside the store. `None` if you
+    /// gave no digest.
     pub has_known: Option<bool>,
     /// How many flaws there are, also those that are not listed.
     pub failures: u64,
@@ -33,7 +34,8 @@ pub struct Verified {
     /// With [`Integrity::NotCovered`]: a digest of all that is not covered. With it, a person
     /// accepts exactly what they have seen.
     pub accept_code: Option<String>,
-    /// What a signed block has to say so that all is covered.
+    /// What a new signed block has to say so that all is covered. It is added if a person accepts
+    /// this result.
     #[serde(skip)]
     pub(super) acceptable: ChainBlock,
 }
@@ -111,8 +113,8 @@ impl Verified {
         self.result = self.result.max(result);
     }
 
-    /// Lists an entry that is earlier than all listed ones. `later_entry` is its neighbour in the
-    /// log.
+    /// Adds an entry that is earlier than all listed ones. `later_entry` is the next one in the
+    /// log. If that is uncovered too, its range grows. Otherwise a new range begins.
     pub(super) fn add_uncovered(&mut self, number: u64, later_entry: Option<u64>) {
         if let Some(range) = self.uncovered.last_mut()
             && Some(range.first) == later_entry

@@ -21,7 +21,8 @@ use super::chain::BLOCKS_CHUNK;
 use crate::Signer;
 use crate::auth::tokens;
 
-/// An entry of this age has its block, or never gets one, in µs.
+/// A server adds an entry's block right after the entry. After this time in µs, an entry without a
+/// block never gets one.
 const YOUNG_US: u64 = 10 * SECOND_US;
 
 /// How often the blocks of young entries are looked for.
@@ -38,7 +39,8 @@ pub(super) struct Snapshot {
     pub(super) last_block: Option<Digest>,
     /// The latest first.
     pub(super) entries: Vec<StoredEntry>,
-    /// When the tokens were created that have no entry for that, in µs.
+    /// The creation times, in µs, of the operators' tokens whose creation is not in the log. They
+    /// can show that the log was emptied.
     pub(super) unlogged_tokens_us: Vec<u64>,
     block_names: HashSet<Name>,
 }
@@ -110,7 +112,8 @@ impl Snapshot {
         }
     }
 
-    /// Returns the ids of the tokens whose creation is in the log.
+    /// Reads all entries into `self.entries`. Returns the ids of the tokens whose creation is in
+    /// the log.
     async fn read_entries(
         &mut self,
         driver: &Driver,

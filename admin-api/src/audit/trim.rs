@@ -1,4 +1,8 @@
-//! Deletes expired entries of the audit log, and records that in the chain.
+//! Deletes the expired entries of the audit log. Servers call this in the background.
+//!
+//! The log has a hash chain of *blocks*, each with the digests of some entries, and signed with the
+//! gateways' secret. A verification reports absent entries. So a *trimming* first adds a block that
+//! says which entries may be absent. The numbers of entries and blocks are times in µs.
 
 use std::time::Duration;
 
@@ -14,8 +18,8 @@ use crate::Signer;
 /// The pause between two steps. Payments must not wait long for the store.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A server without the secret cannot sign what it deletes. So it gives the others this time to be
-/// first, in µs.
+/// A server without the secret cannot sign its trimming. So it deletes entries this much later, in
+/// µs, and a server with the secret can be first.
 const UNSIGNED_DELAY_US: u64 = MINUTE_US;
 
 impl AuditLog {
@@ -80,6 +84,8 @@ impl AuditLog {
     /// 0.3.0 does not sign its number, so it cannot show by itself that the blocks before it have
     /// expired.
     async fn drop_blocks(&self, trimmed_before: u64, signer: &Signer) -> Result<(), StoreError> {
+        // The blocks are read from `trimmed_before` backwards, so the first expired one is the
+        // latest.
         let mut after = Log::name(trimmed_before);
         let mut has_kept_one = false;
         loop {

@@ -7,6 +7,9 @@
 //! before. To *trim* is to delete expired entries, which a block records. A *join* names the last
 //! block of another branch. `acceptable` collects what a new block must say if a person accepts the
 //! result.
+//!
+//! A block is *trusted* if its signature is valid, or if we have no secret to check it. The store's
+//! administrator can change any row, so only what a trusted block says counts as proof.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -74,13 +77,15 @@ struct Coverage {
     is_changed: bool,
 }
 
-/// An absent entry, or an absent block with all blocks before it.
+/// Something that a block names, but that the store lacks: an entry, or a block with all blocks
+/// before it. Its times say whether it may just have expired.
 #[derive(Clone, Copy)]
 struct Absence {
-    /// The time of the latest absent entry, as the store has it. This decides only how bad the
-    /// absence is.
+    /// The time of the latest absent entry, by a row's name, which is not signed. So it decides
+    /// only how bad the absence is.
     claimed_at_us: u64,
-    /// No absent entry is later, as a block proves. Only this can excuse the absence.
+    /// The latest time that an absent entry can have, by the content of a block. Only this time can
+    /// excuse the absence.
     proven_at_us: u64,
     /// What it is if no retention can explain it.
     kind: FlawKind,
@@ -96,10 +101,12 @@ struct Verification<'a> {
     expired_before_us: u64,
     /// Earlier entries were deleted, as a trusted block records.
     trimmed_before_us: u64,
-    /// The same by a trusted block that was written at a time that has not come yet. The store's
-    /// clock was wrong then, and its administrator can set that clock.
+    /// Earlier entries were deleted, as a trusted block with a date in the future records. The
+    /// store's clock was wrong then, and its administrator can set that clock, so this excuses
+    /// nothing.
     trimmed_too_early_before_us: u64,
-    /// The same by any block. A secret that you have removed may have signed it.
+    /// Earlier entries were deleted, as any block says, also an untrusted one. A secret that you
+    /// have since removed may have signed it.
     claimed_trimmed_before_us: u64,
     /// The earliest entry from `trimmed_before_us` on. A restore can bring back earlier ones.
     earliest_entry_us: Option<u64>,
@@ -212,7 +219,7 @@ impl<'a> Verification<'a> {
 
     fn check_absent_entries(&mut self) {
         let snapshot = self.snapshot;
-        // After a rotation, two blocks name each entry.
+        // A rotation of the secret signs entries again in new blocks. Report each entry only once.
         let mut checked = HashSet::new();
         // The entries of later blocks may have been written after the entries were read.
         for stored in snapshot.blocks.iter().take(snapshot.early_blocks) {
@@ -320,7 +327,8 @@ impl<'a> Verification<'a> {
             let is_trusted = self.is_trusted(stored);
             let end_us = stored.next_number();
             if Some(stored.digest) == snapshot.last_block {
-                // Usually its entries are reported already.
+                // The last block must be signed. Report that only if nothing else was found,
+                // because usually its entries are reported already.
                 if !is_trusted && self.verified.result == Integrity::Intact {
                     self.add(FlawKind::Unsigned, end_us);
                 }

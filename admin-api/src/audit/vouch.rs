@@ -1,6 +1,11 @@
 //! Adds signed blocks to the audit log's hash chain for entries that exist already: after a
 //! rotation of the secret, or because a person has accepted entries that a verification found
 //! unsigned.
+//!
+//! A *block* has the digests of some entries, and of the block before. It can also have *joins*,
+//! which name the last blocks of accepted side branches, and a *trimming*, which says that older
+//! entries were deleted. During a rotation the server has several secrets, and the *first* is the
+//! new one.
 
 use std::collections::HashSet;
 
@@ -104,8 +109,11 @@ struct Rotation {
 }
 
 impl Rotation {
-    /// Whether `stored` belongs to the chain. A block that was copied from another store with the
-    /// same secret does not, and a new signature must not make it look as if it did.
+    /// Whether `stored` belongs to the chain. If so, the walk next expects the blocks that it
+    /// names.
+    ///
+    /// A block that was copied from another store with the same secret does not belong, and a new
+    /// signature must not make it look as if it did.
     fn follows(&mut self, stored: &StoredBlock, is_latest: bool) -> bool {
         if !is_latest && !self.expected_blocks.remove(&stored.digest) {
             return false;
@@ -117,6 +125,8 @@ impl Rotation {
         true
     }
 
+    /// Notes what `block` says. If only an older secret has signed it, queues for signing whatever
+    /// no later block has said.
     fn add(&mut self, block: ChainBlock, is_signed_with_first_secret: bool) {
         let needs_signature = !is_signed_with_first_secret;
         for entry in block.entries {

@@ -1,4 +1,8 @@
-//! The authenticated caller, and their permissions in each namespace.
+//! The admin API's authenticated caller, and their permissions in each namespace.
+//!
+//! The store's administrators could write a token or a session of their own. So a real one is
+//! *signed* with the secret that the gateways share, and only a signed one may open or record
+//! stored responses.
 
 use latchkey_api::access::Role;
 use latchkey_api::problem::Code;
@@ -49,7 +53,8 @@ impl Actor {
         Self { proof: Some(proof), ..self }
     }
 
-    /// An operator who needs no token.
+    /// An operator with all rights in all namespaces, such as a command that opens the store, or
+    /// the server itself.
     #[must_use]
     pub fn without_token(name: &str, address: &str) -> Self {
         let may_see_bodies = true;
@@ -58,7 +63,7 @@ impl Actor {
         Self { address: address.to_owned(), ..Self::new(name.to_owned(), rights, is_signed) }
     }
 
-    /// The same, for a request of `visitor`.
+    /// This actor with the IP address and the request's id of `visitor`, for the audit log.
     pub(crate) fn at(self, visitor: &Visitor) -> Self {
         Self { address: visitor.address(), request: visitor.request.clone(), ..self }
     }
@@ -89,7 +94,8 @@ impl Actor {
         self.scope(|rights| rights.may_see_bodies)
     }
 
-    /// Rejects operators who lack a namespace. Tokens, sessions and the store belong to all.
+    /// Fails unless they are an operator in all namespaces. Managing tokens, sessions or the store
+    /// needs that, because those belong to no single namespace.
     pub(crate) fn check_everywhere(&self) -> ApiResult<()> {
         if self.changes() == Scope::ALL {
             return Ok(());
@@ -99,7 +105,7 @@ impl Actor {
         Err(ApiError::new(Code::Forbidden, why))
     }
 
-    /// Rejects those who can neither record nor open responses, and says why.
+    /// Fails unless their token or session is signed. The error says how to get a signed one.
     pub(crate) fn check_signed(&self) -> ApiResult<()> {
         if self.is_signed {
             return Ok(());

@@ -39,9 +39,9 @@ impl Access {
             return Ok(Some(actor));
         }
 
-        // The token may be newer than this server's copy, but only if the author's work is too. So
-        // a list with a thousand links of a revoked token does not read the tokens a thousand
-        // times.
+        // The server caches the tokens for `FRESH`, so it may lack a new one. But only new work can
+        // have a new token. Old work gets no second look, so that a list with a thousand links of a
+        // revoked token does not read the tokens a thousand times.
         let age_us = driver.moment().now.0.saturating_sub(author.since_us);
         if Duration::from_micros(age_us) > 2 * FRESH {
             return Ok(None);
@@ -67,7 +67,9 @@ impl Access {
 
     async fn cached_author(&self, driver: &Driver, author: Author<'_>) -> ApiResult<Option<Actor>> {
         match author.proof {
-            // The link's session ends with its server, but its work goes on until the first token.
+            // A session from the printed link is valid only on the server that printed it. Its work
+            // must go on elsewhere too, so check it as this server's link. It ends once the store
+            // has a token.
             Some(Proof::SignInLink(_)) => self.by_proof(driver, self.sign_in_link_proof()).await,
             Some(proof) => self.by_proof(driver, proof.clone()).await,
             None => self.author_by_name(driver, author).await,
@@ -85,6 +87,7 @@ impl Access {
         for token in self.tokens(driver).await? {
             // A new token with the same name must not revive the work of a stolen one.
             let existed = token.info.created_at_us <= since_us;
+            // A token is in doubt if the store has lost data, and with it perhaps a revocation.
             if token.info.name == name && existed && !is_in_doubt(driver, &token) {
                 is_signed |= token.signature.is_valid();
                 rights.push(token.rights());

@@ -1,7 +1,9 @@
-//! A handler's first argument: the actor, with the role that the handler needs.
+//! The extractors with which the admin API's handlers get their *actor*, the authenticated caller.
+//! Each rejects callers without the role that it stands for.
 //!
-//! Extractors run in the order of a handler's arguments, and the body comes last. So a request
-//! that is not allowed is rejected before its body is read.
+//! A middleware has already authenticated the caller. Extractors run in the order of a handler's
+//! arguments, and the body comes last. So a request that is not allowed is rejected before its body
+//! is read.
 
 use std::sync::Arc;
 
@@ -24,7 +26,7 @@ pub(crate) struct OperatorRole(pub(crate) Actor);
 /// An operator who may make a change now. This also checks read-only mode and the rate limit.
 pub(crate) struct Operator(pub(crate) Actor);
 
-/// A client that may try to sign in.
+/// A visitor whose IP address has not failed to sign in too often.
 pub(crate) struct SignInFrom(pub(crate) Visitor);
 
 fn actor(parts: &Parts) -> Result<Actor, ApiError> {

@@ -53,9 +53,11 @@ pub(super) enum Proof {
     /// first token.
     #[serde(rename = "Link")]
     SignInLink(String),
-    /// With single sign-on. The provider gave the user and their groups. Only older servers go by
-    /// `rights`. They know no namespaces, so a user with some has none, and these servers reject
-    /// the session.
+    /// With single sign-on. The provider gave the user's name and groups, and the groups give the
+    /// rights.
+    ///
+    /// `rights` is only for older servers. They know no namespaces, so it is `None` for a user who
+    /// is limited to some, and those servers then reject the session.
     Sso {
         name: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -77,7 +79,7 @@ pub(super) struct Access {
     tokens: Mutex<Option<(Instant, Vec<Token>)>>,
     /// How often a refresh was asked for, as after an unknown token.
     misses: AtomicU64,
-    /// How many of those came before the last refresh began, and so need none of their own.
+    /// The value of `misses` when the last refresh began. That read serves all those callers.
     misses_covered: tokio::sync::Mutex<u64>,
     pub(super) sessions: Sessions,
     sign_in_code: Mutex<Option<SignInCode>>,
@@ -103,7 +105,8 @@ impl Access {
         }
     }
 
-    /// The owner of `token`.
+    /// The stored token for the secret text `token`. `None` if it is unknown or revoked, and an
+    /// error if it has expired or is in doubt.
     pub(super) async fn by_token(
         &self,
         driver: &Driver,
@@ -134,8 +137,8 @@ impl Access {
         Ok(found)
     }
 
-    /// Reads the tokens, so that a new one works at once. Anyone can cause this, so all who wait
-    /// share the next read.
+    /// Reads the tokens again, so that a new one works at once. Anyone can cause this with a wrong
+    /// token, so callers share a read that has begun after they arrived.
     pub(super) async fn refresh_tokens(&self, driver: &Driver) {
         let arrival = self.misses.fetch_add(1, Ordering::SeqCst);
         let mut covered = self.misses_covered.lock().await;
@@ -162,6 +165,7 @@ impl Access {
         };
         let actor = self.by_proof(driver, proof).await?;
         Ok(actor.map(|mut actor| {
+            // Both the session and its token must be signed with the gateways' secret.
             actor.is_signed &= is_signed;
             actor
         }))
@@ -174,7 +178,7 @@ impl Access {
         proof: Proof,
     ) -> Result<Option<Actor>, ApiError> {
         let actor = match &proof {
-            // The link was only in this server's own output.
+            // The link is valid only on the server that printed it, and only until a token exists.
             Proof::SignInLink(server) => {
                 let is_valid = *server == self.server && self.all_tokens(driver).await?.is_empty();
                 is_valid.then(|| Actor::without_token(author::LOCAL_USER, ""))
@@ -274,7 +278,7 @@ impl Access {
     }
 }
 
-/// Compares all tokens, so that no token takes longer than another.
+/// Compares with every token, also after a match, so that the time does not reveal which one fits.
 fn find_by_digest(tokens: Vec<Token>, digest: &str) -> Option<Token> {
     tokens
         .into_iter()

@@ -53,10 +53,12 @@ pub(crate) fn is_same_person(first: &str, second: &str) -> bool {
     by_case(first) == by_case(second) || by_shape(first) == by_shape(second)
 }
 
+/// The [`shape`] of `name` after it is put in lower case: `IDA` equals `ida`.
 fn by_case(name: &str) -> String {
     shape(&name.to_lowercase())
 }
 
+/// The same, but look-alike letters are merged first: `IDA` equals `lDA`, with a small L.
 fn by_shape(name: &str) -> String {
     shape(&shape(name).to_lowercase())
 }

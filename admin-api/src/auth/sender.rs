@@ -1,4 +1,4 @@
-//! Finds the actor of a request by its token or its session.
+//! Authenticates a request to the admin API by its bearer token or its session cookie.
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
@@ -11,7 +11,8 @@ use crate::http::cookie::SESSION;
 use crate::http::problem::ApiResult;
 use crate::http::visitor::Visitor;
 
-/// Who sends the token or session in `headers`.
+/// The *actor* (the caller with their rights) who sends the token or session in `headers`. `None`
+/// without valid credentials. `use_of` says whether this request keeps an idle session open.
 pub(crate) async fn authenticate(
     admin: &Admin,
     headers: &HeaderMap,

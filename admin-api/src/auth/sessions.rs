@@ -2,6 +2,9 @@
 //! `state/src/collections.rs`.
 //!
 //! Sessions are in the store, so they work on every server, and survive a restart.
+//!
+//! The browser has a session's random *id* in a cookie. The session's *name* in the store is the
+//! digest of that id. Its *proof* says how the user signed in, such as with which token.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -71,7 +74,7 @@ pub(crate) enum Use {
 // === impl Sessions ===
 
 impl Sessions {
-    /// Begins one, and returns its id.
+    /// Stores a new session that lasts at most for `life`, and returns its id.
     pub(crate) async fn begin(
         &self,
         driver: &Driver,
@@ -111,12 +114,13 @@ impl Sessions {
     ) -> Result<Option<(Proof, bool)>, StoreError> {
         let name = name(id);
         let table = table(driver, signer);
+        // The closure returns the change to the row (`None` for no write), and the open session.
         let read = table.update(name, |session, moment| {
             let Some(session) = session.filter(|session| session.is_open(moment.now)) else {
                 return (None, None);
             };
-            let is_due = moment.now >= StoreTime(session.used_at_us).plus(us(WRITE_INTERVAL));
-            if use_of == Use::Check || !is_due {
+            let is_write_due = moment.now >= StoreTime(session.used_at_us).plus(us(WRITE_INTERVAL));
+            if use_of == Use::Check || !is_write_due {
                 return (None, Some(session));
             }
 
@@ -129,6 +133,7 @@ impl Sessions {
                 self.remember(name, session.clone());
                 session
             }
+            // The store is away, so go by this server's copy.
             Err(error) => match self.0.lock().get(&name) {
                 Some(session) => Some(session.clone()),
                 None => return Err(error),
@@ -141,6 +146,8 @@ impl Sessions {
             .map(|session| (session.proof, session.is_signed)))
     }
 
+    /// Replaces this server's copy of a session, or drops it for `None`. A full map starts again
+    /// empty.
     fn remember(&self, name: Name, session: Option<Session>) {
         let mut remembered = self.0.lock();
         remembered.remove(&name);

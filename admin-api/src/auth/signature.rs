@@ -1,7 +1,8 @@
-//! Re-signs tokens when the gateways' secret is rotated.
+//! Signs operators' tokens again when the gateways' secret is rotated.
 //!
-//! A token can live for longer than a secret. So while a server has both secrets, it signs the
-//! tokens of the older one with its first one.
+//! A token can live for longer than a secret. During a rotation a server has several secrets, and
+//! the *first* is the new one. The tokens must have its signature before the older secret is
+//! removed.
 
 use latchkey_state::tables::RowChange;
 use latchkey_state::{Driver, Kept, StoreError};

@@ -1,6 +1,9 @@
 //! Creates and stores operators' tokens, checks their names, and limits their number.
 //!
 //! A token is random, shown once, and stored as a digest.
+//!
+//! Its row is signed with the secret that the gateways share, so that the store's administrators
+//! cannot add a token that opens or records responses.
 
 use std::time::Duration;
 
@@ -40,9 +43,8 @@ pub(crate) const NAME_MAX: usize = 64;
 /// A token, as it is kept.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// What lists show.
-    #[serde(flatten)]
     /// What operators see of it.
+    #[serde(flatten)]
     pub info: TokenInfo,
     /// SHA-256 over the token, in hexadecimal.
     pub(super) digest: String,
@@ -66,6 +68,7 @@ impl Token {
     /// token.
     #[must_use]
     pub fn listed(self, signer: &Signer, now: StoreTime) -> TokenInfo {
+        // Only tokens that can record or open responses need a valid signature.
         let needs_secret = self.info.role == Role::Operator || self.info.may_see_bodies;
         let warning = if self.expired_at_us(now).is_some() {
             Some(TokenWarning::Expired)
@@ -142,7 +145,8 @@ pub async fn create(
     Ok((token.info, secret))
 }
 
-/// Checks that one more token fits, and deletes those that expired first if there are many.
+/// Fails if the limit of valid tokens is reached. Otherwise deletes the oldest expired tokens
+/// beyond [`EXPIRED_MAX`].
 async fn make_room(driver: &Driver) -> Result<(), TokenError> {
     let stored = texts(driver).await?;
     let now = driver.moment().now;

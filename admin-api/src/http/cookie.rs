@@ -1,4 +1,4 @@
-//! Cookies. Scripts cannot read them.
+//! Reads and writes the admin API's cookies. They are `HttpOnly`, so scripts cannot read them.
 
 use std::time::Duration;
 
@@ -46,6 +46,7 @@ impl Cookie {
     /// Browsers send cookies to all ports of a host. With the port in its name, the cookie of one
     /// server does not replace that of another.
     fn full_name(&self, Visitor { host, is_secure, base_path, .. }: &Visitor) -> String {
+        // Browsers accept both prefixes only over TLS, and `__Host-` only with the path `/`.
         let prefix = match (is_secure, base_path.is_empty()) {
             (false, _) => "",
             (true, true) => "__Host-",

@@ -31,7 +31,8 @@ pub(crate) fn body_reader() -> BodyReader {
     BodyReader::new(BODIES_BYTES_MAX, BODY_TIMEOUT)
 }
 
-/// A JSON body, and the room that it takes up until the handler ends.
+/// An extractor for a JSON body of at most `BYTES_MAX` bytes. The [`Room`] is a permit for its
+/// share of [`BODIES_BYTES_MAX`], so keep it until the handler ends.
 pub(crate) struct Body<T, const BYTES_MAX: u32 = BODY_BYTES_MAX>(pub(crate) T, pub(crate) Room);
 
 impl<T, S, const BYTES_MAX: u32> FromRequest<Arc<S>> for Body<T, BYTES_MAX>

@@ -1,4 +1,5 @@
-//! Rate limits, such as those for changes to keys and for failed sign-ins.
+//! The admin API's rate limits, such as those for changes to keys and for failed sign-ins. Each
+//! server counts on its own, in memory.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -35,8 +36,11 @@ pub(crate) struct Limit {
 #[derive(Default)]
 pub(crate) struct Limited(Mutex<Busy>);
 
-/// The time until which a limit is in use. Each event moves it on by `every`, and is rejected if
-/// that would put it more than `at_once` steps ahead of now. `None` if nothing was counted.
+/// The whole state of a limit: the time at which all counted events have drained. `None` if nothing
+/// was counted.
+///
+/// Each event moves it on by `every`, and is rejected if that would put it more than `at_once`
+/// steps ahead of now. This is the generic cell rate algorithm (GCRA).
 type Busy = Option<Instant>;
 
 /// What one server has counted.
@@ -75,7 +79,7 @@ impl Default for Rates {
 }
 
 impl Rates {
-    /// Counts a change. Whether it is within the limit.
+    /// Counts a change by an operator, and returns `true`, unless it is over the limit.
     pub(crate) fn change(&self) -> bool {
         self.changes.count(&CHANGES)
     }

@@ -1,4 +1,4 @@
-//! Per-user concurrency limits.
+//! Limits how many long-running requests, such as downloads, one user of the admin API has at once.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 type Counts = Mutex<HashMap<String, usize>>;
 
-/// How many each actor has open.
+/// How many slots each user has taken, by the user's name.
 #[derive(Default)]
 pub(crate) struct Slots(Arc<Counts>);
 

@@ -6,8 +6,8 @@ use axum::http::HeaderMap;
 use axum::http::header::HOST;
 use ipnet::IpNet;
 
-/// A name of this machine that browsers know. Cookies ignore ports, so with `localhost` other local
-/// programs would get the session's cookie.
+/// A host name that browsers resolve to this machine. Cookies ignore ports, so with plain
+/// `localhost` other local programs would get the session's cookie.
 pub const LOCAL_NAME: &str = "latchkey.localhost";
 
 /// A client's address, as its connection has it.
@@ -22,7 +22,7 @@ pub(crate) struct Site<'a> {
     pub(crate) is_secure: bool,
 }
 
-/// Where a request comes from. The guard adds it to every request.
+/// Where a request comes from. A middleware adds it to every request.
 #[derive(Clone, Debug)]
 pub(crate) struct Visitor {
     /// The client's address.
@@ -65,8 +65,10 @@ impl Visitor {
     }
 }
 
-/// `X-Forwarded-For` counts only if a trusted proxy sent it. Each proxy adds the address that
-/// called it at the end, and clients can write anything before that.
+/// The client's address: the last one in `X-Forwarded-For` that is not a trusted proxy.
+///
+/// The header counts only if a trusted proxy sent it. Each proxy adds the address that called it at
+/// the end, and clients can write anything before that.
 fn client_address(peer: Option<IpAddr>, headers: &HeaderMap, trusted: &[IpNet]) -> Option<IpAddr> {
     let mut client = peer?.to_canonical();
     let lines = headers.get_all("x-forwarded-for").into_iter().rev();

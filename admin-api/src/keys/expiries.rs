@@ -1,8 +1,8 @@
 //! Writes audit entries for keys that expired before anybody decided whether their request had an
 //! effect. Every server does that, also one without an admin API.
 //!
-//! When the store's sweep deletes such a key, it leaves a note, an [`Expiry`]. This file turns the
-//! notes into entries, which are signed with the gateways' secret if the server has it.
+//! Before a server deletes such a key, it stores a note, an [`Expiry`]. This file turns the notes
+//! into entries, which are signed with the gateways' secret if the server has it.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::retention::ExpiredKey;

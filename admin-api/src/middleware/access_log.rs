@@ -1,4 +1,5 @@
-//! Rejected requests in the server's log. Lines never contain tokens.
+//! Writes the admin API's rejected requests to the server's log, at a limited rate. Lines never
+//! contain tokens.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,6 +51,8 @@ impl AccessLog {
 }
 
 impl Lines {
+    /// Whether the rate allows one more line. If not, counts the line as left out. The first such
+    /// line starts a timer that logs their number.
     fn may_write(self: &Arc<Self>) -> bool {
         let may = self.limited.count(&LINES);
         if !may && self.left_out.fetch_add(1, Ordering::Relaxed) == 0 {

@@ -1,4 +1,5 @@
-//! Command lines up to 0.4.0 reject a whole response if one of its values is new to them.
+//! A middleware that replaces new values in JSON responses for command lines up to 0.4.0. Those
+//! reject a whole response if one of its values is new to them.
 //!
 //! 0.5.0 added values to released fields, and its users rely on these values. So only older command
 //! lines get a translation. The table does not grow: a test in `latchkey/tests/compatibility`
@@ -33,7 +34,7 @@ const NEWER_VALUES: [(&str, &str, &str); 8] = [
 pub(super) async fn translate_for_old_command_lines(request: Request, next: Next) -> Response {
     let agent = request.headers().get(USER_AGENT).and_then(|agent| agent.to_str().ok());
     let is_old = agent.is_some_and(|agent| OLD_AGENTS.iter().any(|old| agent.starts_with(old)));
-    // Only operators can make the server parse a response.
+    // Parsing a response takes memory and time, so anonymous visitors must not cause it.
     let is_signed_in = request.extensions().get::<Actor>().is_some();
 
     let response = next.run(request).await;
@@ -57,7 +58,8 @@ pub(super) async fn translate_for_old_command_lines(request: Request, next: Next
     Response::from_parts(head, Body::from(bytes))
 }
 
-/// Moves each newer value into a member such as `exact_cause`. Returns whether `json` had any.
+/// Replaces each newer value with its older one, and keeps the newer in a member such as
+/// `exact_cause`. Returns whether `json` had any.
 fn translate(json: &mut Value) -> bool {
     let mut is_changed = false;
     for item in json.as_array_mut().into_iter().flatten() {

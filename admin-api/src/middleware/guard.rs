@@ -97,9 +97,11 @@ async fn handle(admin: &Admin, mut request: Request, next: Next, id: &str) -> Re
         Err(error) => error.into_response(),
     };
 
+    // Handlers only attach their error. It becomes a body here, where the request's id is known.
     if let Some(error) = response.extensions_mut().remove::<ApiError>() {
+        // How the server's log describes this rejection. Other errors are not logged.
         let what = match error.code.status() {
-            // The guard lets you sign in without credentials.
+            // The guard has let the request pass, so the handler for signing in has rejected it.
             401 if is_checked => Some("sign-in failed"),
             401 if has_credentials => Some("invalid token or session"),
             403 | 429 => Some("request rejected"),
@@ -121,6 +123,8 @@ async fn handle(admin: &Admin, mut request: Request, next: Next, id: &str) -> Re
     finish(response, id)
 }
 
+/// Checks the host, the origin and the credentials, and adds the authenticated [`Actor`] to the
+/// request.
 async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiResult<()> {
     let headers = request.headers();
     check_host(admin, headers, request.uri())?;
@@ -138,7 +142,7 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
     let is_public = PUBLIC.contains(&path.as_str());
     let session_use = if is_idle { Use::Check } else { Use::Request };
     let actor = match authenticate(admin, headers, visitor, session_use).await {
-        // An expired token is no worse than none.
+        // On a public path, an expired token counts as none, so that its owner can sign in again.
         Err(error) if is_public && error.code == Code::Unauthenticated => None,
         actor => actor?,
     };

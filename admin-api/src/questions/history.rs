@@ -111,7 +111,7 @@ impl StoredQuestions {
         }
 
         // A trial must not change the record, so only this row says that it has stopped asking.
-        // Outside of a trial, the record says that, and the caller has checked it.
+        // Outside of a trial, the record then no longer says `ask`, which was checked above.
         if self.is_trial && self.stopped_because.is_some() {
             return None;
         }

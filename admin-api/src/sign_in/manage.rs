@@ -1,4 +1,5 @@
-//! Operators list and end tokens and sessions. No request creates a token.
+//! The admin API's handlers with which operators list and end tokens and browsers' sessions. No
+//! request creates a token.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::auth::tokens;
 use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
 
-/// How much of a session's name is its id. The name is a digest, so you cannot sign in with it.
+/// Operators see the first bytes of a session's name in the store as its id. That name is a digest
+/// of the cookie, so nobody can sign in with it.
 const ID_BYTES: usize = 6;
 
 /// List tokens, without their secrets
@@ -51,7 +53,7 @@ pub(crate) async fn revoke_token(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Path(id): Path<String>,
-    Body(EndAccess { reason }, _room): Body<EndAccess>,
+    Body(EndAccess { reason }, _memory_permit): Body<EndAccess>,
 ) -> ApiResult<Json<TokenInfo>> {
     actor.check_everywhere()?;
     let token = tokens::infos(&admin.driver).await?.into_iter().find(|token| token.id == id);
@@ -93,7 +95,7 @@ pub(crate) async fn end_session(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Path(id): Path<String>,
-    Body(EndAccess { reason }, _room): Body<EndAccess>,
+    Body(EndAccess { reason }, _memory_permit): Body<EndAccess>,
 ) -> ApiResult<Json<SessionInfo>> {
     actor.check_everywhere()?;
     let session = sessions(&admin).await?.into_iter().find(|(_, session)| session.id == id);
@@ -104,7 +106,7 @@ pub(crate) async fn end_session(
     Ok(Json(session))
 }
 
-/// Those that still have rights.
+/// The open sessions whose users still have rights, each with its name in the store.
 async fn sessions(Admin { access, driver, .. }: &Admin) -> ApiResult<Vec<(Name, SessionInfo)>> {
     let mut sessions = Vec::new();
     for session in access.sessions.list(driver).await? {

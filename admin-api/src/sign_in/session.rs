@@ -29,7 +29,8 @@ use crate::{Admin, audit};
 /// The longest request to sign in, in bytes. Anyone can send it.
 const SIGN_IN_BYTES_MAX: u32 = 4 << 10;
 
-/// Signs `actor` in for up to `life`. Returns the cookie. `how` is for the audit log.
+/// Begins a session for `actor` that lasts up to `life`, and returns the value of `Set-Cookie`.
+/// `proof` is stored, to check their rights later. `how` is the same in words, for the logs.
 pub(crate) async fn begin(
     admin: &Admin,
     visitor: &Visitor,
@@ -38,7 +39,8 @@ pub(crate) async fn begin(
     life: Duration,
     how: &str,
 ) -> ApiResult<String> {
-    if !admin.rates.sign_ins_of_user.allow(&actor.name, true) {
+    let counts_towards_limit = true;
+    if !admin.rates.sign_ins_of_user.allow(&actor.name, counts_towards_limit) {
         let why = "You have signed in too often. Wait a minute. Scripts can send the token with \
                    each request.";
         return Err(ApiError::new(Code::TooManyRequests, why));
@@ -75,7 +77,7 @@ async fn log(admin: &Admin, actor: &Actor, action: Action, reason: &str) -> ApiR
 pub(crate) async fn sign_in(
     State(admin): State<Arc<Admin>>,
     SignInFrom(visitor): SignInFrom,
-    Body(SignIn { token }, _room): Body<SignIn, SIGN_IN_BYTES_MAX>,
+    Body(SignIn { token }, _memory_permit): Body<SignIn, SIGN_IN_BYTES_MAX>,
 ) -> ApiResult<Response> {
     let Some(token) = admin.access.by_token(&admin.driver, token.trim().as_bytes()).await? else {
         admin.rates.sign_ins.count(visitor.address);
@@ -117,14 +119,15 @@ pub(crate) struct Once {
     once: String,
 }
 
-/// The link that the server printed: good once.
+/// Signs a browser in with the link that the server printed. The link works once.
 pub(crate) async fn login(
     State(admin): State<Arc<Admin>>,
     SignInFrom(visitor): SignInFrom,
     headers: HeaderMap,
     QueryParams(Once { once }): QueryParams<Once>,
 ) -> ApiResult<Response> {
-    // Another page could otherwise use up the sign-ins of your address.
+    // Failed sign-ins are limited by IP address. Another site could otherwise lock you out, by
+    // sending your browser here with wrong codes.
     if headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
         return Err(ApiError::new(Code::CrossOrigin, "Paste the link into the address bar."));
     }

@@ -219,7 +219,7 @@ struct Gatherer<'a> {
 
 impl Gatherer<'_> {
     /// Adds the keys in the label's history, and the gap if that history is incomplete. Returns
-    /// whether it also lists our own key. If not, an older server has written that key.
+    /// whether it also lists our own key, which it does not for a key of an older server.
     fn add_history(&mut self, history: &Result<LabelGroup, StoreError>) -> bool {
         let Ok(history) = history else {
             self.others.gap = Some(Gap::Unreadable);

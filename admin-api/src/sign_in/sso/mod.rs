@@ -120,8 +120,8 @@ pub(crate) async fn finish(
             Ok(redirect(&format!("{}{page}", admin.settings.base_path), [used, session_cookie]))
         }
         Err(error) => {
-            // Another site can send a browser here, too. So a failure counts only if this browser
-            // has begun a sign-in.
+            // Failures count against the IP address's limit, and another site can send a browser
+            // here, too. So count one only if this browser has begun a sign-in.
             if SSO.read(&visitor, &headers).is_some() {
                 admin.rates.sign_ins.count(visitor.address);
             }
@@ -137,6 +137,8 @@ fn failed(admin: &Admin, visitor: &Visitor, error: &ApiError) -> Response {
     redirect(&to, [SSO.set(visitor, "", Duration::ZERO)])
 }
 
+/// Checks that this browser began the sign-in, gets the user from the provider, and begins a
+/// session with the rights of their groups.
 async fn sign_in(
     admin: &Admin,
     provider: &Provider,
@@ -168,6 +170,7 @@ async fn sign_in(
     }
 
     let name = crate::auth::names::of_sso_user(&name, &id);
+    // The provider has vouched for the user, so they count like the owner of a signed token.
     let is_signed = true;
     let actor = Actor::new(name.clone(), rights.clone(), is_signed).at(visitor);
     // Store only the groups that give rights. A user can be in hundreds of others.

@@ -29,10 +29,11 @@ use crate::settings::SsoSettings;
 /// How long a request to the provider may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the provider's addresses and keys are kept. Anyone can ask for them.
+/// How long the provider's endpoints and keys are cached. Anyone can begin a sign-in, and that must
+/// not flood the provider.
 const FRESH: Duration = Duration::from_secs(60);
 
-/// The same if the provider did not answer.
+/// How long a failure to read them is cached.
 const TRY_AGAIN: Duration = Duration::from_secs(5);
 
 /// The longest response of a provider, in bytes.
@@ -174,8 +175,8 @@ impl Provider {
     async fn http(&self) -> Result<reqwest::Client, String> {
         let made = self.http.get_or_try_init(async || {
             let mut builder = client::builder(&self.settings.authorities).await?.timeout(TIMEOUT);
-            // `reqwest` would read the variables differently. For example, it ignores
-            // `*.example.com` in `NO_PROXY`.
+            // `ureq` only reads the proxy's environment variables here, because `reqwest` reads
+            // them differently. For example, it ignores `*.example.com` in `NO_PROXY`.
             if let Some(proxy) = ureq::Proxy::try_from_env() {
                 builder = builder.proxy(Proxy::custom(move |url| proxy_for(&proxy, url.as_str())));
             }
@@ -200,7 +201,8 @@ impl Provider {
         Ok(client.set_redirect_uri(callback))
     }
 
-    /// One request at a time reads it. Others wait for its result.
+    /// The provider's endpoints and signing keys, from the cache or by OIDC discovery. One request
+    /// at a time reads them, and others wait for its result.
     async fn metadata(&self) -> Result<Arc<CoreProviderMetadata>, String> {
         let mut known = self.known.lock().await;
         if let Some((read_at, metadata)) = &*known
