@@ -94,13 +94,17 @@ pub(crate) const REASONS: [&str; 4] = [
     "Requested by the client, ticket ",
 ];
 
-/// Restores `text` after a session has ended, also if single sign-on loads the page again.
-pub(crate) fn keep_across_sign_in(app: App, text: RwSignal<String>, name: &'static str) {
+/// Keeps a field's `text` while the user has to sign in again, also if single sign-on reloads the
+/// page.
+///
+/// If the field disappears because the session has ended, its text is saved in the browser's
+/// session storage under `storage_key`. The next call with that key restores it, once.
+pub(crate) fn keep_across_sign_in(app: App, text: RwSignal<String>, storage_key: &'static str) {
     if let Some(storage) = session_storage()
-        && let Ok(Some(kept)) = storage.get_item(name)
+        && let Ok(Some(kept)) = storage.get_item(storage_key)
     {
         text.set(kept);
-        let _ = storage.remove_item(name);
+        let _ = storage.remove_item(storage_key);
     }
 
     on_cleanup(move || {
@@ -110,7 +114,7 @@ pub(crate) fn keep_across_sign_in(app: App, text: RwSignal<String>, name: &'stat
             && !text.is_empty()
             && let Some(storage) = session_storage()
         {
-            let _ = storage.set_item(name, &text);
+            let _ = storage.set_item(storage_key, &text);
         }
     });
 }
@@ -120,6 +124,8 @@ fn session_storage() -> Option<web_sys::Storage> {
 }
 
 /// The field for the reason that goes into the audit log.
+///
+/// In a dialog it gets the focus, because the dialog looks for the attribute `data-focus`.
 #[component]
 pub(crate) fn ReasonField(
     /// Bound to the field.

@@ -18,13 +18,13 @@ pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> Any
     let may_approve = !is_author && page.app.may_change();
     let approve = approve_button(page, detail, proposal, may_approve);
 
-    let (action, path_end) =
+    let (action, endpoint) =
         if is_author { ("Withdraw", "withdraw") } else { ("Decline", "decline") };
-    let end = Question {
+    let withdraw_or_decline = Question {
         action,
         title: format!("{action} the proposal of {}", proposal.actor),
         consequence: "The proposal ends, and nobody can approve it. The key stays as it is.",
-        path: format!("/keys/{}/proposal/{path_end}", detail.summary.identity),
+        path: format!("/keys/{}/proposal/{endpoint}", detail.summary.identity),
         body: RequestBody::Proposal { id: proposal.id.clone() },
     };
 
@@ -35,7 +35,7 @@ pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> Any
                 {response}
                 <div class="buttons start">
                     {approve}
-                    <ConfirmButton confirming=page.confirming question=end />
+                    <ConfirmButton confirming=page.confirming question=withdraw_or_decline />
                 </div>
             </Notice>
         </div>
@@ -43,7 +43,11 @@ pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> Any
     .into_any()
 }
 
-/// A proposal that names a try reopens the order. Any other opens the dialog that changes keys.
+/// The button that approves the proposal. It opens the dialog that changes keys, except for a
+/// proposal to reopen an order, which only needs a confirmation.
+///
+/// Such a proposal has an `upstream_key`. That names the order's *try* (one of the keys that were
+/// sent for it) whose payment has failed.
 fn approve_button(
     page: Page,
     detail: &KeyDetail,
@@ -70,6 +74,8 @@ fn approve_button(
     .into_any()
 }
 
+/// The confirmation that makes the `failed` try count as declined, so that its order can be paid
+/// again.
 fn reopening(detail: &KeyDetail, failed: &OrderTry) -> Question {
     let identity = detail.summary.identity.clone();
     Question {
