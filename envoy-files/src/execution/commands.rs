@@ -6,20 +6,20 @@ use serde_json::Value;
 
 use super::headers::is_forwarded;
 
-/// They read a request header, whose name is their argument.
+/// Commands that read a request header, whose name is their argument.
 const REQUEST_HEADER: [&str; 3] = ["REQ", "REQUEST_HEADER", "REQ_WITHOUT_QUERY"];
 
-/// They read the request as the router has changed it so far.
+/// Commands that read the request as the router has changed it so far.
 const REQUEST: [&str; 3] = ["PATH", "QUERY_PARAM", "QUERY_PARAMS"];
 
-/// They have the same value in every listener.
+/// Commands that have the same value in every listener.
 const PROCESS: [&str; 2] = ["HOSTNAME", "ENVIRONMENT"];
 
-/// How the names begin of those that describe the call to the service.
+/// Prefixes of the commands that describe the call to the service (the *execution*).
 const EXECUTION: [&str; 6] =
     ["UPSTREAM_", "RESP", "TRAILER", "GRPC_STATUS", "CLUSTER_METADATA", "ROUNDTRIP_DURATION"];
 
-/// The same for the attributes in an expression, and for the arguments of `%METADATA%`.
+/// Words that refer to that call within an expression, or in the argument of `%METADATA%`.
 const EXECUTION_ARGUMENTS: [&str; 6] =
     ["upstream", "response.", "xds.cluster", "CLUSTER:", "UPSTREAM_HOST:", "UPSTREAM_"];
 
@@ -44,12 +44,13 @@ pub(crate) enum Source {
     Execution,
     /// Only the listener that the client is connected to.
     FirstListener,
-    /// An expression that may need both of them.
+    /// An expression that may need both the client's listener and the one that calls the service.
     Both,
 }
 
 impl Command<'_> {
-    /// A command that is not listed here counts as the first listener's, as nearly all are.
+    /// Which listener knows the value. An unknown command counts as the first listener's, as nearly
+    /// all are.
     pub(crate) fn source(&self) -> Source {
         let names_execution =
             || EXECUTION_ARGUMENTS.iter().any(|word| self.argument.contains(word));
@@ -101,7 +102,8 @@ pub(crate) fn commands_within(value: &Value) -> Vec<Command<'_>> {
     }
 }
 
-/// Returns `format`, with each command replaced by what `replacement` returns for it.
+/// Returns `format`, with each command replaced by what `replacement` returns for it. `None` keeps
+/// the command.
 pub(crate) fn replace_commands<'a>(
     format: &'a str,
     mut replacement: impl FnMut(Command<'a>) -> Option<String>,

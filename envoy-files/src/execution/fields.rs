@@ -1,6 +1,9 @@
 //! Classifies the fields of Envoy's routes (`route_components.proto`), so that `latchkey check` and
 //! `envoy-config` know what a request would miss when the filter sends it upstream itself (an
 //! *execution*).
+//!
+//! The *first listener* is the one that the client is connected to. An execution skips its router.
+//! It goes straight to the route's cluster (a *direct call*), or through an internal listener.
 
 use crate::node::Node;
 use crate::read::Route;
@@ -28,9 +31,10 @@ pub(crate) enum Role {
     Nested,
     /// Only the filters of the first listener read it.
     ForFilters,
-    /// Retries, hedging, and their buffers. One claim is one request, so no execution has them.
+    /// Retries, hedging, and their buffers. No execution has them, because a request may go
+    /// upstream only once each time that the filter claims its key.
     Retries,
-    /// Only the rule's timeout ends an execution.
+    /// A timeout. It does not apply to an execution, which only the rule's timeout ends.
     Timeout,
     /// It copies the request to another cluster.
     Mirrors,
@@ -41,7 +45,7 @@ pub(crate) enum Role {
 }
 
 impl Level {
-    /// `field` is in snake case.
+    /// What `field` does in a message of this level. `field` is in snake case.
     pub(crate) fn role(self, field: &str) -> Role {
         use Level::{Action, Config, Host, Route, WeightedCluster};
         match (self, field) {

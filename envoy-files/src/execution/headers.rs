@@ -51,7 +51,8 @@ impl Side {
     }
 }
 
-/// Whether an execution has this request header, in lower case, as the client's request had it.
+/// Whether the filter keeps this request header when it sends a request upstream itself. `name` is
+/// in lower case.
 pub(crate) fn is_forwarded(name: &str) -> bool {
     matches!(name, ":method" | ":path" | ":authority" | ":scheme") || is_end_to_end(name)
 }

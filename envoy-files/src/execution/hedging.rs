@@ -1,5 +1,9 @@
-//! Which routes can report a timeout to outlier detection, and still wait for the response. Only
-//! hedging does that.
+//! Decides on which routes the internal listener may use Envoy's hedging. The filter sends guarded
+//! requests upstream through that listener.
+//!
+//! Outlier detection ejects a host that times out, but the filter still wants a late response. Only
+//! hedging reports a timeout and goes on waiting. It must never send the request a second time, so
+//! it is only used where nothing can allow a retry.
 
 use crate::node::Node;
 use crate::read::{Gateway, NOT_INTERNAL, Route, http_options};
@@ -7,9 +11,11 @@ use crate::read::{Gateway, NOT_INTERNAL, Route, http_options};
 /// This request header makes the router go on waiting after a per-try timeout.
 pub(crate) const HEDGE: &str = "x-envoy-hedge-on-per-try-timeout";
 
-/// Whether we know that no cluster of the route has a retry policy, or can get one while Envoy
-/// runs. A cluster must also have no upstream filters, which would replace our guard against a
-/// second try.
+/// Whether [`HEDGE`] is safe on this route: no cluster of the route has a retry policy, or can get
+/// one while Envoy runs.
+///
+/// A cluster must also have no upstream filters. They would replace the upstream filter that we add
+/// to stop a second try.
 pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     let mut choices = route.node.items("route.weighted_clusters.clusters");
     choices.extend(route.node.get("route"));
@@ -29,9 +35,10 @@ pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
         && !gateway.clusters_of(route).into_iter().any(is_unsafe)
 }
 
-/// Whether [`HEDGE`] is unsafe for this cluster. If a policy's `retriable_request_headers` exclude
-/// a request, Envoy hedges it in spite of `x-envoy-max-retries: 0`. We search the text, so that no
-/// wrapper can hide a policy.
+/// Whether the cluster's options have a retry policy, which makes [`HEDGE`] unsafe.
+///
+/// If a policy's `retriable_request_headers` exclude a request, Envoy hedges it in spite of
+/// `x-envoy-max-retries: 0`. We search the text, so that no wrapper can hide a policy.
 pub(crate) fn has_retry_policy(cluster: &Node<'_>) -> bool {
     let options = cluster.get("typed_extension_protocol_options");
     let text = options.map(|options| options.value().to_string()).unwrap_or_default();

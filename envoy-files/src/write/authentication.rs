@@ -1,5 +1,9 @@
 //! `latchkey envoy-config`: chooses how the generated Envoy authenticates clients: by API key, JWT
-//! or certificate. Webhook senders have no such credentials.
+//! or certificate.
+//!
+//! Each rule says where the filter finds a client's name, and Envoy has to put the name there. A
+//! *sender* is a service that calls the gateway with webhooks (*events*). It has no such
+//! credentials.
 
 use latchkey_core::config::{ClientName, Config, Rule};
 use serde::Serialize;
@@ -7,7 +11,7 @@ use serde::Serialize;
 use crate::checks::CERTIFICATE_HEADER;
 use crate::rules::leaves_logins_to_service;
 
-/// The service needs these as its client has sent them.
+/// Headers with a login that the service checks itself. Envoy must pass them on unchanged.
 pub(super) const SERVICES_CREDENTIALS: [&str; 3] =
     ["authorization", "cookie", "proxy-authorization"];
 
@@ -15,11 +19,12 @@ pub(super) const SERVICES_CREDENTIALS: [&str; 3] =
 #[derive(Default, Serialize)]
 pub(super) struct Authentication<'a> {
     has_api_keys: bool,
-    /// The headers that rules read the name of an API key's client from.
+    /// The headers into which Envoy writes the name of the client that owns the API key.
     client_headers: Vec<&'a str>,
     /// The names under which rules read a token's payload.
     jwt_payloads: Vec<&'a str>,
     has_certificates: bool,
+    /// Whether a rule reads the client's certificate from [`CERTIFICATE_HEADER`].
     has_certificate_header: bool,
 }
 
@@ -42,12 +47,14 @@ impl<'a> Authentication<'a> {
 
         all.has_api_keys = !all.client_headers.is_empty()
             || (all.jwt_payloads.is_empty() && !all.has_certificates);
-        // The template writes the client's name into these headers.
+        // Envoy overwrites each of `client_headers` with the client's name. A rule may read
+        // `authorization`, but overwriting that header would destroy the login.
         all.client_headers.retain(|name| !SERVICES_CREDENTIALS.contains(name));
         all
     }
 
-    /// Without the parts that a user has to fill in.
+    /// Switches API keys on, and tokens and certificates off. Those two would need an issuer or
+    /// files from the user, and `latchkey up` runs the configuration as it is.
     pub(super) fn ready_to_run(self) -> Self {
         let Self { client_headers, .. } = self;
         Self { has_api_keys: true, client_headers, ..Self::default() }
@@ -106,6 +113,8 @@ pub(super) fn has_only_senders(config: &Config) -> bool {
     config.rules.iter().all(is_open)
 }
 
+/// All headers from which this rule reads a client's name. Unlike the field of [`Authentication`],
+/// this includes the certificate's header and the service's credentials.
 pub(crate) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
     rule.clients().filter_map(|client| match &client.name {
         ClientName::Header(name) => Some(name.as_str()),
@@ -113,7 +122,8 @@ pub(crate) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether the rule is for a sender of events, which needs no authentication.
+/// Whether the rule's routes are open to callers without authentication: it is for a sender of
+/// events, and reads no client's name from a header.
 pub(super) fn is_open(rule: &Rule) -> bool {
     rule.is_for_events() && client_headers(rule).next().is_none()
 }

@@ -1,6 +1,9 @@
 //! `latchkey envoy-config`: fills in the settings that the user's rules omit and that depend on
 //! Envoy: how the filter calls the upstream, the timeouts, the retries without a key, and where the
 //! JWT payload is.
+//!
+//! The filter sends a guarded request upstream either straight to the route's cluster (*direct*),
+//! or through an *internal listener* of Envoy, which applies the route's settings.
 
 pub(super) use crate::read::EXECUTE_CLUSTER;
 use crate::rules::new_wait_ms;
@@ -22,11 +25,13 @@ pub(super) struct Choice {
 
 /// The filter's configuration in `text`, with a choice for each rule. What the user wrote stays.
 pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> String {
+    // `config` was parsed from `text`, so `text` is valid JSON.
     let before: Value = serde_json::from_str(text).unwrap_or_default();
     let mut written = before.clone();
     let written_rules = written.get_mut("rules").and_then(Value::as_array_mut);
     let rules = written_rules.into_iter().flatten().zip(&config.rules);
     for ((written_rule, rule), choice) in rules.zip(choices) {
+        // `has_default_execute`: the user has not said how the filter calls the upstream.
         if rule.has_default_execute && choice.is_direct {
             written_rule["execute"]["direct"] = json!(true);
         } else if rule.has_default_execute {
@@ -36,6 +41,7 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
         if choice.timeout_ms.is_some() && written_rule.pointer("/execute/timeout_ms").is_none() {
             written_rule["execute"]["timeout_ms"] = json!(choice.timeout_ms);
         }
+        // How long a duplicate waits for the first request has to fit the rule's timeout.
         if let Some(wait_ms) = new_wait_ms(rule, written_rule) {
             written_rule["on_conflict"]["wait"]["timeout_ms"] = json!(wait_ms);
         }
@@ -49,7 +55,8 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
     if written == before { text.to_owned() } else { laid_out(&written, "") }
 }
 
-/// An object with a line for each field, and the same for each of its rules.
+/// Prints `object` as JSON with one line for each field, and the same for each of its `rules`.
+/// `margin` is the indentation of its closing brace.
 fn laid_out(object: &Value, margin: &str) -> String {
     let mut lines = Vec::new();
     for (name, value) in object.as_object().into_iter().flatten() {

@@ -17,7 +17,7 @@ const REGISTRY: &str = match option_env!("LATCHKEY_BUILD_REGISTRY") {
 
 const NAME: &str = concat!("/filter:", env!("CARGO_PKG_VERSION"));
 
-/// `concat!` takes only literals.
+/// [`REGISTRY`] followed by [`NAME`]. Joined by hand, because `concat!` takes only literals.
 const IMAGE_BYTES: [u8; REGISTRY.len() + NAME.len()] = {
     let mut bytes = [0; REGISTRY.len() + NAME.len()];
     let (registry, name) = bytes.split_at_mut(REGISTRY.len());

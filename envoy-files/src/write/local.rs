@@ -12,7 +12,8 @@ pub struct Local {
     pub findings: Findings,
 }
 
-/// Makes it, with Envoy's admin endpoint at `admin_port`.
+/// Generates Envoy's configuration around the filter's `config`, with Envoy's admin endpoint at
+/// `admin_port`, and checks it.
 ///
 /// # Errors
 /// If the filter's configuration is invalid.

@@ -3,6 +3,10 @@
 //!
 //! They come in two stages. The first changes no request, and the second switches the filter on.
 //! Neither has anything that protects the user's routes, so deleting them takes away only Latchkey.
+//!
+//! A *dump* is the `/config_dump` of a running Envoy. Without one, the usual names are assumed. The
+//! filter sends a guarded request upstream itself (it *executes* it), either straight to the
+//! route's cluster (*direct*) or through an *internal listener* of Envoy that has the routes.
 
 use std::collections::BTreeSet;
 
@@ -73,6 +77,7 @@ struct TemplateValues<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     xds_routes: Option<String>,
     state: &'a Endpoint,
+    /// The Service that resolves to each server's pod, if the Helm chart has one for `state`.
     headless_service: Option<String>,
     tls: Option<StateTls<'a>>,
     image: String,
@@ -82,11 +87,12 @@ struct TemplateValues<'a> {
     secret_variables: Vec<SecretVariable>,
     /// The clusters for the internal listener, of the new rules and of the running filter.
     execute_clusters: BTreeSet<&'a str>,
+    /// A path without any of these words matches no rule. `None` if any path can match.
     path_words: Option<BTreeSet<String>>,
     unguarded_methods: Vec<&'static str>,
     /// Whether the internal listener must tell the filter which host the service has got.
     needs_hosts: bool,
-    /// A protection that the same command once printed.
+    /// A note about a protection that earlier releases printed, and this one does not.
     dropped: Option<&'static str>,
     surroundings: Surroundings,
 }
@@ -104,8 +110,8 @@ const SIDECAR_ASSUMED: &str = "the Sidecar and the patch of the service's cluste
                                HTTP/1. For a new installation, pass --envoy, which leaves them \
                                out";
 
-/// What the manifests had up to 0.4.0. A tool that deletes whatever has left a file would take it
-/// off the service.
+/// A note about the security policy that the manifests had up to 0.4.0, if this output replaces
+/// such a file. A tool that deletes whatever has left a file would unprotect the service.
 const fn dropped_protection(values: &Manifests) -> Option<&'static str> {
     match (values.platform, values.stage) {
         (Platform::EnvoyGateway, None) => Some(
@@ -192,16 +198,19 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Outpu
     Ok(Output::generated(text, &findings, &notes))
 }
 
-/// Istio names the clusters of services, and balances and encrypts the way to them.
+/// The name of the cluster that Istio makes for the servers. The filter uses that cluster, because
+/// Istio balances and encrypts its connections.
 fn istio_cluster(state: &Endpoint) -> String {
     format!("outbound|{}||{}", state.port, state.host)
 }
 
+/// Fills in the platform's template, and returns the YAML of the requested stages.
 fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String, InputError> {
     let Manifests { state, state_tls, filter, .. } = values;
     let platform = site.platform;
     let cluster = platform.is_istio().then(|| istio_cluster(state));
-    rules.text = with_state(&rules.text, cluster.as_deref(), true);
+    let needs_token = true;
+    rules.text = with_state(&rules.text, cluster.as_deref(), needs_token);
     let config = rules.config()?;
 
     let surroundings = Surroundings::new(&config, &rules)?;
@@ -236,8 +245,8 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
     };
 
     let text = template::render(platform.template(), &template_values)?;
-    // Istio's templates begin each resource with a separator, so the first document has only
-    // comments.
+    // Istio's templates begin each resource with `---`, so the first YAML document would have only
+    // comments. Remove the separators before the first resource.
     match text.split_once("\nkind: ") {
         Some((start, rest)) => Ok(format!(
             "{}\nkind: {rest}",
@@ -333,8 +342,8 @@ fn check_gateway(document: &Document, config: &Config, site: &Site, found: &mut 
         let place = document.places()(&format!("rules[{index}].execute"));
         let is_direct = *to == ExecuteTo::Direct && !rule.has_default_execute;
         if is_direct && site.policies.direct_clusters.is_empty() {
-            // The control plane makes the service's cluster, so no manifest removes Envoy's mark
-            // there.
+            // Envoy marks the filter's direct calls with `x-envoy-internal`. The control plane
+            // makes the service's cluster, and no manifest patches it to remove that header.
             let what = "these manifests do not remove x-envoy-internal, and direct attempts keep \
                         a client's header that a route would overwrite";
             let instead =

@@ -1,5 +1,9 @@
 //! Renders single listeners, clusters and filters from the templates, for `envoy-config` to insert
 //! into an existing Envoy configuration.
+//!
+//! The filter can send a guarded request upstream itself, which is called to *execute* it. It then
+//! calls the *internal listener*: a listener inside Envoy, without a port, that applies the routes
+//! to the request. The JSON that each function passes to [`part`] has the template's variables.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -15,11 +19,17 @@ pub(crate) fn execute_listener() -> Result<Value, InputError> {
     part("execute-listener", &json!({}))
 }
 
-/// The internal listener of the manifests, without its name. It uses the control plane's `routes`.
+/// The internal listener of a Kubernetes gateway, without its name. It uses the control plane's
+/// route configuration with the name `routes`.
+///
+/// Routes cannot see a client's certificate there. So the listener refuses clients that have one,
+/// unless `ignores_certificates` says that no guarded route reads it.
 pub(super) fn shared_listener(
     routes: &str,
     ignores_certificates: bool,
 ) -> Result<Value, InputError> {
+    // `is_read` says that the values come from a running Envoy. The template then omits its comment
+    // that asks the user to check them.
     let site = json!({ "is_read": true, "routes_ignore_certificates": ignores_certificates });
     part("execute-listener", &json!({ "xds_routes": template::yaml_string(routes), "site": site }))
 }
@@ -30,13 +40,15 @@ pub(super) fn sidecar_listener(port: &str) -> Result<Value, InputError> {
     part("execute-listener", &json!({ "inbound_port": port }))
 }
 
-/// The filters before and after Latchkey that hand a request's context to that listener.
+/// The filter before Latchkey that saves a request's metadata and address in headers for the
+/// internal listener, and the filter after Latchkey that removes these headers.
 pub(super) fn context_filters() -> Result<[Value; 2], InputError> {
     Ok([part("context-save", &json!({}))?, part("context-remove", &json!({}))?])
 }
 
 /// The cluster `name`, which leads to the internal listener of the same name.
 pub(crate) fn execute_cluster(name: &str) -> Result<Value, InputError> {
+    // The template reads the cluster's name from `surroundings.execute_cluster`.
     let mut cluster =
         part("execute-cluster", &json!({ "surroundings": { "execute_cluster": name } }))?;
     cluster["name"] = name.into();
@@ -50,8 +62,8 @@ pub(crate) fn execute_extension() -> Result<Value, InputError> {
     Ok(part("execute-extension", &json!({}))?["bootstrap_extensions"][0].take())
 }
 
-/// The cluster `name`, which leads to the state endpoint. `tls` is the directory with its
-/// certificates.
+/// The cluster `name`, which leads to the `latchkey serve` at `state` and to `more` such servers.
+/// `tls` is the directory with Envoy's certificates for them.
 pub(crate) fn state_cluster(
     name: &str,
     state: &Endpoint,
@@ -81,7 +93,9 @@ pub(crate) fn state_cluster(
     });
 
     if let Some(directory) = tls {
-        // Each server's certificate may have only its own name.
+        // A cluster has one TLS socket, but each server's certificate may have only its own name.
+        // The template renders a socket for one name, and the sockets differ in nothing else. So
+        // each pass adds its name to `names` and replaces the socket. The last one accepts all.
         let mut names = Vec::new();
         for server in servers() {
             let values = json!({ "tls": StateTls::new(server, directory) });
@@ -97,6 +111,7 @@ pub(crate) fn state_cluster(
     Ok(cluster)
 }
 
+/// Renders the template `parts/<name>.yaml` with `values`, and parses the result.
 fn part(name: &str, values: &impl Serialize) -> Result<Value, InputError> {
     let text = template::render(&format!("parts/{name}.yaml"), values)?;
     Ok(Yaml::read(&text).map_err(|reason| InputError::whole(name, reason))?.value)

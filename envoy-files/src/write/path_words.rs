@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 
 use latchkey_core::config::{Config, OnUnmatched, PathMatch, RuleMode};
 
-/// Every spelling of a guarded path contains one of these words in lower case, or else an escape.
-/// So `/v1/payments` gives `payments`. `None` if a request with any path can be guarded.
+/// One word from each path that an enforcing rule guards: `/v1/payments` gives `payments`. `None`
+/// if a request with any path can be guarded.
+///
+/// Every spelling of a guarded path, in lower case, contains one of these words or a `%` escape.
 pub(super) fn path_words(config: &Config) -> Option<BTreeSet<String>> {
     let enforcing = config.rules.iter().filter(|rule| rule.mode == RuleMode::Enforce);
     if config.on_unmatched != OnUnmatched::Pass
@@ -26,6 +28,8 @@ pub(super) fn unguarded_methods(config: &Config) -> Vec<&'static str> {
         .collect()
 }
 
+/// The longest run of letters and digits in the fixed parts of `path`, in lower case. `None` if no
+/// word is sure to be in every request that matches.
 fn longest_word(path: &PathMatch) -> Option<String> {
     let text = match path {
         PathMatch::Prefix(text) | PathMatch::Exact(text) => text,

@@ -49,7 +49,8 @@ struct Purpose<'a> {
 impl<'a> Routing<'a> {
     /// Senders need no routes of their own unless the gateway `authenticates`.
     pub(super) fn new(config: &'a Config, authenticates: bool) -> Self {
-        // Earlier rules need routes too, or a later route could take their requests.
+        // Envoy takes the first route that matches. So the rules before the last open one need
+        // routes too, or its route could take their requests without authentication.
         let last_open = if authenticates { config.rules.iter().rposition(is_open) } else { None };
         let mut routing = Self {
             routes: Vec::new(),
@@ -69,7 +70,7 @@ impl<'a> Routing<'a> {
         routing
     }
 
-    /// Adds a route for each path of the rule.
+    /// Adds a route for each path of the rule, and notes what these routes require of the template.
     fn add(&mut self, rule: &Rule, header_conditions: &[String], purpose: Purpose<'a>) {
         let mut headers = Vec::from_iter(host_condition(rule));
         headers.extend_from_slice(header_conditions);
@@ -114,7 +115,7 @@ fn paths(rule: &Rule) -> Vec<String> {
     rule.matches.paths.iter().flat_map(of_path).collect()
 }
 
-/// A condition on a request header.
+/// A condition that the request header `name` matches `regex`, as YAML.
 fn header_condition(name: &str, regex: &str) -> String {
     format!(
         r#"{{ name: "{name}", string_match: {{ safe_regex: {{ regex: {} }} }} }}"#,
@@ -122,6 +123,8 @@ fn header_condition(name: &str, regex: &str) -> String {
     )
 }
 
+/// A condition that the request is for one of the rule's hosts, with any port. `None` if the rule
+/// is for all hosts.
 fn host_condition(rule: &Rule) -> Option<String> {
     let hosts = rule.matches.hosts.iter().map(|host| match host {
         Host::Exact(name) => format!(r"\Q{name}\E"),
@@ -152,7 +155,8 @@ fn sender_conditions(rule: &Rule, config: &Config) -> Vec<String> {
         conditions.push(header_condition(":path", r"[^;?]*(\?.*)?"));
     }
 
-    // The service trusts these names.
+    // The service trusts the headers that name a client, and this route has no authentication that
+    // would overwrite them. So it takes only requests without these headers.
     let names: BTreeSet<_> = config.rules.iter().flat_map(client_headers).collect();
     conditions.extend(
         names

@@ -3,6 +3,9 @@
 //!
 //! Users apply the manifests in two stages: stage 1 prepares Envoy, and stage 2 switches the filter
 //! on.
+//!
+//! The filter sends a guarded request upstream itself: straight to the service's cluster
+//! (*directly*), or through an *internal listener* of Envoy that has the routes.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +27,8 @@ pub(super) struct Site {
     /// Envoy's name for the routes that an internal listener uses.
     #[serde(skip)]
     pub(super) xds_routes: String,
-    /// Whether the internal listener can let clients with a certificate pass.
+    /// Whether no guarded route reads a client's certificate. The internal listener cannot see
+    /// certificates, so it otherwise refuses clients that have one.
     pub(super) routes_ignore_certificates: bool,
     /// Whether Envoy has to start V8 before its workers, or else can crash in stage 2.
     pub(super) starts_v8: bool,
@@ -42,6 +46,7 @@ pub(super) struct Running {
     pub(super) calls_directly: bool,
     /// The clusters that lead to the internal listener.
     pub(super) execute_clusters: BTreeSet<String>,
+    /// The environment variables that it reads.
     pub(super) variables: BTreeSet<String>,
 }
 
@@ -50,8 +55,8 @@ pub(super) struct Running {
 pub(super) struct Mesh {
     /// The name under which the listeners ask for the filter.
     pub(super) filter_name: &'static str,
-    /// Envoy rejects a listener that comes twice. So the internal listener stays in stage 2 if it
-    /// may be there.
+    /// The stage, 1 or 2, that has the internal listener. Envoy rejects a listener that comes
+    /// twice, so it stays in stage 2 if earlier manifests may have put it there.
     pub(super) listener_stage: u8,
     /// Whether routes name rules, so that a request with any path can be guarded.
     pub(super) routes_name_rules: bool,
@@ -94,7 +99,8 @@ pub(super) struct Policies {
     pub(super) earlier_filters: Vec<&'static str>,
     /// The routes that get the filter from a policy of ours.
     pub(super) filtered: Vec<Routes>,
-    /// The names of their rules. A policy for a rule would override one that only names the route.
+    /// The named rules of these routes (`sectionName`). Our policy targets each, because a policy
+    /// for a rule would override one that only names the route.
     pub(super) sections: BTreeSet<(RouteName, String)>,
     /// The user's policies, as `namespace/name`, that a policy of ours would replace.
     pub(super) to_extend: BTreeSet<String>,
@@ -105,7 +111,7 @@ pub(super) struct Policies {
     pub(super) enabled: BTreeSet<Enabled>,
 }
 
-/// A filter's name on the rules of one route.
+/// Says that one route of the Gateway API enables the Wasm filter with the name `filter`.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct Enabled {
     /// Envoy's name for the listener's routes.
@@ -115,8 +121,8 @@ pub(super) struct Enabled {
 }
 
 impl Enabled {
-    /// With the name that Envoy Gateway gives the filter of our policy (`irConfigName` in its
-    /// `helpers.go`).
+    /// Enables our policy's filter on `route`, by the name that Envoy Gateway gives that filter
+    /// (`irConfigName` in its `helpers.go`).
     pub(super) fn ours(routes: &str, route: &RouteName) -> Self {
         let namespace = &route.namespace;
         let filter =
@@ -140,6 +146,7 @@ pub(super) struct Routes {
     routes: Vec<RouteName>,
 }
 
+/// A service's cluster that the filter calls directly. The manifests patch its HTTP options.
 #[derive(Serialize)]
 pub(super) struct DirectCluster {
     pub(super) name: String,
@@ -176,8 +183,8 @@ const LATER_FILTERS: [(&str, bool); 9] = [
     ("envoy.filters.http.dynamic_forward_proxy", true),
 ];
 
-/// The filters that have to come before Latchkey. Envoy Gateway 1.7 rejects the names of the
-/// `newer` ones.
+/// The filters that our manifests move before Latchkey: [`LATER_FILTERS`]. Those that Envoy Gateway
+/// 1.7 would reject are only included if the version is `newer`.
 pub(super) fn earlier_filters(newer: bool) -> Vec<&'static str> {
     LATER_FILTERS.iter().filter(|(_, is_old)| *is_old || newer).map(|(name, _)| *name).collect()
 }
@@ -195,11 +202,12 @@ impl Site {
 
         let example = [RouteName::http(&namespace, "payments")];
         let routes = if routes.is_empty() { &example } else { routes };
+        let is_known_to_be_newer = false;
         let policies = Policies {
-            // An older version rejects the field. Without it, a newer one would drop the Gateway's
-            // policy.
+            // An older Envoy Gateway rejects the field for merging, which is harmless. Without the
+            // field, our policy would replace the Gateway's policy in a newer one.
             merges_extensions: true,
-            earlier_filters: earlier_filters(false),
+            earlier_filters: earlier_filters(is_known_to_be_newer),
             filtered: Routes::by_namespace(routes),
             ..Policies::default()
         };
@@ -212,7 +220,8 @@ impl Site {
             listeners: vec![Listener { name, ..Listener::default() }],
             xds_routes,
             routes_ignore_certificates: false,
-            // In Istio, this takes more resources, so only a dump of an old Envoy adds them.
+            // In Istio, starting V8 early takes more Kubernetes resources. So they are only printed
+            // if a dump shows an old Envoy.
             starts_v8: !platform.is_istio(),
             running: Running::default(),
             policies,

@@ -5,8 +5,11 @@ use serde_json::{Deserializer, Map, Value};
 
 use crate::read::TOKEN;
 
-/// Sets the state's cluster, and names the token's variable, which has to be set if `needs_token`.
-/// The rest of the text stays.
+/// Returns `text` with `state.cluster` set to `cluster`, if given, and with a default for
+/// `state.token_env`. The rest of the text stays.
+///
+/// `token_env` names the variable with the filter's token for the server. Unless the server
+/// `needs_token`, the default variable is marked as optional.
 pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -> String {
     let Some((before, mut state, after)) = split(text) else {
         // The text has no `state`. The default one has an optional token, which may be enough.
@@ -40,8 +43,8 @@ pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -
     format!("{before}{{ {} }}{after}", fields.join(", "))
 }
 
-/// The object `state`, and the text around it. Only this field of a valid configuration has this
-/// name and an object.
+/// The text before the value of `state`, that value, and the text after it. A search for the name
+/// is enough, because no other field of a valid configuration has this name and an object.
 fn split(text: &str) -> Option<(&str, Map<String, Value>, &str)> {
     text.match_indices("\"state\"").find_map(|(offset, name)| {
         let value = text[offset + name.len()..].trim_start().strip_prefix(':')?.trim_start();

@@ -1,5 +1,8 @@
 //! `latchkey envoy-config`: derives Envoy's cluster names, timeouts, buffer size and drain time
 //! from the rules.
+//!
+//! These are the filter's *surroundings*. An *execution* is the filter's own call to the upstream.
+//! It can go through an *internal listener* of Envoy, which the *execute cluster* leads to.
 
 use std::collections::BTreeSet;
 

@@ -32,6 +32,7 @@ const WITH_1_9: u64 = 39;
 const IDLE_TIMEOUTS_S: [u64; 2] = [1, 4];
 const CONNECTIONS_MAX: u64 = 16_384;
 
+/// Finds the listeners and routes that get the filter, and the values for the manifests' templates.
 pub(super) fn read<'a>(
     question: &Question<'_>,
     gateway: &'a Gateway<'a>,
@@ -51,7 +52,8 @@ pub(super) fn read<'a>(
 
     let mut filtered = names;
     for (name, filter) in extensions(&scope) {
-        // A merge replaces each list that both policies have.
+        // Our policy would replace the user's: either they cannot merge, or both have a `wasm`
+        // list, and a merge keeps only one. So the user has to add Latchkey to their own policy.
         if !policies.merges_extensions || filter.kind == "Wasm" {
             filtered.remove(&name);
             policies.to_extend.extend(policy_of(filter));
@@ -89,7 +91,8 @@ fn add_enabled_routes(scope: &Scope<'_>, filtered: &BTreeSet<RouteName>, policie
     }
 }
 
-/// A policy targets a whole `HTTPRoute`, so the filter runs on all its rules, and in all its
+/// Finds where the filter will run, and the names of the routes that take guarded requests. A
+/// policy targets a whole `HTTPRoute`, so the filter runs on all its rules, and in all its
 /// listeners.
 fn scope<'a>(
     question: &Question<'_>,
@@ -153,6 +156,9 @@ fn extensions<'a>(scope: &Scope<'a>) -> Vec<(RouteName, &'a Filter<'a>)> {
     all
 }
 
+/// Fails if putting Latchkey behind the `earlier` filters would also move a Wasm filter of the
+/// user.
+///
 /// `filterOrder` can only move all Wasm filters together. One of the user's might set a header that
 /// a rate limit reads, so only the user can decide to move it.
 fn check_wasm_order(
@@ -222,14 +228,14 @@ fn backends(scope: &Scope<'_>, names: &BTreeSet<RouteName>) -> Backends {
         .into_iter()
         .find(|ours| present_ms.iter().all(|present| *present == ours * 1_000));
 
-    let is_free = |threshold: Node<'_>| {
+    let has_no_user_limit = |threshold: Node<'_>| {
         let limits = ["max_connections", "max_pending_requests", "max_requests"];
         limits.iter().all(|field| threshold.number(field).is_none_or(|max| max == CONNECTIONS_MAX))
     };
     let sets_circuit_breaker = clusters
         .iter()
         .flat_map(|cluster| cluster.items("circuit_breakers.thresholds"))
-        .all(is_free);
+        .all(has_no_user_limit);
 
     let is_needed = idle_timeout_s.is_some() || sets_circuit_breaker;
     let routes = if is_needed { Routes::by_namespace(names) } else { Vec::new() };
@@ -286,6 +292,7 @@ fn dropped_namespaces(scope: &Scope<'_>) -> BTreeSet<String> {
     namespaces
 }
 
+/// The first part of stage 1 that this Envoy lacks. `None` if it is ready for stage 2.
 fn missing_part(
     scope: &Scope<'_>,
     rules: &Document,

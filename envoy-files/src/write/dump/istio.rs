@@ -3,6 +3,10 @@
 //!
 //! Users apply the manifests in two stages: stage 1 prepares Envoy, and stage 2 switches the filter
 //! on.
+//!
+//! The filter sends a guarded request upstream itself: straight to the service's cluster
+//! (*directly*), or through an *internal listener* of Envoy. For direct calls, the manifests patch
+//! the cluster to remove the *mark* `x-envoy-internal`, which Envoy adds to such calls.
 
 use latchkey_core::config::Config;
 
@@ -31,6 +35,7 @@ const STAGE: &str = "metadata.filter_metadata.latchkey.stage";
 /// Istio gives this label to the pods that it makes for a Gateway of the Gateway API.
 const GATEWAY_NAME: &str = "gateway.networking.k8s.io/gateway-name";
 
+/// Finds the listeners that get the filter, and the values for the manifests' templates.
 pub(super) fn read<'a>(
     question: &Question<'_>,
     gateway: &'a Gateway<'a>,
@@ -63,14 +68,15 @@ pub(super) fn read<'a>(
     Ok((scope, Site { is_read: true, listeners, ..Site::assumed(platform, target, &[]) }))
 }
 
-/// A sidecar has one listener for all ports of its pod.
+/// The connection managers for the ports of a sidecar's pod. They all share one listener.
 fn inbound<'a>(gateway: &'a Gateway<'a>) -> Vec<&'a Manager<'a>> {
     let all = gateway.managers.iter().filter(|manager| manager.listener_name() == SIDECAR_LISTENER);
     all.filter(|manager| manager.chain.at("filter_chain_match.destination_port").is_some())
         .collect()
 }
 
-/// Each port of a pod takes every path, so the routes cannot tell which port gets the payments.
+/// The port to guard: that of `--target`, or else the pod's only one. Each port of a pod takes
+/// every path, so the routes cannot tell which port gets the payments.
 fn only_port(question: &Question<'_>, mut ports: Vec<String>) -> Result<String, InputError> {
     ports.sort();
     ports.dedup();
@@ -140,6 +146,8 @@ pub(super) fn finish(
         notes.push(reason);
     }
 
+    // Earlier manifests had the internal listener in stage 2. It has to stay there, because Envoy
+    // rejects a listener that comes twice.
     let is_in_second_stage =
         scope.internal_listener().is_some_and(|manager| manager.listener.at(STAGE).is_none());
     site.mesh.listener_stage = if is_in_second_stage { 2 } else { 1 };
@@ -148,6 +156,7 @@ pub(super) fn finish(
         scope.managers.iter().flat_map(|manager| gateway.all_routes(manager).unwrap_or_default());
     site.mesh.routes_name_rules = routes.any(|route| route.node.at(RULE).is_some());
 
+    // Only a sidecar has one cluster for the service, at the guarded port.
     let cluster = match site.listeners.first() {
         Some(port) if site.platform == Platform::IstioSidecar => {
             gateway.cluster(&format!("inbound|{}||", port.name))
@@ -182,6 +191,8 @@ pub(super) fn finish(
         ));
     }
 
+    // `ORIGINAL_DST` takes the address from the client's connection, which a direct call does not
+    // have. Stage 1 gives the cluster a fixed address.
     let lacks_address = calls_directly
         && cluster.is_some_and(|cluster| cluster.text("type") == Some("ORIGINAL_DST"));
     let lacks_listener = !is_in_second_stage
@@ -199,7 +210,8 @@ pub(super) fn finish(
     Ok(None)
 }
 
-/// Envoy would reject the filter in a pod that lacks one of its secrets.
+/// The first variable with a secret or the token that the pod lacks. Envoy would reject the filter
+/// in such a pod.
 fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Option<MissingPart> {
     let listed = gateway.node_metadata(VARIABLES).and_then(|list| list.value().as_str());
     // Pods that were prepared by 0.5.0 have no list, but a filter that reads the variables.
@@ -217,9 +229,12 @@ fn missing_variable(gateway: &Gateway<'_>, site: &Site, config: &Config) -> Opti
     Some(MissingPart { what, needs_new_pod: true })
 }
 
-/// A gateway's internal listener needs two more filters around ours. A draining listener lacks
-/// them, so it must not get the new rules. It keeps the old ones if the new filter has another
-/// name.
+/// The name under which the listeners ask for the filter: the current one, unless the *carriers*
+/// come or go.
+///
+/// These are two filters around ours that hand a request's context to a gateway's internal
+/// listener. A draining listener keeps its old filters, so it must not get the new rules. It keeps
+/// the old rules if the new filter has another name.
 fn filter_name(scope: &Scope<'_>, site: &Site, config: &Config) -> &'static str {
     const NAMES: [&str; 2] = ["latchkey", "latchkey-2"];
     let Some(manager) = scope.managers.first() else { return NAMES[0] };

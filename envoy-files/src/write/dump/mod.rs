@@ -2,8 +2,9 @@
 //! Envoy's `/config_dump`. Users apply them in two stages: stage 1 prepares Envoy, and stage 2
 //! switches the filter on.
 //!
-//! `envoy_gateway` and `istio` find the names, and `mode` lists the ways in which the rules can
-//! execute. `preview` puts Latchkey into a copy of the dump, and the first way that
+//! `envoy_gateway` and `istio` find the names, and `mode` lists the ways in which the filter can
+//! call the upstream (*execute*): directly, or through an internal listener of Envoy.
+//! `preview` puts Latchkey into a copy of the dump, and the first way that
 //! `latchkey check` accepts there is chosen.
 //!
 //! The dump may already have Latchkey. The result must then be the same as before, because the user
@@ -65,6 +66,8 @@ impl Trial {
     }
 }
 
+/// Reads the dump, chooses a safe way to execute the rules, and returns what to print. If no way is
+/// safe, the plan has `refusals`.
 pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     let yaml = question.dump.yaml()?;
     let gateway = Gateway::new(&question.dump.name, &yaml);
@@ -117,6 +120,7 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     Ok(Plan { site, rules, refusals, warnings, notes })
 }
 
+/// What the Latchkey filters that already run in this Envoy need.
 fn running<'a>(gateway: &'a Gateway<'a>) -> Running {
     let configs = gateway.running_configs();
     let rules = || configs.iter().flat_map(|config| &config.rules);

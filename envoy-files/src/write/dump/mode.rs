@@ -37,7 +37,9 @@ pub(super) struct Way {
 /// The way to try first, and the one to try if that is not safe.
 pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running) -> [Way; 2] {
     let rules = &question.config.rules;
+    // The rules have been parsed before, so their text is valid JSON.
     let written: serde_json::Value = serde_json::from_str(&question.rules.text).unwrap_or_default();
+    // For each rule: the routes' retries that its requests without a key would lose.
     let mut retries = Vec::new();
     for (index, rule) in rules.iter().enumerate() {
         let routes: Vec<_> = scope.routes(rule).into_iter().map(|(_, route)| route).collect();
@@ -63,20 +65,22 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
                 THROUGH_LISTENER.to_owned()
             }
         });
-        let open =
+        let retry_notes =
             rules.iter().zip(&retries).filter_map(|(rule, retries)| retries.choice_for(rule));
-        Way { choices, notes: note.into_iter().chain(open).collect() }
+        Way { choices, notes: note.into_iter().chain(retry_notes).collect() }
     };
 
+    let direct = |why: &str| way(true, why);
+    let through_listener = || way(false, "");
     if running.calls_directly {
-        [way(true, "the running filter does so"), way(false, "")]
+        [direct("the running filter does so"), through_listener()]
     } else {
-        [way(false, ""), way(true, "an internal listener does not fit these routes")]
+        [through_listener(), direct("an internal listener does not fit these routes")]
     }
 }
 
 fn can_call_directly(platform: Platform, scope: &Scope<'_>, rule: &Rule) -> bool {
-    // Its user has changed the mode, or is about to.
+    // An internal listener exists, so the user has left direct mode, or is about to.
     if scope.internal_listener().is_some() {
         return false;
     }
@@ -162,15 +166,16 @@ pub(super) fn direct_clusters<'a>(
     all
 }
 
-/// Whether our manifests have made this cluster remove `x-envoy-internal`. A sidecar of 0.5.0 has
-/// the shorter name.
+/// Whether our manifests have patched this cluster to remove `x-envoy-internal`, which Envoy adds
+/// to direct calls. In a sidecar of 0.5.0, the filter for that is named `not_internal`.
 pub(super) fn removes_mark(cluster: &Node<'_>) -> bool {
     let filters =
         http_options(cluster).map(|options| options.items("http_filters")).unwrap_or_default();
     filters.iter().any(|filter| matches!(filter.text("name"), Some(NOT_INTERNAL | "not_internal")))
 }
 
-/// Only the rule's timeout ends a detached execution, so it must allow what the routes allow.
+/// The longest timeout of the rule's routes, up to the allowed maximum, if it exceeds the rule's. A
+/// route's timeout does not apply to the filter's own call, so the rule must allow as much.
 fn longer_timeout_ms(scope: &Scope<'_>, rule: &Rule) -> Option<u64> {
     let Execute::Detached { timeout_ms, .. } = rule.execute else { return None };
     let routes = scope.routes(rule);

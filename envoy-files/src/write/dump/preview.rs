@@ -20,15 +20,15 @@ use crate::write::platform::Platform;
 use crate::write::site::Site;
 use crate::write::surroundings::first_execute_cluster;
 
-/// The way out if only the user knows what sets a header.
+/// The advice if the dump does not show what sets the header that names clients.
 pub(in crate::write) const NAME_THE_SETTER: &str = "--client-header-set-by with the name of what \
     overwrites that header in every request. If nothing does, know clients by `jwt_claim` or \
     `uri_san`";
 
 const FILTER: &str = "latchkey";
 
-/// Errors that the manifests fix with parts that the copy does not get, and those about the earlier
-/// filter.
+/// Errors to ignore in the copy. Either the real manifests fix them with parts that the copy does
+/// not get, or they are about the filter that the manifests replace.
 const FIXED: [Lint; 6] = [
     Lint::BufferTooSmallToStore,
     Lint::ClusterMissing,
@@ -126,7 +126,8 @@ fn tokens_set_headers(scope: &Scope<'_>, config: &Config) -> bool {
     true
 }
 
-/// Makes Latchkey the last filter before the router, and takes out an earlier installation.
+/// Makes Latchkey the last filter before the router, and takes out an earlier installation. With
+/// `carries_context`, two filters around it hand a request's metadata to the internal listener.
 fn add_filters(
     copy: &mut Value,
     scope: &Scope<'_>,
@@ -169,6 +170,7 @@ fn add_filters(
     Ok(())
 }
 
+/// Latchkey's item in `http_filters`. With `needs_route`, it only runs on routes that enable it.
 fn filter(rules: &Document, needs_route: bool) -> Value {
     json!({ "name": FILTER, "disabled": needs_route, "typed_config": {
         "@type": "type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm",
@@ -218,7 +220,10 @@ fn add_listener(
     Ok(())
 }
 
-/// Changes the copy of `node`. No name on the way to a listener, a route or a cluster has a dot.
+/// Applies `edit` to the value in `copy` that is at the path of `node`.
+///
+/// The path `a.b[0]` becomes the pointer `/a/b/0`. That works because no name on the way to a
+/// listener, a route or a cluster has a dot.
 fn change(copy: &mut Value, node: &Node<'_>, edit: impl FnOnce(&mut Value)) {
     let pointer = format!("/{}", node.path().replace(']', "").replace(['.', '['], "/"));
     if let Some(value) = copy.pointer_mut(&pointer) {
@@ -226,6 +231,7 @@ fn change(copy: &mut Value, node: &Node<'_>, edit: impl FnOnce(&mut Value)) {
     }
 }
 
+/// Adds `entry` to `list` in the part of the dump that has the type `section`.
 fn append(copy: &mut Value, section: &str, list: &str, entry: Value) {
     let mut sections = copy["configs"].as_array_mut().into_iter().flatten();
     let Some(section) = sections.find(|candidate| Node::root(candidate).kind() == Some(section))

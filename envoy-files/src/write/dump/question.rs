@@ -26,7 +26,8 @@ impl Question<'_> {
         InputError::whole(&self.dump.name, reason.into())
     }
 
-    /// The names in the dump, unless `--target` has others. One of the two is then a mistake.
+    /// Returns the `namespace` and `workload` that the dump shows as the target. Fails if
+    /// `--target` names others, because either the flag or the dump is then a mistake.
     pub(super) fn confirm(&self, namespace: &str, workload: &str) -> Result<Target, InputError> {
         if self
             .target
@@ -46,6 +47,7 @@ impl Question<'_> {
         })
     }
 
+    /// The user's rules, with the settings that they omit filled in from one choice for each rule.
     pub(super) fn rules_with(&self, choices: &[Choice]) -> Document {
         let text = with_choices(&self.rules.text, self.config, choices);
         Document { name: self.rules.name.clone(), text }

@@ -12,11 +12,13 @@ use crate::node::Node;
 use crate::read::{Manager, Route, Traffic};
 use crate::write::site::Site;
 
+/// The name of the route configuration that this manager gets from the control plane.
 fn name(manager: &Manager<'_>) -> Option<String> {
     manager.node.text("rds.route_config_name").map(str::to_owned)
 }
 
-/// Leaves the internal listener as it is, for a running filter whose successor does not need it.
+/// Copies the settings of the existing internal listener into `site`. The new rules do not need
+/// that listener, but the filter that still runs does.
 pub(super) fn keep(scope: &Scope<'_>, site: &mut Site) {
     let Some(listener) = scope.internal_listener() else { return };
     site.xds_routes = name(listener).unwrap_or_default();
@@ -24,8 +26,10 @@ pub(super) fn keep(scope: &Scope<'_>, site: &mut Site) {
         listener.node.value().to_string().contains("local routes_ignore_certificates = true");
 }
 
-/// The internal listener has one set of routes for all listeners, so that set must treat
-/// each guarded request as the request's own listener does.
+/// Sets `site.xds_routes` to the route configuration for the internal listener. Fails if none fits.
+///
+/// The internal listener has one set of routes for all listeners, so that set must treat each
+/// guarded request as the request's own listener does.
 pub(super) fn choose(
     question: &Question<'_>,
     scope: &Scope<'_>,
@@ -33,7 +37,9 @@ pub(super) fn choose(
 ) -> Result<(), InputError> {
     let all: Vec<_> =
         scope.managers.iter().map(|manager| hosts(question, scope, manager)).collect();
-    // A filter that runs on all routes also runs if a listener has no route for a request.
+    // The shared routes must have each virtual host of a listener's own. If the filter runs on all
+    // routes, they must have no others: the filter then also sees requests for which their listener
+    // has no route, and the shared routes must not deliver those.
     let serves = |shared: &[Value], own: &[Value]| {
         own.iter().all(|host| shared.contains(host))
             && (scope.enabled.is_some() || shared.len() == own.len())
@@ -44,9 +50,9 @@ pub(super) fn choose(
         .iter()
         .zip(&all)
         .filter(|(_, shared)| all.iter().all(|own| serves(shared, own)));
-    // A listener for plain HTTP is more likely to be removed, or to redirect one day.
     let current = scope.internal_listener().and_then(name);
-    // `false` sorts first: prefer TLS, and then the routes that are in use already.
+    // `false` sorts first: prefer TLS, and then the routes that are in use already. A listener for
+    // plain HTTP is more likely to be removed, or to redirect one day.
     let best = fitting.min_by_key(|(manager, _)| {
         (manager.chain.get("transport_socket").is_none(), name(manager) != current)
     });
@@ -61,7 +67,8 @@ pub(super) fn choose(
     };
 
     site.xds_routes = routes;
-    // `preview` refuses a guarded route that reads the certificate.
+    // The internal listener cannot see a client's certificate. It may still let such clients pass,
+    // because `preview` refuses the manifests if a guarded route reads the certificate.
     let asks_for_certificates = |manager: &&Manager<'_>| {
         let socket = manager.chain.get("transport_socket").map(|socket| socket.value().to_string());
         socket.is_some_and(|text| {
@@ -73,7 +80,8 @@ pub(super) fn choose(
     Ok(())
 }
 
-/// For each virtual host with the filter, what its routes do with guarded requests.
+/// For each virtual host with the filter, a value that sums up what its routes do with guarded
+/// requests. The values are only compared with each other.
 fn hosts<'a>(question: &Question<'_>, scope: &Scope<'a>, manager: &Manager<'a>) -> Vec<Value> {
     const FIELDS: [&str; 6] = [
         "match",
