@@ -14,9 +14,9 @@ use crate::source::Source;
 const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
 
-/// Below the keep-alive timeout of gunicorn, which is 2 s.
+/// The idle timeout that we set. It is below the keep-alive timeout of gunicorn, which is 2 s.
 const IDLE: &str = "1s";
-/// It affects all requests of the cluster, so the command also prints the value.
+/// How the output names that setting. It has the value, because all requests of the cluster get it.
 const IDLE_SETTING: &str = "idle_timeout: 1s";
 
 /// What releases up to 0.7.0 wrote.
@@ -31,6 +31,8 @@ const OLDER_OPTIONS: [&str; 5] = [
     "upstream_http_protocol_options",
 ];
 
+/// Plans the edits to the clusters of one rule's routes (its `reach`). `is_direct` says that the
+/// filter calls these clusters itself, and not through an internal listener.
 pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan: &mut Plan) {
     let cluster = |name| target.gateway.cluster(name);
     for service in reach.routes.iter().flat_map(|route| target.gateway.clusters_of(route)) {
@@ -48,8 +50,8 @@ pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan
 fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
     let has_older = OLDER_OPTIONS.iter().any(|field| cluster.get(field).is_some());
     let options = http_options(cluster).or_else(|| has_older.then(|| cluster.clone()));
-    let is_newer = protocol(cluster, 2).or_else(|| protocol(cluster, 3)).is_some();
-    if is_newer || options.as_ref().is_some_and(|options| options.at(IDLE_TIMEOUT).is_some()) {
+    let is_http2_or_3 = protocol(cluster, 2).or_else(|| protocol(cluster, 3)).is_some();
+    if is_http2_or_3 || options.as_ref().is_some_and(|options| options.at(IDLE_TIMEOUT).is_some()) {
         return;
     }
 
@@ -91,6 +93,8 @@ pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan:
     }
 }
 
+/// Gives each health check an `initial_jitter`.
+///
 /// Envoy starts the first health checks before it compiles the filter, and they time out meanwhile.
 /// With any jitter they wait for a timer, and timers run only after the compilation.
 pub(super) fn delay_health_checks(gateway: &Gateway<'_>, plan: &mut Plan) {
@@ -109,7 +113,10 @@ pub(super) fn delay_health_checks(gateway: &Gateway<'_>, plan: &mut Plan) {
     }
 }
 
-/// Envoy marks each direct call as internal, also that of a client from the internet.
+/// Gives the cluster an upstream filter that removes `x-envoy-internal`, unless it has upstream
+/// filters already.
+///
+/// Envoy adds that header to each direct call, also for a client from the internet.
 fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
     plan.direct_clusters.extend(cluster.text("name").map(str::to_owned));
     let filters = json!([
@@ -140,6 +147,7 @@ fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
 
 /// Takes [`NOT_INTERNAL`] out of the clusters that no rule calls directly any more.
 pub(super) fn remove_unused_filters(gateway: &Gateway<'_>, plan: &mut Plan) {
+    // A Latchkey filter that is not planned here may still call any of the clusters directly.
     if plan.has_other_filters {
         return;
     }

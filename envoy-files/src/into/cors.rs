@@ -9,13 +9,16 @@ use super::reach::Reach;
 use crate::edit::Change;
 use crate::node::Node;
 
+/// Adds the rule's key headers to `allow_headers`, and Latchkey's response headers to
+/// `expose_headers`, in the policies of the routes that the rule's requests take (`reach`).
 pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &mut Plan) {
     let Some(filter) = target.manager.filters.iter().find(|filter| filter.kind == "Cors") else {
         return;
     };
     let keys: Vec<&str> =
         rule.keys().filter_map(|key| key.headers.first()).map(String::as_str).collect();
-    let exposed: Vec<&str> = EXPOSE.1.split(',').map(str::trim).collect();
+    let (_, exposed_list) = EXPOSE;
+    let exposed: Vec<&str> = exposed_list.split(',').map(str::trim).collect();
 
     for route in &reach.routes {
         // Envoy takes each field from the most specific policy that has it.
@@ -37,13 +40,15 @@ pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &m
         if let Some(policy) = policy_with("allow_headers").or(policies.first()) {
             extend(policy, "allow_headers", &keys, plan);
         }
-        // Without a list in the policy, the filter's own list counts.
+        // Latchkey sets its own list on its responses. Only a list in the policy would replace
+        // that.
         if let Some(policy) = policy_with("expose_headers") {
             extend(policy, "expose_headers", &exposed, plan);
         }
     }
 }
 
+/// Adds the missing `headers` to the comma-separated list in the policy's `field`.
 fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], plan: &mut Plan) {
     let path = policy.path_of(field);
     // Another rule or route may already have extended this list.

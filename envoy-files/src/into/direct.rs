@@ -45,11 +45,12 @@ const CLUSTER: [&str; 23] = [
     "upstream_connection_options",
 ];
 
-/// The same for its HTTP options.
+/// Fields of a cluster's HTTP options that treat a direct call like every other request.
 const OPTIONS: [&str; 4] =
     ["auto_config", "common_http_protocol_options", "explicit_http_config", "http_filters"];
 
-/// Whether a direct call on these routes would differ from the client's request.
+/// Whether a direct call would differ from the client's request, on any route that the rule's
+/// requests can take (`reach`).
 pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
     let forwarding = || reach.all().filter(|route| route.forwards());
     let clusters: Vec<&str> = forwarding().flat_map(Route::clusters).collect();
@@ -79,8 +80,10 @@ pub(super) fn needs_listener(target: &Target<'_>, reach: &Reach<'_>) -> bool {
     needs_mark || skips_other_route
 }
 
-/// Whether the user has asked for direct calls. In Envoy's file, `direct` without `mode` may be an
-/// earlier run's choice.
+/// Whether the user has asked for direct calls for this rule.
+///
+/// In the user's own `--config` file, `direct` is enough. In Envoy's file, an earlier run may have
+/// written `direct`, so it only counts together with `"mode": "detached"`.
 pub(super) fn is_chosen(target: &Target<'_>, rule: &Rule, request: &IntoRequest) -> bool {
     let index = target.config.rules.iter().position(|other| other.name == rule.name);
     let execute = &target.rules.json()["rules"][index.unwrap_or_default()]["execute"];
@@ -97,18 +100,20 @@ fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
         .any(|start| settings.contains(&format!("{start}\"{cluster}\"")))
 }
 
+/// Whether the connection manager or its router has a setting that a direct call would miss.
 fn has_manager_setting(target: &Target<'_>) -> bool {
     let router = target.manager.filters.last().and_then(|router| router.config());
     router.is_some_and(|router| has_other_field(&router, &ROUTER))
         || MANAGER.iter().any(|field| target.manager.node.get(field).is_some())
 }
 
+/// Whether the cluster has a setting that may treat a direct call differently.
 fn has_cluster_setting(cluster: &Node<'_>) -> bool {
     // The filter's call has a hash of its own, which would send all requests to one host.
     let hashes = matches!(cluster.text("lb_policy"), Some("RING_HASH" | "MAGLEV"));
     let options = http_options(cluster);
-    // With these, we could not add the filter that removes `x-envoy-internal` without changing
-    // more.
+    // If the user has upstream filters, we cannot add ours that removes `x-envoy-internal` without
+    // changing more. A list that already removes that header is fine.
     let filters = options.as_ref().and_then(|options| options.get("http_filters"));
     hashes
         || filters.is_some_and(|list| !list.value().to_string().contains("x-envoy-internal"))

@@ -1,6 +1,10 @@
 //! `envoy-config --into`: builds the Latchkey filter, and puts it before the router. Its *carriers*
 //! are the `header_mutation` filters on both sides of it, by which values reach an internal
 //! listener.
+//!
+//! Our *helpers* are the carriers and the [`route_refresher`]. A `Guard` is a Latchkey filter that
+//! the file already has. A filter is *attached* if it passes requests on to the later filters, and
+//! does not send them upstream itself.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +20,7 @@ use crate::input::{Document, InputError};
 use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Filter, Guard, Manager, ROUTE_REFRESHER};
 
 const FILE: &str = "latchkey_plugin.wasm";
+/// The JSON pointer to the Wasm plugin within an item of `http_filters`.
 const PLUGIN: &str = "/typed_config/config";
 const FILE_FIELD: &str = "vm_config.code.local.filename";
 const VARIABLES_FIELD: &str = "vm_config.environment_variables.host_env_keys";
@@ -23,7 +28,8 @@ const VARIABLES_FIELD: &str = "vm_config.environment_variables.host_env_keys";
 const COMMENT: &str =
     "Latchkey guards the requests that match its rules. Add other filters above it.";
 
-/// Puts the filter before the router, between its `carriers`.
+/// Plans to put the filter with these `rules` before the router, between its `carriers`. An
+/// existing filter is updated, and moved if necessary.
 pub(super) fn place(
     target: &Target<'_>,
     rules: &Document,
@@ -42,11 +48,11 @@ pub(super) fn place(
         Some(_) | None => router,
     };
     // `before` and `after` are the indexes at which the helpers on each side are inserted.
-    let stays = kept_index(all, is_attached);
-    let (before, after) = stays.map_or((end, end), |index| (index, index + 1));
+    let kept_at = kept_index(all, is_attached);
+    let (before, after) = kept_at.map_or((end, end), |index| (index, index + 1));
 
     // Without CORS before Latchkey, browsers could not read replays.
-    for cors in all[end..].iter().filter(|filter| filter.kind == "Cors" && stays.is_none()) {
+    for cors in all[end..].iter().filter(|filter| filter.kind == "Cors" && kept_at.is_none()) {
         plan.change(Change::remove(cors.node.path()));
         plan.change(Change::insert(list.path(), end, cors.node.value().clone()));
         plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
@@ -55,10 +61,10 @@ pub(super) fn place(
     let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
     helpers.extend(carriers.before.clone());
     let old = indexes_of(all, &[ROUTE_REFRESHER, CARRIER_BEFORE]);
-    let first = stays.and_then(|index| index.checked_sub(helpers.len()));
+    let first = kept_at.and_then(|index| index.checked_sub(helpers.len()));
     put_helpers(list.path(), all, &old, &helpers, Position { before, first }, plan);
 
-    match (target.guard, stays) {
+    match (target.guard, kept_at) {
         (Some(guard), Some(_)) => update(guard, rules, request, plan)?,
         (Some(guard), None) => {
             let moved = guard.filter().node.clone();
@@ -70,7 +76,7 @@ pub(super) fn place(
     }
 
     let old = indexes_of(all, &[CARRIER_AFTER]);
-    let position = Position { before: after, first: stays.map(|index| index + 1) };
+    let position = Position { before: after, first: kept_at.map(|index| index + 1) };
     put_helpers(list.path(), all, &old, carriers.after.as_slice(), position, plan);
     Ok(())
 }
@@ -93,12 +99,12 @@ fn indexes_of(all: &[Filter<'_>], names: &[&str]) -> Vec<usize> {
     (0..all.len()).filter(|index| names.contains(&all[*index].name())).collect()
 }
 
-/// A filter that only makes Envoy choose the route again, if one of the user's may have discarded
-/// it.
+/// A filter that only makes Envoy choose the route again. `None` unless one of the user's filters
+/// may have discarded the route.
 ///
-/// Envoy does so when a filter asks for its route's configuration. Latchkey cannot ask, and would
-/// read the old route and call the old cluster. `header_mutation` asks after it has set its
-/// headers, so the carrier cannot do this for itself.
+/// Envoy chooses again when a filter asks for its route's configuration. Latchkey cannot ask, and
+/// would read the old route and call the old cluster. An empty `header_mutation` does ask. The
+/// carrier asks too, but only after it has set its headers from the old route.
 fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
     let kind =
         "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation";
@@ -179,6 +185,8 @@ pub(super) fn update(
     Ok(())
 }
 
+/// Plans to insert `filter` into `list` before the index `before`, with the `rules`, their
+/// variables, and the requested WebAssembly file.
 fn insert(
     list: &str,
     before: usize,

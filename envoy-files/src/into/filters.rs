@@ -5,7 +5,8 @@ use crate::checks::is_authentication;
 use crate::node::Node;
 use crate::read::{Filter, Manager};
 
-/// They change no header that a route could match, and leave nothing for the router.
+/// Types of filters that change no header that a route could match, and leave nothing for the
+/// router.
 const PASSIVE: [&str; 17] = [
     "AdaptiveConcurrency",
     "AdmissionControl",
@@ -26,16 +27,18 @@ const PASSIVE: [&str; 17] = [
     "Tap",
 ];
 
-/// They change only what their configuration names, and the headers in [`IMPLIED`].
+/// Types of filters that change only what their configuration names, and the headers in
+/// [`IMPLIED`].
 const DECLARATIVE: [&str; 5] =
     ["ApiKeyAuth", "BasicAuth", "Decompressor", "HeaderMutation", "JwtAuthentication"];
 
+/// Headers that such a filter may change although its configuration does not name them.
 const IMPLIED: [&str; 3] = ["authorization", "content-encoding", "cookie"];
 
-/// The same for filters whose type is only called `Config`, by their packages.
+/// More [`DECLARATIVE`] filters. Their type is only called `Config`, so we know them by package.
 const DECLARATIVE_PACKAGES: [&str; 3] = ["header_to_metadata", "set_metadata", "set_filter_state"];
 
-/// They run the user's code, or ask the user's service.
+/// Types of filters that run the user's code, or ask the user's service. They can change anything.
 const PROGRAMS: [&str; 4] = ["ExtAuthz", "ExternalProcessor", "Lua", "Wasm"];
 
 /// Filters that work together with the router, by their packages, and what they do.
@@ -81,8 +84,8 @@ pub(super) fn is_known(filter: &Filter<'_>) -> bool {
     is_passive(filter) || is_declarative(filter) || PROGRAMS.contains(&filter.kind)
 }
 
-/// Whether a filter may change the header, or write the namespace of metadata, with this name in
-/// lower case.
+/// Whether any of the user's filters may change the header, or write the namespace of metadata,
+/// that has this `name`. `name` is in lower case.
 pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
     of_user(manager).filter(|filter| !is_passive(filter)).any(|filter| {
         !is_declarative(filter)
@@ -100,7 +103,8 @@ pub(super) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> b
     !only_if_configured || settings.contains("\"clearroutecache\":true")
 }
 
-/// What a filter does that only works with the router of its own listener.
+/// Why the filter only works if its own listener's router sends the request, as the end of a
+/// sentence. `None` if it also works when Latchkey sends the request itself.
 pub(super) fn needs_router(manager: &Manager<'_>, filter: &Filter<'_>) -> Option<&'static str> {
     if let Some((_, what)) = WITH_ROUTER.iter().find(|(name, _)| *name == package(filter)) {
         return Some(what);
@@ -117,9 +121,11 @@ fn translates(filter: &Filter<'_>) -> bool {
     ["grpc_json_transcoder", "aws_request_signing", "aws_lambda"].contains(&package(filter))
 }
 
-/// The index before which an attached Latchkey goes: that of the first filter that translates
-/// requests. A bridge to gRPC does not count if authentication follows it, because Latchkey has to
-/// come after that.
+/// The index of the first filter that translates or signs requests. A Latchkey filter that passes
+/// requests on to later filters (*attached*) has to come before it.
+///
+/// A bridge to gRPC does not count if authentication follows it, because Latchkey has to come after
+/// authentication.
 pub(super) fn first_translator(manager: &Manager<'_>) -> Option<usize> {
     let all = &manager.filters;
     let follows_authentication = |index: usize| !all[index..].iter().any(is_authentication);

@@ -1,4 +1,9 @@
 //! What `latchkey check` says about a file that `--into` would refuse, or would have to update.
+//!
+//! `envoy-config --into` adds Latchkey to an Envoy file, and generates an *internal listener* with
+//! copies of the user's routes, through which the filter calls upstreams. The functions here plan
+//! such a run in memory, and write nothing. A `Guard` is a Latchkey filter in the file, and a
+//! *gain* is an improvement that another run would bring.
 
 use latchkey_core::config::{Config, Execute, RuleMode};
 use serde_json::Value;
@@ -21,7 +26,8 @@ use crate::source::Source;
 const RUN_AGAIN: &str =
     "run `latchkey envoy-config --into` with this file again, and add `--write`";
 
-/// Adds the findings. `rules` is the filter's configuration, if it has a file of its own.
+/// Adds to `found` why `--into` would refuse the file, or what it would improve. `rules` is the
+/// filter's configuration, if it has a file of its own.
 pub(crate) fn check<'a>(
     gateway: &'a Gateway<'a>,
     source: &Source,
@@ -35,7 +41,8 @@ pub(crate) fn check<'a>(
         // it gets a clone.
         let copy = source.clone();
         if let Err(IntoError::Refused(refusals)) = fit(&copy, &copy, &request) {
-            add_refusals(&refusals, false, found);
+            let is_after_switch = false;
+            add_refusals(&refusals, is_after_switch, found);
         }
     }
 
@@ -68,7 +75,7 @@ pub(crate) fn check<'a>(
     }
 }
 
-/// Whether no filter in the file has another configuration.
+/// Whether each Latchkey filter in the file has exactly this configuration.
 pub(crate) fn has_exact_copy(source: &Source, config: &Config) -> bool {
     configs(&source.clone()).iter().all(|embedded| embedded == config)
 }
@@ -91,6 +98,7 @@ fn configs(source: &Source) -> Vec<Config> {
     gateway.guards().iter().filter_map(Guard::config).collect()
 }
 
+/// The finding that Envoy's file has other rules than the file `rules`.
 pub(crate) fn rules_outdated(source: &Source, rules: &Document) -> Finding {
     let envoy = &source.file().name;
     let what = format!("{envoy} is out of date: it has other rules than {}", rules.name);
@@ -101,8 +109,10 @@ fn apply_command(source: &Source, rules: &Document) -> String {
     format!("latchkey envoy-config --into {} --config {} --write", source.file().name, rules.name)
 }
 
-/// Notes a timeout that outlier detection ignores. If that timeout equals its route's, only the
-/// user's own `rules` show that it was chosen, so [`note_gains`] misses it.
+/// Adds a note if outlier detection ignores a timeout that the user has chosen for a rule.
+///
+/// In Envoy's file, a rule's timeout that equals its route's looks as if `--into` had copied it.
+/// Only the user's own `rules` show that it was chosen, so [`note_gains`] misses it.
 pub(crate) fn note_chosen_timeouts(source: &Source, rules: &Document, found: &mut Findings) {
     let source = source.clone();
     let gateway = Gateway::new(&source.file().name, &source.yaml);
@@ -125,7 +135,8 @@ fn note_gains(source: &Source, found: &mut Findings) {
     }
 }
 
-/// Adds the refusals for which no other check has an error at the same place.
+/// Adds the refusals for which no other check has an error at the same place. `is_after_switch`
+/// says that they only matter once the rules switch from observing to enforcing.
 fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings) {
     let errors = found.all().iter().filter(|finding| finding.lint.severity() == Severity::Error);
     let known: Vec<String> = errors
@@ -141,6 +152,7 @@ fn add_refusals(refusals: &Findings, is_after_switch: bool, found: &mut Findings
 /// *detached*: the filter sends their requests upstream itself. The result has no meaning.
 fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     check_stale_route(target, plan);
+    // `--into` generates nothing for a setup by hand, or for a bootstrap within a dump.
     if manager::is_hand_written(target)
         || target.gateway.bootstrap.as_ref().is_none_or(|bootstrap| !bootstrap.path().is_empty())
     {
@@ -166,9 +178,10 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
         obstacle.refuse(target, plan);
     }
 
+    // Stop if the listener is up to date.
     let path = outdated(target, &wanted)?;
 
-    // A listener that only lacks the monitoring is safe, and gets a note.
+    // Also stop if it only lacks the monitoring. That is safe, and `note_gains` reports it.
     outdated(target, &Listener::build(target, name?, &reaches, Monitoring::Off).ok()?)?;
 
     let what = format!(
@@ -185,7 +198,8 @@ fn check_existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
 fn check_stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     let manager = target.manager;
     let guard = target.guard?;
-    // Nearly every later filter makes Envoy choose again.
+    // Only the last filter before Latchkey and its carrier matters. After an earlier filter has
+    // discarded the route, nearly any next filter makes Envoy choose it again.
     let last = guard.before().iter().rfind(|filter| filter.name() != CARRIER_BEFORE)?;
     let routes = target.gateway.all_routes(manager)?;
 
@@ -211,7 +225,8 @@ fn check_stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     Some(())
 }
 
-/// The path at which the generated parts differ from those that the user's routes would give now.
+/// The path at which the file's internal listener or its helper filters differ from the `wanted`
+/// ones. `None` if they are equal, or if the file has no such generated listener.
 fn outdated(target: &Target<'_>, wanted: &Listener) -> Option<String> {
     let Inner::Managers(managers) = target.gateway.inner(&wanted.name) else { return None };
     let actual = managers.first().filter(|manager| inner::is_generated(&manager.listener))?;

@@ -47,13 +47,17 @@ pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError
     Ok(fitted)
 }
 
-/// What stays of a finding when lines move. The switch to enforce can raise its severity.
+/// What identifies a finding across two runs, although lines move. It includes the severity, so a
+/// finding that the switch to enforce makes worse counts as new.
 fn identity(finding: &Finding) -> (Severity, &str, &str) {
     (finding.severity(), &finding.what, &finding.place.path)
 }
 
-/// `old` is what the user has passed, and `source` is the same, or lacks one of its Latchkey
-/// filters.
+/// Plans the request for `source`, applies the plan in memory, and checks the result. Returns what
+/// to tell the user, and the new files.
+///
+/// `old` is what the user has passed. `source` is the same, except after `--remove --listener`,
+/// where it lacks one Latchkey filter.
 pub(super) fn fit(
     old: &Source,
     source: &Source,
@@ -64,12 +68,15 @@ pub(super) fn fit(
         return Ok((fitted, new));
     }
 
-    // Only the new file shows which clusters the calls pass, so we plan again with their limits.
+    // The filter's calls that wait for a late response (*listening*) could fill a cluster's circuit
+    // breaker. Only the new file shows which clusters they pass, so plan again with a limit that
+    // fits these clusters.
     let new_gateway = Gateway::new(&new.file().name, &new.yaml);
     let listening_max = checks::listening_max_that_fits(&new_gateway, new.file())?;
     fit_with(old, source, request, listening_max)
 }
 
+/// One pass of [`fit`]. `listening_max` limits the calls that wait for a late response.
 fn fit_with(
     old: &Source,
     source: &Source,
@@ -148,8 +155,8 @@ fn check_result(old: &Source, new: &Source) -> Result<Findings, IntoError> {
     Ok(findings)
 }
 
-/// Turns the findings that the user may accept into warnings. Leaving requests without a rule also
-/// needs a flag.
+/// Takes the findings about protections that the user chose to drop out of `findings`, and returns
+/// them as warnings. Leaving requests without a rule only counts as chosen with a flag.
 fn take_dropped(findings: &mut Findings, request: &IntoRequest) -> Vec<String> {
     let is_accepted = |finding: &Finding| {
         change::drops_protection(finding)
@@ -172,6 +179,7 @@ fn take_dropped(findings: &mut Findings, request: &IntoRequest) -> Vec<String> {
     warnings
 }
 
+/// Whether the finding says that requests which the old rules guarded match no rule now.
 fn has_lost_rule(finding: &Finding) -> bool {
     finding.lint == Lint::UnguardedNow || finding.what == change::REJECTED_NOW
 }

@@ -55,7 +55,8 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     }
 }
 
-/// Clients may reach one of the chains without the proxy.
+/// Refuses to trust the proxy for several filter chains at once, because clients may reach one of
+/// them without the proxy.
 fn refuse_several_chains(target: &Target<'_>, header: &str, plan: &mut Plan) {
     let what = "it is unknown whether all clients of this filter chain pass the proxy";
     let instead = format!(
@@ -66,7 +67,8 @@ fn refuse_several_chains(target: &Target<'_>, header: &str, plan: &mut Plan) {
     plan.refusals.add(Lint::ClientForgeable, place, what, instead);
 }
 
-/// Envoy removes the header before any filter runs, so no route can turn the removal off.
+/// Plans an early header mutation for each header that names clients and that a caller could forge.
+/// Envoy applies it before any filter runs, so no route can turn the removal off.
 fn remove_early(target: &Target<'_>, plan: &mut Plan) {
     let gateway = target.gateway;
     let manager = target.manager;

@@ -1,5 +1,8 @@
 //! `envoy-config --into`: sets `payload_in_metadata` in `jwt_authn`, for rules that identify
 //! clients by a JWT claim.
+//!
+//! Envoy stores a verified token's payload under that name, and the rule reads it by the name in
+//! `client.jwt_payload`, so the two must agree. A *provider* is one issuer's entry in `jwt_authn`.
 
 use latchkey_core::config::{ClientName, Rule};
 use serde_json::Value;
@@ -14,8 +17,10 @@ use crate::read::jwt;
 
 const FIELD: &str = "payload_in_metadata";
 
-/// Returns the `client.jwt_payload` that the rule needs, if the providers already have another name
-/// than its default. `written` is the rule as the user wrote it.
+/// Plans to set the payload's name in the providers of the rule's routes (`reach`), or refuses if
+/// clients of two issuers could be confused. `written` is the rule as the user wrote it.
+///
+/// Returns a new `client.jwt_payload` for the rule, if the providers already use another name.
 pub(super) fn plan(
     target: &Target<'_>,
     rule: &Rule,
@@ -38,7 +43,8 @@ pub(super) fn plan(
         || providers.iter().any(|(_, node)| node.text(FIELD) == Some(payload));
     let name = if is_chosen { payload } else { named.unwrap_or(payload) };
 
-    // The user has decided which tokens name clients.
+    // The file already has Latchkey, and some provider stores its payload. So the user has decided
+    // which tokens name clients, and the other providers stay as they are.
     if is_chosen && named.is_some() && target.guard.is_some() {
         return None;
     }
@@ -79,7 +85,8 @@ pub(super) fn plan(
     (name != payload).then(|| name.to_owned())
 }
 
-/// Refuses a first Latchkey if two issuers write their names into the header.
+/// Refuses to add Latchkey if two issuers write their clients' names into `header`, unless the file
+/// already has the filter, or declares that both have the same clients.
 fn refuse_shared_header(
     target: &Target<'_>,
     header: &str,

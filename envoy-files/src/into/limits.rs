@@ -16,7 +16,8 @@ use crate::rules::client_wait_ms;
 const WINDOW: &str = "http2_protocol_options.initial_stream_window_size";
 const STREAM_IDLE: &str = "stream_idle_timeout";
 
-/// `reaches` has the routes of each rule.
+/// Plans to raise each buffer that the largest body would fill, and each timeout that is within the
+/// longest wait of a client. `reaches` has the routes of each rule.
 pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], plan: &mut Plan) {
     let manager = target.manager;
     let held_bytes = config.rules.iter().map(held_bytes).max().unwrap_or_default();
@@ -41,8 +42,9 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
         }
     }
 
-    // If the filter fails, only this timeout ends the requests that it holds. So we write the
-    // default down.
+    // If the filter fails, only a timeout ends the requests that it holds. So write
+    // `stream_idle_timeout` down if there is no `request_timeout`, or if Envoy's default would end
+    // a client's wait.
     let is_bounded = manager.node.milliseconds("request_timeout").is_some_and(|ms| ms != 0);
     if manager.node.get(STREAM_IDLE).is_none() && (!is_bounded || wait_ms >= STREAM_IDLE_DEFAULT_MS)
     {
@@ -69,7 +71,8 @@ pub(super) fn lower_listening(
     Ok(())
 }
 
-/// The largest body that Envoy has to hold for a rule.
+/// The largest body that Envoy has to hold for a rule. A response only passes Envoy's buffers if
+/// Envoy's router sends the request (`Attached`), and not the filter itself.
 fn held_bytes(rule: &Rule) -> u64 {
     match rule.execute {
         Execute::Attached => {
@@ -79,6 +82,7 @@ fn held_bytes(rule: &Rule) -> u64 {
     }
 }
 
+/// Raises the timeout in `field` above `wait_ms`, unless it is missing, off (0), or longer.
 fn raise(node: &Node<'_>, field: &'static str, wait_ms: u64, plan: &mut Plan) {
     if node.milliseconds(field).is_some_and(|ms| ms != 0 && ms <= wait_ms) {
         plan.change(Change::set(node.path_of(field), seconds(wait_ms + MARGIN_MS)));

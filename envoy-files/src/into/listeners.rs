@@ -1,5 +1,8 @@
 //! `envoy-config --into`: chooses the listeners that get the Latchkey filter, and plans the edits
 //! for the whole file.
+//!
+//! A `Target` is an HTTP connection manager that gets the filter, and a `Guard` is a Latchkey
+//! filter that the file already has.
 
 use super::plan::{Plan, Target};
 use super::reach::Reach;
@@ -11,7 +14,10 @@ use crate::lint::Lint;
 use crate::read::{Gateway, Guard, Manager, is_generated};
 use crate::source::{Kind, Source};
 
-/// `listening_max` is for the filters whose configuration does not set this limit.
+/// Returns all edits for the request, or the reasons to refuse it.
+///
+/// `listening_max` limits the calls that wait for a late response, in the filters whose
+/// configuration does not set this limit.
 pub(super) fn plan<'a>(
     gateway: &'a Gateway<'a>,
     source: &Source,
@@ -119,6 +125,8 @@ fn is_editable(
     Ok(false)
 }
 
+/// The managers that get the filter, each with its rules: the candidates that have it already, or
+/// that route a rule's requests. If there are none, this adds a refusal to `plan`.
 fn targets<'a>(
     gateway: &'a Gateway<'a>,
     guards: &'a [Guard<'a>],

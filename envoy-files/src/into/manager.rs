@@ -1,6 +1,10 @@
 //! `envoy-config --into`: plans the edits to one HTTP connection manager (the `Target`). A rule's
 //! requests go upstream on the client's stream (*attached*), or by the filter's own call to the
 //! cluster (*direct*) or an internal listener.
+//!
+//! That *internal listener* is generated, with copies of the user's routes. A rule's `Reach` is the
+//! routes that its requests can take. `target.guard` is the Latchkey filter that the manager
+//! already has. `plan.gains` lists what the edits improve, for `latchkey check`.
 
 use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 use serde_json::{Value, json};
@@ -28,7 +32,9 @@ enum Mode {
     Inner,
 }
 
-/// `kept` has the clusters of the filters that stay as they are.
+/// Chooses each rule's mode, and adds the edits or refusals for this manager to `plan`.
+///
+/// `kept` names the internal listeners that other, unchanged Latchkey filters call.
 pub(super) fn plan(
     target: &Target<'_>,
     request: &IntoRequest,
@@ -63,11 +69,12 @@ pub(super) fn plan(
         let written_rule = &written["rules"][index];
 
         let mut execute = execute(mode, &name, &written_rule["execute"]);
+        // The rule has been direct so far, and Envoy's logs or counters miss direct calls.
         if is_direct(rule) && inner::is_monitored(target, reach) {
             if *mode != Mode::Direct {
                 plan.gains.insert(inner::GAIN);
             } else if direct::is_chosen(target, rule, request) {
-                // Record the user's choice for later runs.
+                // An explicit `mode` tells later runs that the user has chosen `direct`.
                 execute["mode"] = "detached".into();
             } else {
                 explain_unmonitored(rule, plan);
@@ -143,7 +150,8 @@ fn add_listener(target: &Target<'_>, listener: Listener, plan: &mut Plan) {
     }
 }
 
-/// The rules after `changes`, with the retries that they leave to us.
+/// The rules after `changes`, with the settings that the user has left open: Envoy's retries for
+/// requests without a key, and how long a duplicate waits. Explains the result in `plan`.
 fn final_rules(
     target: &Target<'_>,
     mut changes: Vec<Change>,
@@ -181,7 +189,7 @@ pub(super) fn is_hand_written(target: &Target<'_>) -> bool {
         || filters::has_unknown_routes(target.manager)
 }
 
-/// The user's own cluster for executions.
+/// The cluster through which the rules call the upstream, if the user wrote it, and not `--into`.
 fn own_cluster(target: &Target<'_>) -> Option<String> {
     let requested = target.config.rules.iter().filter_map(execute_cluster);
     let mut names: Vec<String> = requested.map(|(name, _)| name.to_owned()).collect();
@@ -225,7 +233,10 @@ fn plan_rules_only(
 
     match target.guard {
         Some(guard) => filter::update(guard, &rules, request, plan),
-        None => filter::place(target, &rules, request, false, &inner::Carriers::default(), plan),
+        None => {
+            let is_attached = false;
+            filter::place(target, &rules, request, is_attached, &inner::Carriers::default(), plan)
+        }
     }
 }
 
@@ -290,6 +301,7 @@ fn listener(
     generate(target, &inner::name(target, kept, plan), modes, reaches)
 }
 
+/// The internal listener `name` for the rules in [`Mode::Inner`]. `None` if there are none.
 fn generate(
     target: &Target<'_>,
     name: &str,

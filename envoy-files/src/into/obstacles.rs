@@ -1,6 +1,9 @@
 //! Finds the settings for which `envoy-config --into` refuses a file (*obstacles*). Most are route
 //! settings that cannot be reproduced when the filter sends the request upstream itself
 //! (*detached*).
+//!
+//! The filter then calls an *internal listener* that has copies of the routes. That listener lacks
+//! what only the client's listener (the *first*) knows, such as the connection and filter state.
 
 use latchkey_core::config::Rule;
 use serde_json::Value;
@@ -17,11 +20,11 @@ use crate::lint::Lint;
 use crate::node::Node;
 use crate::read::{RULE, Route, http_options, lb_endpoints};
 
-/// The way out of most obstacles.
+/// The advice for most obstacles.
 pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that \
     Envoy's own router sends each request. A client that hangs up then leaves a stuck key";
 
-/// The way out for listeners and routes that are not in the file.
+/// The advice for listeners and routes that are not in the file.
 pub(super) const DYNAMIC: &str = "listeners with their routes, in `static_resources` or in a file \
     for LDS. For Envoy Gateway or Istio, use `latchkey envoy-config --for`. With another control \
     plane, add the parts that `latchkey envoy-config` prints there";
@@ -47,6 +50,7 @@ impl Obstacle {
         }
     }
 
+    /// Like [`Self::new`], but first advises a route without the setting.
     fn on_route(node: &Node<'_>, what: impl Into<String>) -> Self {
         Self::new(node, what).or_else(OWN_ROUTE)
     }
@@ -66,7 +70,7 @@ impl Obstacle {
     }
 }
 
-/// Refuses to add Latchkey where we cannot tell which requests a rule gets. Returns whether we can.
+/// Whether we can tell which routes a rule's requests take. If not, this adds a refusal to `plan`.
 pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
     let manager = target.manager;
     if let Some(field) = filters::unknown_routes(manager) {
@@ -104,6 +108,7 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
         return true;
     }
 
+    // A route that names its rule in its metadata confirms which requests the rule gets.
     let is_named = |rule: &Rule| {
         Reach::of(target, rule).routes.iter().any(|route| route.node.text(RULE).is_some())
     };
@@ -125,8 +130,10 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
     false
 }
 
-/// Tells the user about routes that give a rule more than its paths. A user who adds Latchkey for
-/// some paths wants no others guarded, so that is refused.
+/// Reports the routes that make a rule guard more than its own paths.
+///
+/// That is a refusal if flags add Latchkey for the first time, because the user wants only these
+/// paths guarded. Otherwise it is a note.
 pub(super) fn widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
     let changes_paths = request.rules.is_some() || !request.removed_paths.is_empty();
     if !changes_paths {
@@ -283,7 +290,8 @@ fn of_cluster(target: &Target<'_>, cluster: &Node<'_>) -> Vec<Obstacle> {
 /// The namespace of metadata by which filters and routes choose a subset of a cluster.
 pub(super) const SUBSETS: &str = "envoy.lb";
 
-/// A header carries a subset's value as a string, which equals no number and no boolean.
+/// Whether a host's subset has a value that is not a string. A header brings the value to the
+/// internal listener as a string, which equals no number and no boolean.
 fn has_typed_subsets(cluster: &Node<'_>) -> bool {
     let namespaces = lb_endpoints(cluster).filter_map(|host| host.at("metadata.filter_metadata"));
     let mut values = namespaces.filter_map(|metadata| metadata.value().get(SUBSETS)?.as_object());
@@ -295,6 +303,8 @@ fn hash_by_state(policy: &Node<'_>) -> Option<Obstacle> {
     policy.get("filter_state").map(|state| Obstacle::on_route(&state, what))
 }
 
+/// An obstacle if `node` has a command operator, such as `%DOWNSTREAM_REMOTE_ADDRESS%`, whose value
+/// only the first listener knows.
 fn first_listener_command(node: &Node<'_>) -> Option<Obstacle> {
     let all = commands_within(node.value());
     let command = all.iter().find(|command| command.needs_first_listener())?;

@@ -27,6 +27,7 @@ pub(super) struct InternalListener {
 #[derive(Default)]
 pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
+    /// Sentences that tell the user what was chosen or changed.
     pub(super) reasons: Vec<String>,
     /// The fields of the user's own listeners and clusters that change. `docs/envoy-files.md` has
     /// the reasons.
@@ -47,7 +48,8 @@ pub(super) struct Plan {
     pub(super) state_clusters: Vec<String>,
     /// The clusters that the planned filters call directly.
     pub(super) direct_clusters: Vec<String>,
-    /// Whether the file has Latchkey filters whose executions are not planned here.
+    /// Whether the file has Latchkey filters whose calls to upstreams are not planned here. They
+    /// may need any cluster as it is.
     pub(super) has_other_filters: bool,
 }
 
@@ -57,8 +59,9 @@ pub(super) struct Target<'a> {
     pub(super) manager: &'a Manager<'a>,
     /// The Latchkey filter that it already has.
     pub(super) guard: Option<&'a Guard<'a>>,
-    /// The filter's configuration, before `execute` is chosen.
+    /// The filter's configuration, before `--into` chooses how each rule calls the upstream.
     pub(super) rules: Document,
+    /// `rules`, parsed.
     pub(super) config: Config,
     /// Whether `rules` come from the user's own file, in which `--into` has filled in nothing.
     pub(super) has_rules_file: bool,
@@ -73,8 +76,11 @@ impl Target<'_> {
         is_direct(rule) && rules.iter().any(|old| old.name == rule.name && is_direct(old))
     }
 
-    /// Whether a running Envoy can load this direct rule by LDS. It would not load a new internal
-    /// listener with it.
+    /// Whether the rule is direct, and its listener is in a file that a running Envoy reloads
+    /// (LDS).
+    ///
+    /// Such a rule should stay direct. Envoy would load the changed rule at once, but not the new
+    /// internal listener that the rule would then call.
     pub(super) fn reloads_direct(&self, rule: &Rule) -> bool {
         self.manager.listener.path().starts_with(FILES) && self.was_direct(rule)
     }

@@ -20,6 +20,8 @@ pub(super) struct Reach<'a> {
 }
 
 impl<'a> Reach<'a> {
+    /// Sorts the routes of the target's connection manager for `rule`. If the manager already has
+    /// Latchkey, routes that disable the filter do not count.
     pub(super) fn of(target: &Target<'a>, rule: &Rule) -> Self {
         let gateway = target.gateway;
         let manager = target.manager;
@@ -27,14 +29,20 @@ impl<'a> Reach<'a> {
         let mut routes = gateway.routes(manager, Traffic::before(rule));
         routes.retain(runs);
 
+        // A header can override a request's method, so conditions on the method exclude no route.
         let mut any_method = rule.clone();
         any_method.matches.methods = ANY_METHOD.map(str::to_owned).to_vec();
         let mut fallbacks = Vec::new();
         let mut others = Vec::new();
         for route in gateway.all_routes(manager).unwrap_or_default() {
-            let is_near = routes.iter().any(|own| own.host.path() == route.host.path());
-            let is_free = route.node.text(RULE).is_none() && runs(&route);
-            if !is_near || !is_free || rule.matches.paths.is_empty() || has(&routes, &route) {
+            let shares_host = routes.iter().any(|own| own.host.path() == route.host.path());
+            // On a route that names a rule in its metadata, the path does not choose the rule.
+            let is_matched_by_path = route.node.text(RULE).is_none() && runs(&route);
+            if !shares_host
+                || !is_matched_by_path
+                || rule.matches.paths.is_empty()
+                || has(&routes, &route)
+            {
                 continue;
             }
             let mut paths = rule.matches.paths.iter();

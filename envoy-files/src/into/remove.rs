@@ -46,6 +46,8 @@ pub fn remove(
 
     // Taking Latchkey out of its only listener is a full removal, with the shared parts.
     let listener = if names.len() > 1 { listener } else { None };
+    // `--into` keeps a record of its edits in the file. `left` names those that could not be
+    // undone, because the user has changed the same fields since.
     let Removal { source: new, has_record, left } = removal::remove(&old, listener)?;
     if guards.is_empty() && !has_record {
         let reasons = vec!["This configuration has no Latchkey filter.".to_owned()];
@@ -69,6 +71,7 @@ pub fn remove(
     Ok(Removed { text: new.file().text.clone(), resources: new.files[1..].to_vec(), reasons })
 }
 
+/// What the user has to know before deploying the `new` files.
 fn consequences(old: &Source, new: &Source) -> Vec<String> {
     let mut reasons = vec![
         "Once Envoy runs without Latchkey, every retry runs again, also that of a finished \

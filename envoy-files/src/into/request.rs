@@ -14,14 +14,15 @@ pub struct IntoRequest {
     /// Whether `rules` only has the `paths` and the `client` of one rule, as flags give them. All
     /// other settings of the rules in the file then stay.
     pub is_from_flags: bool,
-    /// For the rule that the flags mean, or for the only rule of the file.
+    /// The flags about orders, such as `--once-per`. They apply to the rule that the other flags
+    /// mean, or to the only rule of the file.
     pub order: OrderFlags,
     /// Whether all rules only observe.
     pub observe: bool,
     /// Whether all rules enforce. Without this and `observe`, each rule has the mode that it is
     /// written with.
     pub enforce: bool,
-    /// Whether all rules execute attached.
+    /// Whether Envoy's own router sends the requests of all rules (*attached*), and not the filter.
     pub attached: bool,
     /// The name of a proxy in front of Envoy that overwrites the header that names clients.
     pub client_header_set_by: Option<String>,
@@ -79,7 +80,7 @@ pub struct Fitted {
     pub findings: Findings,
     /// The number of findings that the old file had too.
     pub unchanged_findings: usize,
-    /// A warning for each protection that the change drops, with the line that keeps it.
+    /// A warning for each protection that the change drops, with advice on how to keep it.
     pub dropped: Vec<String>,
 }
 

@@ -27,7 +27,8 @@ const STATE_PORT: u16 = 7070;
 const LISTENER_COMMENT: &str = "Latchkey generated this from your routes. If they change, run \
                                 `latchkey envoy-config --into` again.";
 
-/// `kept` has the internal listeners of the filters that stay as they are.
+/// Plans to add or update the shared parts that `plan` needs, and to remove the generated ones that
+/// nothing uses. `kept` names the internal listeners that unchanged Latchkey filters call.
 pub(super) fn plan(
     gateway: &Gateway<'_>,
     request: &IntoRequest,
@@ -83,7 +84,8 @@ pub(super) fn plan(
     Ok(())
 }
 
-/// Envoy does not start if it has to watch certificates, and does not know its own name.
+/// Gives Envoy a `node.id` and a `node.cluster` if it lacks them. Without these, it does not start
+/// if it has to watch certificate files.
 fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
     for (field, name) in [("node.id", "gateway-1"), ("node.cluster", "gateways")] {
         if bootstrap.at(field).is_none() {
@@ -93,7 +95,8 @@ fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
     }
 }
 
-/// Replaces the item of a list that has the same name, or appends it.
+/// Replaces the item of a list that has the same name, or appends it. If that changes an item,
+/// `plan.gains` gets what the new one improves, for `latchkey check` to report.
 fn put(bootstrap: &Node<'_>, list: &str, item: &Value, comment: &str, plan: &mut Plan) {
     let all = bootstrap.items(list);
     let old = all.iter().find(|old| old.text("name") == item["name"].as_str());
@@ -136,6 +139,8 @@ fn add_state_cluster(name: &str, request: &IntoRequest, plan: &mut Plan) -> Resu
     Ok(())
 }
 
+/// Gives the existing cluster `old` the requested servers and TLS. If the file has no Latchkey
+/// filter (*guard*) yet, it refuses a cluster that seems to have another purpose.
 fn update_state_cluster(
     gateway: &Gateway<'_>,
     name: &str,
@@ -205,7 +210,8 @@ fn update_state_cluster(
     Ok(())
 }
 
-/// Whether the user means a cluster with this address to be that of the state endpoint.
+/// Whether the user means an existing cluster with this address to lead to `latchkey serve`: the
+/// rules name the cluster, it has the usual port, or `--state` has its address.
 fn is_meant(endpoint: Option<&Endpoint>, request: &IntoRequest) -> bool {
     let written = request.rules.as_ref().map(Document::json).unwrap_or_default();
     written["state"].get("cluster").is_some()

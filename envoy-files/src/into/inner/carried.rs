@@ -36,6 +36,7 @@ enum Purpose {
 /// The commands that the first listener evaluates, each with its purpose.
 #[derive(Default)]
 pub(super) struct Carried {
+    /// The value at index 0 travels in `latchkey-carried-1`, and so on.
     values: Vec<(String, Purpose)>,
 }
 
@@ -68,6 +69,7 @@ impl Carried {
         self.add("%UPSTREAM_CLUSTER_RAW%".to_owned(), Purpose::Route)
     }
 
+    /// Carries the client's IP address.
     pub(super) fn address(&mut self) {
         self.add("%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(), Purpose::Address);
     }
@@ -77,10 +79,12 @@ impl Carried {
         self.add(format!("%REQ({name})%"), Purpose::Header(name));
     }
 
+    /// Carries the metadata `key` by which a filter chooses a subset of a cluster's hosts.
     pub(super) fn subset(&mut self, key: &str) {
         self.add(format!("%DYNAMIC_METADATA({SUBSETS}:{key})%"), Purpose::Subset(key.to_owned()));
     }
 
+    /// Carries the value of `command`, if it is new, and returns the name of its header.
     fn add(&mut self, command: String, purpose: Purpose) -> String {
         let value = (command, purpose);
         if let Some(index) = self.values.iter().position(|known| *known == value) {

@@ -2,6 +2,9 @@
 //!
 //! That is the route's timeout, as without Latchkey. But a user who gives a rule a longer timeout
 //! expects payments to take that long, so these must not eject their host.
+//!
+//! The filter sends its calls through a generated internal listener with copies of the routes. Each
+//! copy has this *time* as its per-try timeout.
 
 use std::collections::BTreeSet;
 
@@ -17,17 +20,18 @@ use crate::node::Node;
 use crate::read::{Inner, Route};
 use crate::rules::execute_cluster;
 
-/// What a file gains if [`waits_longer`].
+/// How `latchkey check` names the improvement if [`waits_longer`].
 pub(in crate::into) const GAIN: &str = "outlier detection that ejects no host for a slow success";
 
 /// In the listener's metadata: the rules whose timeouts the user has chosen.
 const CHOSEN: &str = "chosen_timeouts";
 
-/// Where a copied route has its time.
+/// The JSON pointer, within a copied route, to the per-try timeout that [`Ejection::report`] sets.
 const TIME: &str =
     "/typed_per_filter_config/latchkey_execute/mutations/request_mutations/1/append/header/value";
 
-/// Envoy's timer starts later than the filter's, and must fire before the filter hangs up.
+/// Envoy's timer starts later than the filter's, and must fire before the filter hangs up. So it is
+/// set shorter by a *head start*: a tenth of the timeout, and at most this.
 const HEAD_START_MAX_MS: u64 = 1_000;
 
 /// A timeout that the user has given a rule.
@@ -38,6 +42,7 @@ struct Chosen<'a> {
     failure_ms: u64,
 }
 
+/// Chooses the time for each copied route. The default uses only the routes' own timeouts.
 #[derive(Default)]
 pub(super) struct Ejection<'a> {
     chosen: Vec<Chosen<'a>>,
@@ -46,6 +51,7 @@ pub(super) struct Ejection<'a> {
 }
 
 impl<'a> Ejection<'a> {
+    /// Collects the timeouts that the user, and not an earlier run, has written into the rules.
     pub(super) fn by_rules(target: &Target<'a>) -> Self {
         let written = target.rules.json();
         let mut ejection = Self::default();
@@ -113,6 +119,7 @@ fn is_filled_in(target: &Target<'_>, rule: &Rule, routes: &[Route<'_>], timeout_
         && !is_recorded(target, rule)
 }
 
+/// Whether the file's internal listener lists the rule in [`CHOSEN`].
 fn is_recorded(target: &Target<'_>, rule: &Rule) -> bool {
     let Some((cluster, _)) = execute_cluster(rule) else { return false };
     let Inner::Managers(managers) = target.gateway.inner(cluster) else { return false };

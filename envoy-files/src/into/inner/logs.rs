@@ -5,6 +5,9 @@
 //! line, because a call to a frozen host ends after that line is written. So each call gets a line
 //! of its own, in the user's format. That line has no method, path, status or size, so that nobody
 //! counts it as a second payment.
+//!
+//! The internal listener is the generated one through which the filter *calls* the upstream. A
+//! *command* is one of Envoy's operators in a format, such as `%DURATION%`.
 
 use serde_json::{Value, json};
 
@@ -27,9 +30,12 @@ const ADDED: [(&str, &str); 2] =
 /// A command without a value. Envoy writes `-`, `null` or nothing, as the log's settings say.
 const EMPTY: &str = "%FILTER_STATE(none)%";
 
+/// Where we write [`DEFAULT_FORMAT`] into a log that has no format.
+const INLINE_FORMAT: &str = "log_format.text_format_source.inline_string";
+
 /// Where loggers have a format of text or JSON.
 const FORMATS: [&str; 7] = [
-    "log_format.text_format_source.inline_string",
+    INLINE_FORMAT,
     "log_format.text_format",
     "log_format.json_format",
     "format",
@@ -44,8 +50,8 @@ pub(super) fn copies(manager: &Manager<'_>) -> Vec<Value> {
     logs.filter_map(|log| copy(log.value())).collect()
 }
 
-/// `None` also for a log whose lines we cannot mark: one of the gRPC service, or with its format in
-/// another file.
+/// The log for the internal listener. `None` if it needs no copy, or if we cannot change its
+/// format, as for the gRPC service or a format in another file.
 fn copy(log: &Value) -> Option<Value> {
     let mut copy = log.clone();
     let log = Node::root(log);
@@ -61,7 +67,7 @@ fn copy(log: &Value) -> Option<Value> {
             && config.get("log_format").is_none();
     if has_default_format {
         settings.as_object_mut()?.remove("format");
-        *field(settings, FORMATS[0])? = DEFAULT_FORMAT.into();
+        *field(settings, INLINE_FORMAT)? = DEFAULT_FORMAT.into();
     }
 
     let filter = log.get("filter").map(|filter| filter.value().to_string()).unwrap_or_default();
@@ -73,13 +79,15 @@ fn copy(log: &Value) -> Option<Value> {
     }
 
     if kind == "OpenTelemetryAccessLogConfig" {
-        mask(settings, false);
+        // Its values are typed as strings, so "0" must not become a number.
+        let is_json = false;
+        mask(settings, is_json);
         let attributes = field(settings, "attributes.values")?;
         let added =
             ADDED.map(|(key, value)| json!({ "key": key, "value": { "string_value": value } }));
         *attributes = attributes.as_array().into_iter().flatten().cloned().chain(added).collect();
     } else {
-        let format = field(settings, if has_default_format { FORMATS[0] } else { format? })?;
+        let format = field(settings, if has_default_format { INLINE_FORMAT } else { format? })?;
         let is_json = format.is_object();
         mask(format, is_json);
         add_fields(format)?;
@@ -175,6 +183,7 @@ fn mask(format: &mut Value, is_json: bool) {
 }
 
 /// Appends the [`ADDED`] fields to a JSON or text format, with the separator that it already uses.
+/// `None` if the format is neither.
 fn add_fields(format: &mut Value) -> Option<()> {
     for (name, command) in ADDED {
         let Value::String(text) = format else {

@@ -1,6 +1,11 @@
 //! `envoy-config --into`: generates an Envoy internal listener with copies of the user's routes.
 //! The filter's own HTTP calls skip the user's router, so they go through this listener to get the
 //! same rewrites and headers.
+//!
+//! A rule's `Reach` is the routes that its requests can take. Values that only the client's
+//! listener knows, such as the client's address, are *carried* here in request headers. The filters
+//! that add and remove these headers are the *carriers*. An *obstacle* is a reason to refuse the
+//! file.
 
 mod carried;
 pub(super) mod ejection;
@@ -42,7 +47,7 @@ const RESPONSE_LIMITS: [(&str, u64); 2] =
 /// Envoy allows no larger limit for headers, in KiB.
 const HEADERS_MAX_KB: u64 = 8192;
 
-/// What a file gains from a listener of this version.
+/// How `latchkey check` names the improvement over a listener of an earlier release.
 pub(super) const GAIN: &str = "logs, counters and load balancing that work for guarded calls";
 
 /// How many different cookies new sessions can get.
@@ -61,6 +66,7 @@ pub(super) struct Listener {
 }
 
 /// The name for a manager's internal listener: the one that it has, or else the first free one.
+/// `kept` has the names that other, unchanged Latchkey filters use.
 pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String {
     let gateway = target.gateway;
     let is_planned = |name: &str| {
@@ -104,7 +110,8 @@ impl Listener {
         Self::build(target, name, reaches, Monitoring::ByRules)
     }
 
-    /// With a lower `level`, it has the routes that earlier releases wrote.
+    /// Generates the listener with this `level` of monitoring. A lower level gives the routes that
+    /// earlier releases wrote, so that `latchkey check` can recognise them.
     pub(super) fn build(
         target: &Target<'_>,
         name: &str,
@@ -142,7 +149,9 @@ impl Listener {
         if target.manager.node.get("internal_address_config").is_some() {
             carried.header("x-envoy-internal");
         }
-        // A carried value moves every direct rule to this listener.
+        // Carrying a value forces all direct rules to use this listener, or their services would
+        // see the header. A direct rule that Envoy reloads while it runs cannot make that change
+        // safely, so it rules out the carrying that only serves the logs.
         let may_carry = !target.config.rules.iter().any(|rule| target.reloads_direct(rule));
         if level != Monitoring::Off
             && may_carry
@@ -166,6 +175,7 @@ impl Listener {
         let mut cluster = parts::execute_cluster(name)?;
         cluster["metadata"] = generated();
         follow_limits(&clusters, &mut cluster);
+        // With a `ttl`, Envoy makes the cookie itself.
         if hash_policies.iter().any(|policy| policy.at("cookie.ttl").is_some()) {
             vary_addresses(&mut cluster);
         }
@@ -268,8 +278,8 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
     }
 }
 
-/// Lets through every response that the services' clusters let through, with the listener's own
-/// headers.
+/// Raises the header limits of the internal listener's `cluster` to twice those of the `services`.
+/// Each response that they accept then also fits with the headers that the listener adds.
 fn follow_limits(services: &[&Node<'_>], cluster: &mut Value) {
     let options = cluster["typed_extension_protocol_options"].as_object_mut();
     let Some(options) = options.and_then(|options| options.values_mut().next()) else { return };

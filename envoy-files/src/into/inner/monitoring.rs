@@ -1,6 +1,10 @@
 //! `envoy-config --into`: keeps what Envoy learns from its router: which hosts time out, the
 //! counters of routes, and the facts for access logs. A payment is safe without these, but a direct
 //! call loses them.
+//!
+//! A *direct call* goes from the filter straight to the cluster. A call through the generated
+//! internal listener passes a router, with copies of the routes of the client's listener (the
+//! *first*). Hedging lets that router report a timeout, and still wait for the response.
 
 use serde_json::{Value, json};
 
@@ -24,7 +28,8 @@ pub(in crate::into) enum Monitoring {
     ByRules,
 }
 
-/// An upstream filter, which runs for each try. Its response leaves the outcome unknown.
+/// The script of an upstream filter, which runs for each try. It answers a second try with 504, a
+/// status that Latchkey takes as an unknown outcome.
 const ONE_TRY: &str = r#"function envoy_on_request(request)
   local metadata = request:streamInfo():dynamicMetadata()
   if metadata:get("latchkey_one_try") then request:respond({ [":status"] = "504" }, "") end
@@ -57,8 +62,8 @@ fn outlier_detection<'a>(target: &Target<'a>, route: &Route<'_>) -> Option<Node<
 
 /// The time after which the user's route counts a host as failed.
 fn timeout_ms(route: &Route<'_>) -> Option<u64> {
-    // A placeholder here is no reason to refuse the file. A new root reads the value without
-    // recording it as unreadable.
+    // An unreadable timeout, such as `${TIMEOUT}`, is no reason to refuse the file. A `Node` from
+    // the file would record it as unreadable, but a new root does not.
     let read = |node: Node<'_>, field| Node::root(node.value()).milliseconds(field);
     let whole = read(route.node.get("route")?, "timeout").unwrap_or(ROUTE_TIMEOUT_DEFAULT_MS);
     let per_try =
@@ -66,8 +71,8 @@ fn timeout_ms(route: &Route<'_>) -> Option<u64> {
     per_try.into_iter().chain([whole]).filter(|ms| *ms != 0).min()
 }
 
-/// If a route of the `manager` hedges, stops each second try. Somebody may give its cluster a retry
-/// policy later.
+/// Adds [`ONE_TRY`] to the router if a route of the `manager` hedges. Somebody may give the cluster
+/// a retry policy later, and hedging would then send the payment twice.
 pub(super) fn forbid_second_tries(manager: &mut Value) {
     let hedges = manager["route_config"].to_string().contains(HEDGE);
     let router = manager["http_filters"].as_array_mut().and_then(|filters| filters.last_mut());

@@ -32,17 +32,19 @@ const MARK: &str = "latchkey-decided";
 /// For [`stored`]: cookies do not count as stored, whatever a rule says.
 const STORES_COOKIES: bool = false;
 
-/// The headers that the internal listener decides.
+/// The response headers that the internal listener *decides*: it computes their final value, and
+/// sends that to the client's listener in a second header, the *copy*.
 #[derive(Default)]
 pub(super) struct Responses {
     decided: BTreeSet<String>,
-    /// Those of them that a response has or lacks by chance.
+    /// The decided headers that only some routes add, where `runtime_fraction` picks the route.
     by_chance: BTreeSet<String>,
     pub(super) obstacles: Vec<Obstacle>,
 }
 
 impl Responses {
-    /// `certain` are those of the routes that requests take with the usual spelling of their path.
+    /// Finds the headers to decide on `routes`. `certain` are those routes that requests take with
+    /// the usual spelling of their path.
     pub(super) fn of<'a: 'r, 'r>(
         routes: impl IntoIterator<Item = &'r Route<'a>>,
         certain: &[Route<'_>],
@@ -98,6 +100,7 @@ impl Responses {
         }
     }
 
+    /// Lets the internal listener decide the header of this change, unless it is a removal.
     fn decide(&mut self, change: &HeaderChange<'_>) {
         if change.edit == Edit::Remove {
             return;
@@ -139,7 +142,9 @@ impl Responses {
         let mut mutations = Vec::new();
         for header in &self.decided {
             if self.by_chance.contains(header) {
-                // A removal has no condition, so other responses get their own value back.
+                // A response with the mark must lose the header unless it has a copy. But Envoy can
+                // only remove a header from all responses. So a response without the mark first
+                // saves its own value as the copy, and gets it back below.
                 let own = format!(
                     "%CEL('{MARK}' in response.headers ? '' : response.headers['{header}'])%"
                 );

@@ -1,6 +1,9 @@
 //! `envoy-config --into`: copies the user's routes into the internal listener, through which the
 //! filter calls the upstream. Routes keep their order, and settings keep their *level*, such as
 //! virtual host or route.
+//!
+//! The *first listener* is the client's. A value that only it knows is *carried* to the internal
+//! listener in a request header. An *execution* is the filter's call.
 
 use latchkey_core::request::headers::{RETRY_CONTROLS, SENT_ONCE};
 use serde_json::{Map, Value, json};
@@ -37,16 +40,19 @@ const FORMATS: [&str; 2] = ["host_rewrite", "path_rewrite"];
 /// A path with the segment `..`, also with encoded dots.
 const DOT_SEGMENT: &str = r".*([/\\]|%2[fF]|%5[cC])(\.|%2[eE]){2}([/;%\\].*)?";
 
+/// Copies the routes of one connection manager, and collects what the copies need elsewhere.
 pub(super) struct Routes<'r, 'a> {
     target: &'r Target<'a>,
     responses: &'r Responses,
     carried: &'r mut Carried,
     has_monitoring: bool,
+    /// After which time outlier detection counts a call as a failure.
     pub(super) ejection: Ejection<'a>,
     /// The filters of the router and of clusters, which run in the internal listener too.
     upstream_filters: Vec<&'a str>,
-    /// The names that the user's routes get.
+    /// The edits that name the user's routes, where a copy has to ask which route was chosen.
     pub(super) changes: Vec<Change>,
+    /// Reasons to refuse the file.
     pub(super) obstacles: Vec<Obstacle>,
 }
 
@@ -124,6 +130,7 @@ impl<'r, 'a> Routes<'r, 'a> {
         copy
     }
 
+    /// The copies of one virtual host's routes.
     fn routes(
         &mut self,
         config: &Node<'_>,
@@ -167,6 +174,7 @@ impl<'r, 'a> Routes<'r, 'a> {
         copies
     }
 
+    /// The copy of one route, without its `match`.
     fn route(&mut self, route: &Node<'_>) -> Value {
         let mut copy = self.message(Level::Route, route);
         // The first listener may give the route a name later on, which must not change its copy.
@@ -264,6 +272,7 @@ impl<'r, 'a> Routes<'r, 'a> {
     /// it asks instead whether the first listener has chosen this route.
     fn conditions(&mut self, route: &Route<'_>) -> Value {
         let Some(conditions) = route.node.get("match") else { return json!({}) };
+        // Whether both listeners see the same value of this header.
         let is_same = |header: &Node<'_>| {
             let name = header.text("name").unwrap_or_default().to_ascii_lowercase();
             let is_key =
@@ -325,7 +334,9 @@ fn given_name(number: usize) -> String {
 
 /// Whether a request header would make the router repeat an execution, or end it.
 fn is_control(header: &str) -> bool {
-    header == SENT_ONCE.0
+    let (retry_limit_header, _) = SENT_ONCE;
+
+    header == retry_limit_header
         || header == "x-envoy-upstream-rq-timeout-ms"
         || RETRY_CONTROLS.contains(&header)
 }

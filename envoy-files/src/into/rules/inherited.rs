@@ -1,4 +1,6 @@
-//! The fields that stay in Envoy's file if `rules.json` lacks them, and the notes that name them.
+//! `envoy-config --into --config rules.json` replaces the filter's configuration that is *embedded*
+//! in Envoy's file. A few fields are *inherited*: they stay if `rules.json` lacks them. This module
+//! copies these fields, and writes the notes that tell the user.
 
 use latchkey_core::config::{Config, Limits};
 use serde_json::{Value, json};
@@ -62,7 +64,8 @@ pub(crate) fn note_inherited(
     }
 }
 
-/// How to get rid of a `field` of `config`. `None` if it changes nothing.
+/// How to get rid of an inherited `field` of the embedded `config`. `defaults` is what `rules.json`
+/// alone gives. `None` if the field makes no difference.
 fn advice(
     field: &str,
     config: &Config,
@@ -90,7 +93,8 @@ fn reset(field: &str, value: &Value) -> String {
     format!("write `\"{field}\": {value}` there, and apply the rules with `--config` again")
 }
 
-/// The advice keeps the cluster and the token, without which the filter would lose its server.
+/// The advice for `state`, the connection to the server. It keeps the cluster and the token,
+/// without which the filter would lose its server.
 fn advice_on_state(config: &Config, defaults: &Config) -> Option<String> {
     let state = &config.state;
     let usual = &defaults.state;
@@ -111,7 +115,10 @@ fn advice_on_state(config: &Config, defaults: &Config) -> Option<String> {
     Some(format!("Otherwise {}", reset("state", &kept)))
 }
 
-/// Whether these are the default limits, or what `--into` makes of them for low circuit breakers.
+/// Whether these are the default limits, apart from a `listening_max` that `--into` has lowered.
+///
+/// That limit counts the calls that wait for a late response. `--into` lowers it to the smallest
+/// *room* that a cluster's circuit breaker leaves for such calls.
 fn are_usual(limits: &Limits, defaults: &Config, gateway: &Gateway<'_>) -> bool {
     let mut rooms = Vec::new();
     for guard in &gateway.guards() {

@@ -1,5 +1,8 @@
 //! `envoy-config --into`: builds the Latchkey filter's JSON configuration from `--config`, from
 //! flags, and from the rules that Envoy's file already has.
+//!
+//! A `Guard` is a Latchkey filter that the file already has. An *order* is a purchase that may
+//! succeed only once (`--once-per`), and `request.order` has the flags about that.
 
 pub(super) mod inherited;
 pub(super) mod summary;
@@ -26,8 +29,8 @@ const NAME_FIELDS: [&str; 4] = ["header", "jwt_claim", "uri_san", "fixed"];
 const SEVERAL_RULES: &str = "it has several rules, and the flags do not tell which one to change. \
                              Change the rule in rules.json, and pass `--config rules.json`";
 
-/// The configuration for a manager: the requested one, or else that of its own filter or of
-/// another.
+/// The filter's configuration for one connection manager: the requested one, or else that of its
+/// `own` filter, or else that of the first of `all` filters. The flags are applied to it.
 pub(super) fn for_manager(
     own: Option<&Guard<'_>>,
     all: &[Guard<'_>],
@@ -39,6 +42,7 @@ pub(super) fn for_manager(
     let Some(requested) = &request.rules else {
         let reason = "it has no rules of Latchkey yet. Add `--config rules.json`";
         let existing = existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()))?;
+        // Some flags about orders need one particular rule, and no `--path` says which.
         if !request.order.fit_any_rule() && existing.config()?.rules.len() > 1 {
             return Err(InputError::whole(&envoy.name, SEVERAL_RULES.to_owned()));
         }
@@ -51,6 +55,7 @@ pub(super) fn for_manager(
     if let Some(existing) = &existing
         && request.is_from_flags
     {
+        // `requested` has one rule, which was made from the flags.
         return with_flags(existing, &requested.json()["rules"][0], &request.order);
     }
 
@@ -87,8 +92,8 @@ pub(super) fn ensure_removable<'g>(
     Err(InputError::whole(&envoy.name, format!("{missing}. `latchkey check --envoy` lists them")))
 }
 
-/// The indexes of the rule's paths that have this text. The list of routes shows a prefix with a
-/// `*`.
+/// The indexes of the rule's paths that have this text. A prefix may have a final `*`, as `latchkey
+/// check` prints it.
 fn path_indexes(rule: &Rule, path: &str) -> Vec<usize> {
     let is_same =
         |own: &str| own == path || (rule.matches.ignore_case && own.eq_ignore_ascii_case(path));
@@ -171,7 +176,7 @@ fn with_flags(
 }
 
 /// The index of the rule that flags mean: the one with their paths. If all paths are new, it is the
-/// only rule, or the one that flags once made.
+/// only rule, or the one with the default name. `None` if that is ambiguous.
 fn rule_for_flags(config: &Config, flags: &Value, order: &OrderFlags) -> Option<usize> {
     let paths: Vec<&str> =
         flags["paths"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
@@ -209,7 +214,7 @@ pub(super) fn in_mode(written: &Value, mode: &str) -> Vec<Change> {
     changes
 }
 
-/// The clusters through which a filter in the file executes.
+/// The clusters of the internal listeners through which this filter calls upstreams.
 pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
     let config = guard.config();
     let rules = config.iter().flat_map(|config| &config.rules);
