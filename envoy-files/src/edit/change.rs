@@ -13,14 +13,16 @@ use serde_json::Value;
 pub(crate) struct Change {
     pub(crate) path: String,
     pub(crate) action: Action,
-    /// Stands above new content, without `#`. JSON and lists or maps in brackets get no comments.
+    /// A comment to write above new content, without `#`. It is left out in JSON, and in lists or
+    /// maps in brackets.
     pub(crate) comment: Option<String>,
 }
 
 /// What happens at a path.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
-    /// Sets a field or replaces an item, and creates missing parents. Equal parts keep their text.
+    /// Sets a field or replaces an item, and creates missing parents. Where the new value has the
+    /// same field or item as the old one, its text in the document stays, with its comments.
     Set(Value),
     /// Adds an item before the one with this index, or at the end. Creates a missing list.
     Insert { before: Option<usize>, item: Value },

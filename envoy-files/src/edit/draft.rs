@@ -10,11 +10,13 @@ use super::path::{Step, first_step};
 const FIRST_FIELDS: [&str; 7] =
     ["@type", "name", "key", "cluster_name", "match", "domains", "header"];
 
+/// A value as it should be after the edits.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     pub(super) content: Content,
+    /// A comment to write above it, if it is new.
     pub(super) comment: Option<String>,
-    /// For an item of a list, its index before any change.
+    /// For an item of a list, its index before any change. `None` for a new item.
     pub(super) origin: Option<usize>,
 }
 
@@ -65,12 +67,16 @@ impl Draft {
         }
     }
 
+    /// Applies one edit.
+    ///
     /// # Errors
     /// Why the path does not fit the document.
     pub(super) fn change(&mut self, change: &Change) -> Result<(), &'static str> {
         self.change_at(&change.path, change)
     }
 
+    /// Follows `path` from here, creating missing maps, and applies the edit at its end. Removing
+    /// something that does not exist is no error.
     fn change_at(&mut self, path: &str, change: &Change) -> Result<(), &'static str> {
         if path.is_empty() {
             return self.change_here(change);
@@ -134,7 +140,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Takes a value. Items that it still has keep their origin, and so their text.
+    /// Changes this draft into `value`. List items that stay keep their origin, and so their text.
     fn assign(&mut self, value: &Value) {
         match (&mut self.content, Self::new(value).content) {
             (Content::Map(fields), Content::Map(wanted)) => {

@@ -1,5 +1,10 @@
 //! Compares a YAML or JSON text with the value that it should get (a `Draft`), and decides which
 //! values to keep, change, remove or add. `Splices` does the writing.
+//!
+//! A `Syntax` is a value's place in the text, and `old` is its parsed value. A *member* is a field
+//! or a list item. YAML can reuse a value: `&a` sets an anchor, the alias `*a` repeats its value,
+//! and `<<: *a` merges its fields into a map. If an anchor's value changes, each alias that must
+//! not change with it is written out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +22,7 @@ pub(super) struct Editor<'a> {
 }
 
 impl<'a> Editor<'a> {
+    /// Returns `text`, edited so that it has the value of `draft`.
     pub(super) fn edit(
         text: &'a str,
         style: &'a Style,
@@ -30,7 +36,8 @@ impl<'a> Editor<'a> {
         editor.splices.finish()
     }
 
-    /// Values are visited in the order of the text, so an anchor is settled before its aliases.
+    /// Gives one value in the text that of `draft`, in place if possible. Values are visited in the
+    /// order of the text, so an anchor is settled before its aliases.
     fn value(&mut self, syntax: &Syntax, slot: Slot<'_>, old: &Value, draft: &Draft) {
         let keeps_text = match (syntax.kind, &draft.content) {
             (Kind::Scalar(_), _) => draft.value() == *old,
@@ -65,7 +72,8 @@ impl<'a> Editor<'a> {
         }
     }
 
-    /// Edits a list or a map in place. Returns false if nothing in it stays to write next to.
+    /// Edits a list or a map in place. Returns `false` if the caller has to replace it as a whole,
+    /// because no old member stays next to which new ones could be written.
     fn members(&mut self, syntax: &Syntax, layout: Layout, members: &[Member<'_>]) -> bool {
         if !members.iter().any(Member::stays) {
             return members.is_empty();
@@ -83,7 +91,7 @@ impl<'a> Editor<'a> {
         true
     }
 
-    /// The fields in the order of the text, and then the new ones.
+    /// What becomes of each field of a map, in the order of the text, and then the new fields.
     fn fields<'m>(
         &self,
         syntax: &'m Syntax,
@@ -119,7 +127,8 @@ impl<'a> Editor<'a> {
         members
     }
 
-    /// What a map gets through `<<` after the changes, if that is known.
+    /// The fields that a map would have through `<<` after the changes. If no merged anchor has
+    /// changed, these are all its old fields. `None` if it has no `<<`, or if we cannot tell.
     fn merged(&self, map: &Syntax, old: &Value) -> Option<Map<String, Value>> {
         let merges: Vec<&Child> = map.children.iter().filter(|child| child.merges).collect();
         if merges.is_empty() {
@@ -135,6 +144,7 @@ impl<'a> Editor<'a> {
         self.changed_anchors.get(anchor)?.as_ref()?.as_object().cloned()
     }
 
+    /// Whether the value contains an alias of an anchor that has changed or is gone.
     fn uses_changed(&self, syntax: &Syntax) -> bool {
         let mut found = false;
         syntax.walk(&mut |value| {
@@ -144,6 +154,7 @@ impl<'a> Editor<'a> {
         found
     }
 
+    /// Marks the anchors within a removed member as gone.
     fn forget_anchors(&mut self, removed: &Child) {
         removed.value.walk(&mut |value| {
             if let Some(anchor) = &value.anchor {

@@ -3,7 +3,8 @@
 const SPACES: [char; 2] = [' ', '\t'];
 pub(super) const WHITESPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
-/// A text, with the questions that the editor asks about its lines.
+/// A text, with the questions that the editor asks about its lines. `at` and all returned positions
+/// are byte offsets in the whole text.
 #[derive(Clone, Copy)]
 pub(super) struct Lines<'a>(pub(super) &'a str);
 
@@ -22,6 +23,7 @@ impl<'a> Lines<'a> {
         ["\r\n", "\n"].into_iter().find(|ending| self.0[at..].starts_with(ending))
     }
 
+    /// The end of the line above, before its line break. `None` in the first line.
     pub(super) fn previous_end(self, at: usize) -> Option<usize> {
         let before = self.0[..self.start(at)].strip_suffix('\n')?;
         Some(before.strip_suffix('\r').unwrap_or(before).len())

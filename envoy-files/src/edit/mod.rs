@@ -72,6 +72,7 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
 
     let reason = "cannot change this without changing other values. Write this part with plain \
                   `name: value` lines, and run the command again";
+    // The edited text had the wrong value. Try each change alone, to name the one that fails.
     for change in changes.iter().take(SUSPECTS_MAX) {
         let mut draft = Draft::new(&yaml.value);
         if draft.change(change).is_ok() && verified(text, &syntax, &yaml, &draft).is_none() {
@@ -81,10 +82,11 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
     Err(changes.first().map_or_else(|| invalid(reason.to_owned()), |first| refusal(first, reason)))
 }
 
-/// The edited text, if it has the draft's value.
+/// Edits the text, and parses the result. `None` if that does not have the draft's value.
 fn verified(text: &str, syntax: &Syntax, old: &Yaml, draft: &Draft) -> Option<String> {
     let expected = draft.value();
-    // A block string would swallow a deeply indented comment below it. A quoted string does not.
+    // First write strings with several lines as blocks after `|`. A block would swallow a deeply
+    // indented comment below it, so the second try uses quotes.
     for block_strings in [true, false] {
         let style = Style::of(text, syntax, block_strings);
         let edited = Editor::edit(text, &style, syntax, &old.value, draft);

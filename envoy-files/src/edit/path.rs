@@ -29,7 +29,11 @@ pub(crate) fn path_of_steps(steps: &[Step]) -> String {
     })
 }
 
-/// Splits off the first step. `names` are the fields that exist there, which may contain dots.
+/// Splits off the first step, and returns it with the rest of the path. `None` if the path is
+/// invalid.
+///
+/// `names` are the fields that exist there. They may contain dots, so the longest one that begins
+/// the path wins. A name in snake case also finds a field in camel case.
 pub(super) fn first_step<'a>(path: &'a str, names: &[&str]) -> Option<(Step, &'a str)> {
     if let Some(quoted) = path.strip_prefix('[').filter(|rest| rest.starts_with('"')) {
         let mut strings = serde_json::Deserializer::from_str(quoted).into_iter::<String>();

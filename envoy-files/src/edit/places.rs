@@ -32,7 +32,7 @@ struct Piece<'a> {
     range: Range<usize>,
 }
 
-/// `Yaml::read` must have accepted the text.
+/// Finds the scalar at the path `steps`. `Yaml::read` must have accepted the text.
 pub(crate) fn string_at(text: &str, steps: &[Step]) -> Option<StringPlace> {
     let body = text.trim_start_matches(BYTE_ORDER_MARK);
     let root = Syntax::read(body).ok()?;
@@ -79,11 +79,14 @@ pub(crate) fn respell(text: &str, spelling: &Spelling) -> Option<String> {
     keeps_value.then_some(new)
 }
 
-/// Git converts line ends, so a spelling does not keep those of its file.
+/// Whether all lines end with CRLF. A spelling from such a file is kept with LF, because Git may
+/// convert the file's line ends before the spelling is restored.
 fn has_only_crlf(text: &str) -> bool {
     text.contains('\n') && text.matches('\n').count() == text.matches("\r\n").count()
 }
 
+/// Adds to `found` the smallest pieces of `wanted` that differ from those of `piece`. If the two
+/// differ in their members' names or between their members, that is all of `wanted`.
 fn compare(piece: &Piece<'_>, wanted: &Piece<'_>, steps: &[Step], found: &mut Vec<Spelling>) {
     if piece.own_text() == wanted.own_text() {
         return;

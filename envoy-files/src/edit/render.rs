@@ -1,4 +1,7 @@
 //! Prints new YAML or JSON values in the style of the edited document. Lines end with `\n` here.
+//!
+//! In YAML's words, a *block* has its members (fields or items) on indented lines, and a *flow* has
+//! them in brackets, as JSON does.
 
 use serde_json::Value;
 
@@ -25,6 +28,7 @@ pub(super) struct Style {
 }
 
 impl Style {
+    /// Learns the style from `text`. A document that begins with a bracket counts as JSON.
     pub(super) fn of(text: &str, root: &Syntax, block_strings: bool) -> Self {
         let lines = Lines(text);
         let json = matches!(root.kind, Kind::Map(Layout::Flow) | Kind::List(Layout::Flow));
@@ -56,9 +60,11 @@ impl Style {
             text += format!("# {line}").trim_end();
             text += &new_line(column);
         }
+        let after_dash = name.is_none();
+        let value = self.block_value(draft, column, after_dash);
         match name {
-            Some(name) => text + &self.string(name) + ":" + &self.block_value(draft, column, false),
-            None => text + "-" + &self.block_value(draft, column, true),
+            Some(name) => text + &self.string(name) + ":" + &value,
+            None => text + "-" + &value,
         }
     }
 
@@ -87,6 +93,8 @@ impl Style {
         members.join(&new_line(column))
     }
 
+    /// The string as a block after `|`, with its lines at `column`. `None` if it needs quotes, or
+    /// has only one line.
     fn block_string(&self, string: &str, column: usize) -> Option<String> {
         // Leading whitespace and empty lines at the end would need further indicators after `|`.
         let fits = self.block_strings
@@ -120,6 +128,8 @@ impl Style {
         }
     }
 
+    /// A scalar, or a list or a map in brackets. With the `indentation` of its line, each member
+    /// gets its own line. With `None`, all is on one line.
     pub(super) fn flow_value(&self, draft: &Draft, indentation: Option<&str>) -> String {
         let (open, close) = match &draft.content {
             Content::Scalar(Value::String(string)) => return self.string(string),

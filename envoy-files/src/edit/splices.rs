@@ -2,6 +2,9 @@
 //! text.
 //!
 //! In YAML's words, a *block* has its members on indented lines, and a *flow* has them in brackets.
+//!
+//! A *member* or `Child` is a field or a list item. A `Syntax` is a value's place in the text: its
+//! `head` is where its anchor or content starts. A `Draft` is the value to write.
 
 use std::ops::Range;
 
@@ -13,7 +16,7 @@ use super::lines::Lines;
 use super::render::{Style, double_quoted, new_line, single_quoted};
 use super::syntax::{Child, Kind, Layout, Syntax};
 
-/// The comment above removed content goes with it only if it starts like those that we write.
+/// How our own comments begin. Only such a comment is deleted with the member below it.
 const OWN_COMMENT: &str = "# Latchkey";
 
 /// What becomes of a field or an item.
@@ -78,7 +81,7 @@ impl<'a> Splices<'a> {
         let mut copied = 0;
         for (range, text) in self.splices {
             edited += &self.lines.0[copied..range.start.max(copied)];
-            // Some files mix line ends, so each line passes on its own.
+            // Some files mix LF and CRLF, so new text uses the line end of the line that it is in.
             let newline = self.lines.line_break(range.end).unwrap_or(self.style.newline);
             edited += &text.replace('\n', newline);
             copied = range.end.max(copied);
@@ -167,9 +170,11 @@ impl<'a> Splices<'a> {
         }
     }
 
+    /// Adds and removes the members of a block. `first` is the first member that stays.
     fn in_block(&mut self, parent: &Syntax, first: &Child, members: &[Member<'_>]) {
         let column = self.lines.column(first.start);
-        // As in `- name: a`, where the line of the first field cannot go or move.
+        // In `- name: a`, the map begins on the line of its parent's dash. That line cannot be
+        // deleted, and nothing can be inserted above it.
         let shares_line = !self.lines.follows_break(parent.content.start);
 
         let mut previous: Option<&Child> = None;
@@ -206,6 +211,8 @@ impl<'a> Splices<'a> {
         self.delete(start.unwrap_or(content.start)..self.lines.end(content.end));
     }
 
+    /// Adds and removes members in brackets. `first` is the first member that stays.
+    ///
     /// Each member owns the comma after it. The last one has a comma only if the old last one had.
     fn in_flow(&mut self, parent: &Syntax, first: &Child, members: &[Member<'_>]) {
         let trailing_comma =
@@ -246,6 +253,8 @@ impl<'a> Splices<'a> {
         }
     }
 
+    /// Deletes a member with its comma, and with its line or the spaces on one side.
+    /// `follows_member` says that a member before it stays.
     fn delete_in_flow(&mut self, child: &Child, follows_member: bool) {
         let end = self.after_comma(child).unwrap_or(child.end());
         let starts_line = self.lines.follows_break(child.start);

@@ -83,6 +83,8 @@ impl Child {
     }
 }
 
+/// Walks through the parser's events and the text together. Its methods return `None` if the two do
+/// not fit each other.
 struct Reader<'a> {
     lines: Lines<'a>,
     events: std::vec::IntoIter<(Event<'a>, Span)>,
@@ -105,6 +107,7 @@ impl Reader<'_> {
         let span = span.byte_range()?;
         let layout = |style: &StructureStyle| match style {
             StructureStyle::Block => Layout::Block,
+            // The span is that of the opening bracket, so an empty one means that there is none.
             StructureStyle::Flow if span.is_empty() => Layout::Pair,
             StructureStyle::Flow => Layout::Flow,
         };
@@ -168,6 +171,7 @@ impl Reader<'_> {
         Some(content_end)
     }
 
+    /// Reads the members of a list or a map, up to its end.
     fn children(&mut self, kind: Kind, layout: Layout) -> Option<Vec<Child>> {
         if layout == Layout::Flow {
             self.at = self.lines.next_token(self.at) + 1;

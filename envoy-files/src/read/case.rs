@@ -10,6 +10,7 @@ use crate::finding::Place;
 /// What a lint checks: a Latchkey filter with its configuration.
 pub(crate) struct Case<'a> {
     pub(crate) gateway: &'a Gateway<'a>,
+    /// The Latchkey filter, with its place among Envoy's filters.
     pub(crate) guard: &'a Guard<'a>,
     pub(crate) config: &'a Config,
 }
@@ -83,7 +84,8 @@ impl<'a> Case<'a> {
             || clusters.any(|cluster| cluster.is_none_or(negotiates_protocol))
     }
 
-    /// A manager's routes for the rule's executions.
+    /// The routes that the rule's requests take in `manager` after the filter has sent them there
+    /// itself (its *executions*), usually in an internal listener.
     pub(crate) fn routes_in(&self, manager: &Manager<'a>, rule: &Rule) -> Vec<Route<'a>> {
         // With the same routes, an execution takes the route of its request.
         let own = self.guard.manager;
@@ -113,8 +115,8 @@ impl<'a> Case<'a> {
 /// Whether a path ends like `/package.v1.Service/Method`, or starts like `/package.Service`.
 /// `/v1.0/payments` and `/index.php` do not.
 fn names_grpc_service(path: &str) -> bool {
-    // A gateway can serve gRPC below a prefix. Only a version tells that from
-    // `/shops/acme.example/pay`.
+    // A gateway can serve gRPC below a prefix, as in `/rpc/shop.v1.Payments/Pay`. There the segment
+    // needs a version such as `.v1`, or `/shops/acme.example/pay` would count too.
     let has_version = |segment: &&str| segment.matches('.').count() > 1 && segment.contains(".v");
     let first = path.split('/').nth(1);
     let before_method = path.rsplit('/').nth(1).filter(has_version);

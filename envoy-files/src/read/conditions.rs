@@ -1,5 +1,8 @@
-//! The inputs of route matching, and the filters that change them without clearing Envoy's route
-//! cache.
+//! Finds the filters that change a request after Envoy has chosen its route, for `latchkey check`.
+//!
+//! Envoy chooses the route once, by *inputs* such as headers, and caches it. A filter that changes
+//! an input without clearing that cache does so *silently*: the request keeps a route that it would
+//! no longer match. Each function `by_…` says whether one type of filter changes an input.
 
 use super::{Filter, Route};
 use crate::node::Node;
@@ -50,7 +53,7 @@ impl Input {
         matches!(self, Self::Metadata(own) if Some(own.as_str()) == name)
     }
 
-    /// Whether Envoy's `StringMatcher` selects this header.
+    /// Whether Envoy's `StringMatcher` selects this header. A regular expression gives `Maybe`.
     fn is_selected(&self, matcher: &Node<'_>) -> Changes {
         let Self::Header(name) = self else { return Changes::No };
         if matcher.get("safe_regex").is_some() {
@@ -141,9 +144,10 @@ impl<'a> Filter<'a> {
             "BasicAuth" => input.is_header(config.text("forward_username_header")).into(),
             "Lua" => {
                 let own = self.config();
-                // The filter does not clear the route (see above), so the field can only be false.
-                let is_quiet = own.is_some_and(|own| own.get(CLEARS).is_some());
-                by_script(config, is_quiet, input).into()
+                // Lua clears the route unless `clear_route_cache` is false. A true value has
+                // returned above, so if the field exists, it is false.
+                let keeps_route = own.is_some_and(|own| own.get(CLEARS).is_some());
+                by_script(config, keeps_route, input).into()
             }
             _ => by_metadata_filter(config, input).into(),
         }
@@ -233,13 +237,14 @@ fn by_api_key(config: &Node<'_>, input: &Input) -> bool {
             && config.items("key_sources").iter().any(has_key))
 }
 
-/// Lua makes Envoy choose again when a script changes a header, unless the filter `is_quiet`.
-fn by_script(config: &Node<'_>, is_quiet: bool, input: &Input) -> bool {
+/// Whether a Lua script changes `input` silently, as far as its text shows. Any change of a header
+/// makes Envoy choose the route again, unless the filter is set to keep it (`keeps_route`).
+fn by_script(config: &Node<'_>, keeps_route: bool, input: &Input) -> bool {
     let is_noise = |character: char| character.is_whitespace() || "\\\"'".contains(character);
     let code = config.value().to_string().replace(is_noise, "").to_ascii_lowercase();
     let calls = |start: &str| code.contains(&start.to_ascii_lowercase());
     let changes_headers = [":add(", ":replace(", ":remove("].into_iter().any(calls);
-    if !calls("envoy_on_request") || calls("clearRouteCache") || (changes_headers && !is_quiet) {
+    if !calls("envoy_on_request") || calls("clearRouteCache") || (changes_headers && !keeps_route) {
         return false;
     }
 

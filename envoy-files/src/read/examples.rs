@@ -12,17 +12,21 @@ use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::util::{start, syntax};
 use regex_automata::{Anchored, MatchKind};
 
-/// Some short patterns have millions of states.
+/// The search gives up after this many states. Some short patterns have millions.
 const STATES_MAX: usize = 50_000;
 const CACHE_BYTES: usize = 64 << 20;
 
-/// How many texts [`matched_by`] returns, and how many it follows through one state.
+/// How many texts [`matched_by`] returns.
 const TEXTS_MAX: usize = 16;
+/// How many texts [`matched_by`] follows through one state.
 const VISITS_MAX: usize = 8;
+/// How many texts [`matched_by`] tries.
 const STEPS_MAX: usize = 2_000;
 
-/// Paths without parameters, dot segments and empty segments. Rules also match the others in their
-/// resolved form, so those must not stand in for a plain one.
+/// Matches *plain* paths: those without parameters, dot segments and empty segments.
+///
+/// Rules also match the other paths in their resolved form, so `/a/../b` is a poor example. With
+/// this extra pattern, plain paths are kinds of their own, and get their own examples.
 const PLAIN: &str = r"(/\.*[^/.;][^/;]*)+";
 
 /// A regular expression for each of the rule's paths.
@@ -69,7 +73,8 @@ pub(super) fn can_match(
     })
 }
 
-/// The examples, short ones first. `None` if the patterns are too complex.
+/// An example path for each combination of `patterns` that a path can match, with and without a
+/// final slash. Plain and short ones come first. `None` if the patterns are too complex.
 pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     let patterns = patterns.iter().map(String::as_str).chain([PLAIN]);
     let patterns: Vec<_> = patterns.map(|pattern| format!("(?:{pattern})$")).collect();

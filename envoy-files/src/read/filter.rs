@@ -43,7 +43,8 @@ pub(crate) struct Filter<'a> {
 }
 
 impl<'a> Filter<'a> {
-    /// `extensions` are filters that listeners only name.
+    /// Reads an item of `http_filters`. If it only names its configuration (`config_discovery`),
+    /// that is looked up in `extensions`.
     pub(super) fn new(node: Node<'a>, extensions: &[Node<'a>]) -> Self {
         let name = node.text("name");
         let is_discovered = name.is_some() && node.get("config_discovery").is_some();
@@ -122,6 +123,7 @@ impl<'a> Filter<'a> {
             return Some(plugin);
         }
 
+        // Under other names, a plugin is still ours if it has a valid Latchkey configuration.
         let text = embedded(&plugin).map(|(_, text)| text).unwrap_or_default();
         Config::from_json(text.as_bytes()).is_ok().then_some(plugin)
     }

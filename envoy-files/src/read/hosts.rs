@@ -1,7 +1,8 @@
 //! Chooses virtual hosts as Envoy does (`RouteMatcher::findVirtualHost` in `config_impl.cc`).
 //!
-//! A rule's host has every port, but Envoy's domains tell ports apart. So one host can have several
-//! virtual hosts.
+//! A host in a Latchkey rule matches with any port, but Envoy's domains tell ports apart. So one
+//! such host can have several virtual hosts. A domain with a *placeholder*, such as `${HOST}`, may
+//! match anything.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +16,11 @@ const OTHER_PORT: &str = ":1";
 /// How a domain fits a host. Envoy prefers the later kinds, and then the longer domain.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
+    /// The domain `*`.
     Any,
+    /// As `api.*`.
     Start,
+    /// As `*.example.com`.
     End,
     Exact,
 }
@@ -39,7 +43,7 @@ impl<'a> VirtualHosts<'a> {
         }
     }
 
-    /// Those that requests to `hosts` can take. No hosts stand for any.
+    /// The virtual hosts that requests to `hosts` can take. If `hosts` is empty, all of them.
     pub(super) fn for_hosts(mut self, hosts: &[Host]) -> Vec<Node<'a>> {
         let mut chosen = Vec::new();
         for host in hosts {
@@ -63,9 +67,10 @@ impl<'a> VirtualHosts<'a> {
         self.choices(name).into_iter().map(|(_, domain)| domain).chain(unknown).collect()
     }
 
-    /// The most specific of them.
+    /// The domain that fits this name most exactly, over all ports.
     pub(super) fn best_domain(&self, name: &str) -> Option<&'a str> {
-        // Of equals, the last one wins here, and that must be the one for no port.
+        // Among equal fits, prefer the choice for no port. It comes first, and `max_by` returns the
+        // last of equals, so reverse the list.
         let all = self.choices(name).into_iter().rev();
         all.max_by(|one, other| one.0.cmp(&other.0)).map(|(_, domain)| domain)
     }

@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::{Filter, Node, Overlap, Route, overlap};
 
-/// The providers that can verify the tokens of a rule's requests.
+/// The providers, each with its name, that can verify the tokens of a rule's requests on these
+/// `routes`. Empty unless `filter` is `jwt_authn`.
 pub(crate) fn providers<'a>(
     filter: &Filter<'a>,
     rule: &Rule,
@@ -22,10 +23,13 @@ pub(crate) fn providers<'a>(
         let mut named = config.entries("requirement_map").into_iter();
         named.find(|(key, _)| *key == name).map(|(_, requirement)| requirement)
     };
+    // A requirement names providers. It can come from the filter state, from a route, or from the
+    // filter's own `rules`.
     let mut requirements: Vec<Node<'a>> = config.get("filter_state_rules").into_iter().collect();
     let of_routes = routes.iter().filter_map(|route| route.per_filter(filter.name()));
     requirements.extend(of_routes.filter_map(|per_route| by_name(&per_route)));
 
+    // `None` stands for any path.
     let paths = &rule.matches.paths;
     let paths: Vec<_> =
         if paths.is_empty() { vec![None] } else { paths.iter().map(Some).collect() };
@@ -35,6 +39,7 @@ pub(crate) fn providers<'a>(
             if overlap != Overlap::None {
                 requirements.extend(jwt_rule.get("requires").or_else(|| by_name(&jwt_rule)));
             }
+            // Envoy uses the first of its rules that matches, so no request gets further.
             if overlap == Overlap::All {
                 break;
             }

@@ -24,7 +24,8 @@ pub(crate) struct Upgrade<'a> {
 }
 
 impl<'a> Manager<'a> {
-    /// The managers of a listener. `extensions` are filters that listeners only name.
+    /// The managers of a listener. `extensions` has the configurations of the filters that
+    /// listeners only name (`config_discovery`).
     pub(super) fn all_of(listener: &Node<'a>, extensions: &[Node<'a>]) -> Vec<Self> {
         let mut chains = listener.items("filter_chains");
         chains.extend(listener.get("default_filter_chain"));
@@ -59,7 +60,8 @@ impl<'a> Manager<'a> {
         self.listener.text("name").unwrap_or_default()
     }
 
-    /// Whether `other` has the same port, listener name and filter chain match, in order of weight.
+    /// Whether `other` has the same port, the same listener name, and the same filter chain match.
+    /// The most important comes first, so a greater array means a more similar manager.
     pub(crate) fn similarity(&self, other: &Self) -> [bool; 3] {
         let port = |manager: &Self| manager.listener.number("address.socket_address.port_value");
         let chain =
@@ -97,8 +99,8 @@ impl<'a> Manager<'a> {
         text
     }
 
-    /// Whether a `header_mutation` filter sets this header on all requests (`request_mutations`) or
-    /// responses (`response_mutations`).
+    /// Whether a `header_mutation` filter overwrites `header`, a name and a value. `list` is
+    /// `request_mutations` or `response_mutations`.
     pub(crate) fn sets(&self, list: &str, header: (&str, &str)) -> bool {
         let configs = self.filters.iter().filter(|filter| filter.mutates_headers());
         let mut mutations = configs.filter_map(|filter| filter.config()?.get("mutations"));

@@ -28,7 +28,7 @@ pub(crate) const ANY_METHOD: [&str; 7] =
 /// What a wildcard of a path template takes (`kLiteral` in `uri_template_internal.cc`).
 const TEMPLATE_SIGNS: &str = "-a-zA-Z0-9._~%!$&'()+,;:@=*";
 
-/// Which of some requests match a route.
+/// How many of a Latchkey rule's requests match a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Overlap {
     /// None.
@@ -66,7 +66,7 @@ struct MethodTest<'a> {
     only: Option<&'a str>,
 }
 
-/// The overlap of a route's match with the rule's requests. `None` stands for any path.
+/// How many of the rule's requests for `path` match this route. `None` stands for any path.
 pub(crate) fn overlap(route: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Overlap {
     let Some(matcher) = Matcher::of(route) else { return Overlap::Some };
     let methods = &rule.matches.methods;
@@ -76,6 +76,7 @@ pub(crate) fn overlap(route: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -
 }
 
 impl Overlap {
+    /// From whether the route surely takes `all` requests, and whether it may take `some`.
     const fn new(all: bool, some: bool) -> Self {
         match (all, some) {
             (true, _) => Self::All,
@@ -174,12 +175,17 @@ impl<'a> Matcher<'a> {
         Regex::new(&format!("^(?:{pattern})$")).ok()
     }
 
-    /// The `path` of a rule that ignores case, with this route's capitals. Clients who call
-    /// `/API/pay` pass a route for `/api/`, so that route must not hide the one for `/API/`.
+    /// The rule's `path`, spelled with this route's capitals. `None` if the route has no capitals,
+    /// or cannot take the path.
+    ///
+    /// This is for a rule that ignores case. Its `/api/pay` ends at a route for `/api/`, but
+    /// `/API/pay` goes on to a later route for `/API/`. So callers have to follow that spelling
+    /// too.
     pub(crate) fn respell(&self, path: &PathMatch) -> Option<PathMatch> {
+        let rule_ignores_case = true;
         let own = self.start();
         let has_capitals = own.contains(|letter: char| letter.is_ascii_uppercase());
-        if !has_capitals || self.by_path(Some(path), true) == Overlap::None {
+        if !has_capitals || self.by_path(Some(path), rule_ignores_case) == Overlap::None {
             return None;
         }
 
@@ -193,8 +199,10 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// A route takes all of a path only as it is spelled. If the rule ignores case, a route with
-    /// another spelling takes some of it.
+    /// How many of the requests for a rule's `path` this route takes. `None` stands for any path.
+    ///
+    /// A route can only take all of them if it matches the rule's own spelling. If the rule ignores
+    /// case, a route with other capitals takes some.
     fn by_path(&self, path: Option<&PathMatch>, rule_ignores_case: bool) -> Overlap {
         let (rule, is_prefix) = match (path, self.paths) {
             (_, Paths::Prefix("" | "/")) => return Overlap::All,
@@ -242,15 +250,18 @@ impl<'a> Matcher<'a> {
         Overlap::new(!is_prefix && regex.is_match(path), can_match.unwrap_or(true))
     }
 
-    /// Rules also match other spellings of a path, so only the plain start of the route can rule
-    /// out a `pattern`.
+    /// For a rule whose path is the regular expression `pattern`. The result is never `All`.
+    ///
+    /// Rules also match a path in its resolved form, which can differ from the first `.`, `;` or
+    /// `%` on. So only the route's text before these can show that `pattern` cannot match.
     fn by_regex_of_rule(&self, pattern: &str) -> Overlap {
         let start = self.start().split(['.', ';', '%', '?']).next().unwrap_or_default();
+        let (is_prefix, ignores_case) = (true, true);
         let can_match = examples::can_match(
             &format!("^(?:{pattern})$"),
             start.trim_end_matches('/'),
-            true,
-            true,
+            is_prefix,
+            ignores_case,
         );
         Overlap::new(false, can_match.unwrap_or(true))
     }
@@ -269,6 +280,7 @@ impl<'a> Matcher<'a> {
             segments.map(|(segment, own)| if segment.contains('{') { own } else { segment });
         let nearest = filled.collect::<Vec<_>>().join("/");
 
+        // A rule's template also matches with these endings.
         let ends = ["", "/", ".json", ".json/", ".xml", ".xml/"];
         let spellings = ends.map(|end| overlap(PathMatch::Exact(format!("{nearest}{end}"))));
         Overlap::new(

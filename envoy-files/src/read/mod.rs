@@ -1,5 +1,9 @@
 //! Reads one Envoy's listeners, filters, routes and clusters into a `Gateway`, for `latchkey check`
 //! and `envoy-config`.
+//!
+//! A `Manager` is an HTTP connection manager, and a `Guard` is a Latchkey filter in one. An
+//! *execution* is a request that the filter sends upstream itself, usually through a cluster that
+//! leads to an internal listener.
 
 mod case;
 mod conditions;
@@ -67,13 +71,13 @@ pub(crate) struct Gateway<'a> {
     extensions: Vec<Node<'a>>,
 }
 
-/// The target of executions through a cluster.
+/// Where a cluster leads that should lead to an internal listener.
 pub(crate) enum Inner<'a> {
     /// The cluster does not exist in this document.
     NoCluster,
     /// The cluster does not lead to an internal listener.
     Elsewhere(Node<'a>),
-    /// The internal listener does not exist.
+    /// This cluster names an internal listener that does not exist.
     NoListener(Node<'a>, &'a str),
     /// The connection managers of the internal listener.
     Managers(Vec<&'a Manager<'a>>),
@@ -119,7 +123,7 @@ impl<'a> Gateway<'a> {
         self.managers.iter().flat_map(Guard::all_in).collect()
     }
 
-    /// The same, and those of draining listeners.
+    /// All Latchkey filters, also those of draining listeners.
     pub(crate) fn running_guards(&'a self) -> Vec<Guard<'a>> {
         self.managers.iter().chain(&self.draining).flat_map(Guard::all_in).collect()
     }
@@ -183,6 +187,8 @@ impl<'a> Gateway<'a> {
     /// Whether CDS can replace this cluster while Envoy runs. Envoy then ends the filter's calls to
     /// it.
     pub(crate) fn can_replace(&self, cluster: &str) -> bool {
+        // Static clusters are in `static_resources`, or in a dump's `static_clusters`. A cluster
+        // that this document lacks can only come from CDS.
         let is_static = |cluster: &Node<'_>| cluster.path().to_ascii_lowercase().contains("static");
         let has_cds = self
             .bootstrap
@@ -196,7 +202,7 @@ impl<'a> Gateway<'a> {
         !self.are_complete
     }
 
-    /// The target of executions through this cluster.
+    /// Follows the cluster with this name to its internal listener.
     pub(crate) fn inner(&'a self, cluster: &str) -> Inner<'a> {
         let Some(cluster) = self.cluster(cluster) else { return Inner::NoCluster };
         let name = lb_endpoints(cluster).find_map(|host| {

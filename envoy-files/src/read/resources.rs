@@ -8,12 +8,15 @@ use crate::yaml::{FILES, Yaml};
 const VM_LISTENER: &str = "latchkey_vm";
 
 impl<'a> Gateway<'a> {
+    /// Reads `yaml`. `document` is its name in messages.
     pub(crate) fn new(document: &'a str, yaml: &'a Yaml) -> Self {
+        // Each value that is needed but cannot be read gets recorded in `yaml.unreadable`.
         let root = Node::noting(&yaml.value, &yaml.unreadable);
         if root.get("configs").is_some() {
             return Self::of_dump(document, yaml, &root);
         }
 
+        // The xDS files that were passed with a bootstrap are attached to its root, under `FILES`.
         let files = [vec![root.clone()], root.items(FILES)].concat();
         let resources: Vec<_> = files.iter().flat_map(|file| file.items("resources")).collect();
         let named = |kind: &str| {
@@ -45,6 +48,8 @@ impl<'a> Gateway<'a> {
     fn of_dump(document: &'a str, yaml: &'a Yaml, root: &Node<'a>) -> Self {
         let sections = root.items("configs");
         let section = |kind: &str| sections.iter().find(|section| section.kind() == Some(kind));
+        // The resources in the section of this `kind`. Each pair names a list there, and the field
+        // of its entries that has the resource.
         let all = |kind: &str, lists: &[(&str, &str)]| -> Vec<Node<'a>> {
             let entries = |(list, field): &(&str, &str)| -> Vec<_> {
                 let entries = section(kind).map(|dump| dump.items(list)).unwrap_or_default();

@@ -23,8 +23,9 @@ pub(crate) struct Route<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Traffic<'a> {
     rule: &'a Rule,
-    /// Whether a route can name the rule. The filter checks this first.
-    named: bool,
+    /// Before the filter, a route's metadata can name the rule, and that counts more than the path.
+    /// After it, all these requests are guarded already.
+    is_before_filter: bool,
     /// Empty for any path.
     paths: &'a [PathMatch],
 }
@@ -38,15 +39,16 @@ struct RouteMatch {
 }
 
 impl<'a> Traffic<'a> {
-    /// Requests before the filter.
+    /// The rule's requests in the filter's own listener.
     pub(crate) fn before(rule: &'a Rule) -> Self {
-        Self { rule, named: true, paths: &rule.matches.paths }
+        Self { rule, is_before_filter: true, paths: &rule.matches.paths }
     }
 
-    /// Requests after the filter. With `by_name`, routes name the rule, so the path can be any.
+    /// The rule's requests in a listener to which the filter has sent them. `by_name` says that the
+    /// first listener's routes name the rule, so a request can have any path.
     pub(crate) fn beyond(rule: &'a Rule, by_name: bool) -> Self {
         let paths = if by_name { &[] } else { rule.matches.paths.as_slice() };
-        Self { rule, named: false, paths }
+        Self { rule, is_before_filter: false, paths }
     }
 
     /// Each of its paths, also as these routes spell it. `None` stands for any path.
@@ -67,7 +69,7 @@ impl<'a> Traffic<'a> {
     fn match_route(self, route: &Node<'_>, path: Option<&PathMatch>) -> RouteMatch {
         let overlap = overlap(route, self.rule, path);
         let named_rule = route.text(RULE);
-        if !self.named {
+        if !self.is_before_filter {
             return RouteMatch { overlap, is_guarded: true };
         }
 
@@ -146,7 +148,8 @@ impl<'a> Route<'a> {
         own.map_or(!filter.needs_route(), |config| !config.is_true("disabled"))
     }
 
-    /// The rule that it names for this Latchkey filter. Where the filter is off, that is `off`.
+    /// The rule that this route's metadata names for the Latchkey `filter`. A route that disables
+    /// the filter gives [`NO_RULE`].
     pub(crate) fn rule_for(&self, filter: &Filter<'_>) -> Option<&'a str> {
         if self.runs(filter) {
             self.node.text(RULE).filter(|name| !name.is_empty())

@@ -19,8 +19,10 @@ pub(crate) struct Choice<'a> {
     /// `None` for any path.
     pub(crate) path: Option<Regex>,
     pub(crate) matcher: Matcher<'a>,
-    /// What else it asks for. Only equal texts count as the same condition.
+    /// The route's whole `match` as text, if it asks for more than a known path and a method. We
+    /// cannot evaluate such a condition, so only equal texts count as the same one.
     pub(crate) condition: Option<String>,
+    /// The rule that the route's metadata names.
     pub(crate) rule: Option<&'a str>,
 }
 
@@ -61,7 +63,8 @@ impl<'a> Choice<'a> {
         self.path.as_ref().is_none_or(|regex| regex.is_match(path))
     }
 
-    /// Whether it takes a request that has its host and path.
+    /// Whether the route takes a request that has its host and path, and this `method`. The request
+    /// is assumed to meet `condition`, and no other.
     pub(crate) fn takes(&self, method: &str, condition: Option<&str>) -> bool {
         self.matcher.has_method(method)
             && (self.condition.is_none() || self.condition.as_deref() == condition)
@@ -84,13 +87,17 @@ impl Handling {
         if let Self::Rule(index) = self { config.rules.get(index) } else { None }
     }
 
+    /// The rule's `match.when`: a condition on the request, without which the rule passes it on.
     pub(crate) fn when(self, config: &Config) -> Option<&Condition> {
         self.rule(config)?.matches.when.as_ref()
     }
 }
 
-/// The filter's choices in their order. A request gets the first one whose `match.when` it fits,
-/// and the last one has no condition.
+/// What the filter may do with the request `target`, in order. `named` is the rule that its route
+/// names.
+///
+/// A rule with `match.when` passes the requests that do not fit on to the next entry. The last
+/// entry has no condition.
 pub(crate) fn handlings(
     config: &Config,
     named: Option<&str>,
@@ -114,7 +121,8 @@ pub(crate) fn handlings(
     all
 }
 
-/// The filter's first choice, if the route has `named` a rule or not.
+/// What the filter does with the request `target`, before it looks at any `match.when`. `named` is
+/// the rule that the request's route names.
 pub(crate) fn handling(config: &Config, named: Option<&str>, target: &Target<'_>) -> Handling {
     let rule = match named {
         Some(NO_RULE) => return Handling::Pass,

@@ -52,13 +52,15 @@ impl Manager<'_> {
         code.replace('\'', "\"").to_ascii_lowercase()
     }
 
-    /// The arguments of each call that writes a request header.
+    /// For each call that writes a request header, the code after its `(`. That begins with the
+    /// header's name, as in `":path",…`.
     fn written_headers(&self, filter: &Filter<'_>) -> Vec<String> {
         let code = self.code(filter);
         let mut arguments = Vec::new();
         // `code` has no white space, so this finds `function envoy_on_request` and `_response`.
         for function in code.split("functionenvoy_on_") {
-            // A helper after the handler of responses may serve requests too.
+            // Skip the handler of responses, up to the next `function`. That may be a helper which
+            // serves requests too.
             let for_requests = match function.strip_prefix("response") {
                 Some(handler) => handler.split_once("function").map_or("", |(_, rest)| rest),
                 None => function,

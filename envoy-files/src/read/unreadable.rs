@@ -1,5 +1,8 @@
 //! Reports values in Envoy's configuration that are needed but cannot be parsed, such as
 //! `timeout: ${PAY_TIMEOUT}`.
+//!
+//! Reading such a value returns `None`, as for a missing one, and records its path in
+//! `yaml.unreadable`. So call these functions after the checks have read what they need.
 
 use super::Gateway;
 use crate::finding::Findings;
@@ -14,7 +17,9 @@ impl Gateway<'_> {
     pub(crate) fn report_unreadable(&self, found: &mut Findings) {
         for (path, expected) in self.yaml.unreadable.borrow().iter() {
             let place = self.place(path, None);
-            // A text is compared as it is, and a list or a map has its effect just by being there.
+            // Only these types look missing when they are unreadable, so only their findings are
+            // wrong. A text is compared as it is, and a list or a map has its effect just by being
+            // there.
             if matches!(expected, Expected::Number | Expected::Duration | Expected::Boolean) {
                 found.take(|finding| {
                     finding.place.path == *path && finding.place.document == place.document
@@ -49,14 +54,15 @@ impl Gateway<'_> {
     }
 }
 
-/// Most templates leave their addresses open, and no guarantee depends on one.
+/// The kind of finding for the unreadable value at `path`. An address is only "not judged", because
+/// most templates leave addresses open, and no guarantee depends on one.
 fn lint(path: &str) -> Lint {
     let is_address =
         [".socket_address.", ".socketAddress."].iter().any(|field| path.contains(field));
     if is_address { Lint::NotJudged } else { Lint::ValueUnreadable }
 }
 
-/// It does not repeat the value, which can be a secret.
+/// Says what is wrong. It does not repeat the value, which can be a secret.
 fn what(path: &str, expected: Expected) -> String {
     let name = path.rsplit('.').next().unwrap_or_default();
     let problem = match expected {

@@ -11,6 +11,8 @@ use crate::text;
 
 const SUGGESTIONS_MAX: usize = 5;
 const SIMILARITY_MIN: f64 = 0.6;
+/// A name this short is part of too many others to suggest them.
+const SHORT_NAME_LENGTH: usize = 2;
 const NAME_CHARACTERS_MAX: usize = 100;
 
 /// The arguments of `explain`.
@@ -69,6 +71,8 @@ fn as_text(Topic { title, page, .. }: &Topic, entry: &Entry) -> String {
     )
 }
 
+/// The entries with this name, or else the fields that end with it. If there are none, the error
+/// suggests similar names.
 fn find<'a>(
     all: &[(&'a Topic, &'a Entry)],
     name: &str,
@@ -78,16 +82,17 @@ fn find<'a>(
         all.iter().copied().filter(|(_, entry)| fits(&normalized(&entry.name))).collect()
     };
 
-    // `timeout_ms` finds each field that ends with it.
-    let readings =
-        [select(&|own| own == wanted), select(&|own| own.ends_with(&format!(".{wanted}")))];
-    if let Some(found) = readings.into_iter().find(|found| !found.is_empty()) {
+    let exact = select(&|known| known == wanted);
+    // `timeout_ms` finds `execute.timeout_ms` and `state.timeout_ms`.
+    let by_ending = select(&|known| known.ends_with(&format!(".{wanted}")));
+    if let Some(found) = [exact, by_ending].into_iter().find(|found| !found.is_empty()) {
         return Ok(found);
     }
 
-    let similarity = |own: &str| strsim::normalized_damerau_levenshtein(own, &wanted);
-    let mut similar = select(&|own| {
-        similarity(own) >= SIMILARITY_MIN || (wanted.len() > 2 && own.contains(&wanted))
+    let similarity = |known: &str| strsim::normalized_damerau_levenshtein(known, &wanted);
+    let mut similar = select(&|known| {
+        similarity(known) >= SIMILARITY_MIN
+            || (wanted.len() > SHORT_NAME_LENGTH && known.contains(&wanted))
     });
     similar.sort_by(|(_, one), (_, other)| {
         similarity(&normalized(&other.name)).total_cmp(&similarity(&normalized(&one.name)))
@@ -111,6 +116,7 @@ fn find<'a>(
 /// or `rules[0].ttl_s`. So keep only letters and dots, and drop a known prefix:
 /// `Idempotency-Key-Reused` becomes `keyreused`.
 fn normalized(name: &str) -> String {
+    // An error's `type` is a URL, whose name follows the last `/` or `#`.
     let name = name.rsplit(['/', '#']).next().unwrap_or(name).to_ascii_lowercase();
     let name = ["error[", "warning[", "note["]
         .iter()

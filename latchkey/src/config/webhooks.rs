@@ -18,6 +18,7 @@ pub(super) fn resolve(
     variables: &Variables,
 ) -> Result<WebhookSettings, ConfigError> {
     let mut asked = AskedRules::default();
+    // The answers under `ask` decide keys. Those under `ask_trial` are only stored and shown.
     for (row, is_trial) in [(table::ASK, false), (table::ASK_TRIAL, true)] {
         asked = settings.get(row).parse(|text| with_rules(asked.clone(), text, is_trial))?;
     }
@@ -44,11 +45,11 @@ pub(super) fn authorities(
     }
 }
 
-/// Fails if this server cannot make the calls that its settings ask for. The admin plane makes
-/// them.
+/// Fails if this server cannot make the calls that its settings ask for. Its admin API makes them,
+/// and `admin` is `None` if that is off.
 ///
-/// Do not check a server with `only = state`. It leaves the calls to the process with
-/// `only = admin`, and needs `ask` only to tell clients to come back.
+/// The caller skips this check for a server with `only = state`. Such a server leaves the calls to
+/// the process with `only = admin`, and needs `ask` only to tell clients to come back.
 pub(super) fn check_can_call(
     settings: &Settings,
     admin: Option<&AdminConfig>,
@@ -83,7 +84,8 @@ pub(super) fn check_can_call(
     Ok(())
 }
 
-/// Adds the values in `text`, which are separated by white space.
+/// Adds the `RULE=URL` pairs in `text`, which are separated by white space. Each says where to ask
+/// about the keys of a rule. With `is_trial`, the answers change no key.
 fn with_rules(mut rules: AskedRules, text: &str, is_trial: bool) -> Result<AskedRules, String> {
     for value in text.split_whitespace() {
         rules.add(value, is_trial).map_err(|error| format!("{error}."))?;

@@ -22,6 +22,12 @@ const FLOOD_CONNECTIONS: usize = 64;
 /// must not replace each other before their first request.
 const GRACE: Duration = Duration::from_millis(250);
 
+/// How often a full listener looks again whether a connection can go.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How many entries the lists may have beyond twice the open connections, before they are pruned.
+const PRUNE_SLACK: usize = 64;
+
 /// How often a full listener is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -63,7 +69,7 @@ impl Unauthenticated {
         self.queue.push_back(Connection { caller, address, task, accepted_at: Instant::now() });
         // Forget ended connections once they clearly outnumber the open ones, and not on each
         // accept.
-        if self.queue.len() + self.authenticated.len() > 2 * open_connections + 64 {
+        if self.queue.len() + self.authenticated.len() > 2 * open_connections + PRUNE_SLACK {
             self.prune();
             self.authenticated.retain(|task| !task.is_finished());
         }
@@ -85,12 +91,11 @@ impl Unauthenticated {
         });
     }
 
-    /// Whether the queue has `max` connections, so that its first connection must make room for a
-    /// new one.
+    /// Waits until the queue has fewer than `max` connections (`false`), or until its first
+    /// connection may be closed to make room (`true`). It prunes the queue meanwhile.
     ///
-    /// If an address floods the listener, its oldest connection moves to the front, and must go at
-    /// once. Otherwise this waits until the oldest connection has had its [`GRACE`], or until the
-    /// queue has room.
+    /// If an address floods the listener, its oldest connection moves to the front, and may be
+    /// closed at once. Otherwise the oldest connection first gets its [`GRACE`].
     pub(super) async fn must_close_one(&mut self, max: usize) -> bool {
         while self.queue.len() >= max {
             self.prune();
@@ -107,7 +112,7 @@ impl Unauthenticated {
             if self.queue.front().is_some_and(|oldest| oldest.accepted_at.elapsed() > GRACE) {
                 return true;
             }
-            tokio::time::sleep(GRACE / 50).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         false
     }

@@ -18,7 +18,9 @@ pub(crate) struct FollowTokenFile {
 impl Task for FollowTokenFile {
     fn new(context: &Context) -> Option<Self> {
         let file = context.token_file.clone()?;
-        let watched = WatchedFiles::new(vec![file.clone()], file.clone());
+        // The watcher warns if other users can read the secret file, which here is the only file.
+        let secret_file = file.clone();
+        let watched = WatchedFiles::new(vec![file.clone()], secret_file);
         Some(Self { endpoint: context.endpoint.clone(), file, watched })
     }
 
