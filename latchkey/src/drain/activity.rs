@@ -21,6 +21,7 @@ pub(super) struct Activity {
     /// The filter's executions, which outlive their clients.
     executions: Option<u64>,
     late_answers: Option<u64>,
+    /// The filter's workers with reports that no server has taken yet.
     workers_reporting: Option<u64>,
     /// The Unix time of a server's last answer, or 0 after a failed call.
     state_reached_at: Option<u64>,
@@ -35,7 +36,8 @@ pub(super) struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// Notes when the work has ended, and returns `true` until a server has answered after that.
+    /// Whether the drain still has to wait for such a filter's heartbeat: from the end of its work
+    /// until a server has answered again. Always `false` for a newer filter.
     pub(super) fn is_awaited(&mut self, activity: &Activity) -> bool {
         if activity.workers_reporting.is_some() || !activity.unfinished().is_empty() {
             self.after_work = None;

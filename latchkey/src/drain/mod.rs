@@ -42,7 +42,8 @@ pub(crate) struct Drain {
 
 /// How a drain has ended.
 pub(crate) enum Outcome {
-    /// Envoy cannot be told to close an idle connection, which may still bring a request.
+    /// No work is left. With `has_connections`, an idle connection is still open, and may still
+    /// bring a request. Envoy cannot be told to close it.
     Drained {
         has_connections: bool,
     },
@@ -102,6 +103,7 @@ impl Drain {
         Ok(())
     }
 
+    /// Polls Envoy's gauges until they have shown no work for a while, or until the time is up.
     async fn wait_until_quiet(&self, listeners: Listeners) -> Result<Outcome> {
         let (quiet_for, timeout) = match listeners {
             Listeners::Open => (QUIET_WHILE_OPEN, LEAVING_MAX.min(self.timeout / 2)),
@@ -147,6 +149,7 @@ impl Drain {
         }
     }
 
+    /// What the drain still has to wait for, in words. Empty if Envoy is idle.
     fn awaited(&self, activity: &Activity, listeners: Listeners) -> Vec<String> {
         let mut awaited = activity.unfinished();
         if listeners == Listeners::Open && activity.connections > 0 {

@@ -12,10 +12,12 @@ pub(crate) const READY: Duration = Duration::from_secs(3);
 /// By default, Envoy checks the health of an idle cluster once a minute.
 const ENVOY_CHECKS_WITHIN: Duration = Duration::from_secs(70);
 
-/// What this server has seen, for metrics. The store cannot count its own losses.
+/// The losses of data in the store that this server has seen, for metrics. The store cannot count
+/// its own losses.
 #[derive(Debug, Default)]
 pub(crate) struct Losses {
     pub(crate) count: AtomicU64,
+    /// Whether the store is damaged, or has a loss that no operator has acknowledged.
     pub(crate) is_open: AtomicBool,
 }
 
@@ -26,7 +28,7 @@ pub(crate) struct PingCounts {
     pub(crate) failed: u64,
 }
 
-/// The result of the last ping.
+/// What the background tasks have last found out about the store.
 #[derive(Debug)]
 pub(crate) struct StoreHealth {
     state: Mutex<State>,
@@ -38,6 +40,7 @@ struct State {
     pings: PingCounts,
     envoy_checked_at: Option<Instant>,
     answered_at: Instant,
+    /// Why the last ping failed. `None` if it succeeded.
     failure: Option<String>,
     /// For each kind of [`Writes`], its failure while pings succeed.
     write_failures: [Option<WriteFailure>; 2],
@@ -52,8 +55,8 @@ struct WriteFailure {
 /// What a store that answers may still reject.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Writes {
-    /// An update of an existing entry. The task `data_loss` tests that when it writes the
-    /// `StoreStamp`.
+    /// An update of an existing entry. The task `data_loss` tests that each time it writes the time
+    /// into the store.
     Changes,
     /// A new entry. Replays and running requests need none.
     NewEntries,
@@ -122,7 +125,8 @@ impl StoreHealth {
         self.state().pings
     }
 
-    /// Records why a write failed, or that it did not.
+    /// Records why a write failed, or with `None` that it succeeded. A failure while pings fail too
+    /// is part of that outage, and is not recorded.
     pub(crate) fn note_write(&self, writes: Writes, failure: Option<String>, now: Instant) {
         let mut state = self.state();
         let is_store_up = state.failure.is_none();

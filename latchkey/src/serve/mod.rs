@@ -319,6 +319,7 @@ impl Server {
 
         // The other listeners also serve while the state endpoint stops.
         let mut serve_until_end = |listener: Listener, routes: Router| {
+            // Dropping the sender would stop the listener, so the task keeps it.
             let (never_sent, stopped) = watch::channel(false);
             let serving = async move {
                 listener.serve(routes, stopped).await;

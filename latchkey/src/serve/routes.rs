@@ -32,8 +32,10 @@ pub(super) fn compressed(routes: Router) -> Router {
     routes.layer(CompressionLayer::new())
 }
 
-/// Kubernetes cuts off pods that are not ready. With `?exclude=full`, a full store keeps serving
-/// its keys.
+/// Answers `/readyz`: 200 if new requests can run, and otherwise 503.
+///
+/// Kubernetes cuts off pods that are not ready. With `?exclude=full`, a server with a full store
+/// stays ready, so that it goes on replaying the keys that it has.
 async fn ready(
     State((health, endpoint)): State<(Arc<StoreHealth>, Endpoint)>,
     RawQuery(query): RawQuery,
@@ -50,7 +52,8 @@ async fn ready(
     };
     let Err(why) = ready else { return "the store answers\n".into_response() };
 
-    // Envoy now sends its calls elsewhere, but it does not move streams.
+    // After a failed check, Envoy sends its calls to other servers, but keeps its open streams
+    // here. So end these. Streams that open later may stay.
     let ends_later_streams = false;
     endpoint.end_streams(ends_later_streams);
 
@@ -64,6 +67,7 @@ async fn read_metrics(State(metrics): State<Arc<Metrics>>) -> Response {
         .into_response()
 }
 
+/// Answers unknown paths and methods with a JSON error.
 fn with_problems(routes: Router) -> Router {
     routes
         .fallback(async || problem(StatusCode::NOT_FOUND, "Unknown path."))

@@ -17,7 +17,8 @@ use super::{OpenError, admit, retry_while_unavailable};
 pub async fn open(url: &StoreUrl, wait: Duration) -> Result<Arc<Driver>, OpenError> {
     let attempt = || async {
         let store = connect(url).await?;
-        admit(&find(&*store).await?, None, false)?;
+        let must_exist = false;
+        admit(&find(&*store).await?, None, must_exist)?;
         drive(store).await
     };
     retry_while_unavailable(url, wait, attempt).await

@@ -71,7 +71,8 @@ pub enum OpenError {
     },
 }
 
-/// Refuses a store that nobody may write to. An older one passes, so that its loss gets recorded.
+/// Fails for a store that must not be used: another than the `expected` one, one that has moved, or
+/// a new one if it `must_exist`. An old copy passes, so that its loss gets recorded.
 pub(crate) fn admit(
     found: &Found,
     expected: Option<&Expected>,
@@ -96,6 +97,7 @@ pub(crate) fn init_command(settings: &Path, url: &StoreUrl) -> String {
 /// The store of a server.
 pub(crate) struct ServedStore {
     pub(crate) driver: Arc<Driver>,
+    /// Whether the store has any token for operators.
     pub(crate) has_tokens: bool,
     pub(crate) stamp_file: Option<Arc<StampFile>>,
 }

@@ -25,7 +25,9 @@ pub(crate) struct StampFile {
     /// The folder of a SQLite store. A snapshot of it would also bring back an old stamp file in
     /// it.
     store_folder: Option<PathBuf>,
+    /// The last stamp that this machine has saved.
     saved: Mutex<Option<SeenStamp>>,
+    /// Whether this server's last write of the file has succeeded.
     is_written: AtomicBool,
 }
 
@@ -48,8 +50,8 @@ impl StampFile {
             && self.store_folder.as_ref().is_none_or(|folder| !path.starts_with(folder))
     }
 
-    /// Gives the saved stamp to `driver`, for its next check for lost data. Saves a newer one only
-    /// after that check.
+    /// Gives the saved stamp to `driver` for its next check for lost data, and saves the driver's
+    /// newer stamp in the file. It gets a newer one only after that check.
     pub(crate) async fn exchange(&self, driver: &Driver) -> Result<(), String> {
         let mut saved = self.saved.lock().await;
         // `None` as the namespace means all of them. The driver returns no stamp until it has
@@ -105,7 +107,8 @@ impl StampFile {
     }
 }
 
-/// What this machine knows of the store that it was prepared for.
+/// The id of the store that `latchkey init` has `prepared` on this machine, with the newest stamp
+/// that was saved here. `None` without such a store.
 pub(crate) fn expected(prepared: Option<&Prepared>) -> Result<Option<Expected>, String> {
     let Some(prepared) = prepared else { return Ok(None) };
     let mut stamps = Vec::new();

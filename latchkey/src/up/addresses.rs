@@ -19,7 +19,8 @@ pub(super) fn free(port: u16) -> Result<TcpSocket> {
     bind(port).or_else(|_| bind(0)).context("cannot listen on 127.0.0.1")
 }
 
-/// Holds the address that `flag` names, or else a [`free`] one.
+/// Holds the `address` that the user gave with `flag`. Without one, holds the usual `port`, or any
+/// [`free`] one.
 pub(super) fn chosen(flag: &str, address: Option<SocketAddr>, port: u16) -> Result<TcpSocket> {
     let Some(address) = address else { return free(port) };
     hold(address)

@@ -1,5 +1,8 @@
 //! Builds the `curl` command that `latchkey up` prints for you to try, so that it matches one of
 //! the filter's rules.
+//!
+//! A *part* is a place in a request, such as a header or a field of the body. A rule can read an
+//! order's number (`once_per`), a session (`one_at_a_time`) or a condition from parts.
 
 use latchkey_core::config::{Config, Host, Match, Part, PathMatch, Rule};
 use latchkey_core::http::condition::Choice;

@@ -35,7 +35,7 @@ pub(super) struct Gateway {
     pub(super) envoy_admin: SocketAddr,
     /// The filter's secrets, then its token, each with the name of its variable.
     pub(super) variables: Vec<(String, String)>,
-    /// If a rule wants the client's name.
+    /// An API key for the printed example, if a rule needs the client's name.
     pub(super) api_key: Option<String>,
     pub(super) example: Example,
 }
@@ -53,6 +53,7 @@ impl Gateway {
         questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
         let example = Example::new(&config, &arguments.path);
 
+        // The sample service must not get one of these ports, so hold them until it has started.
         let reserved_ports = [
             chosen("--listen", arguments.listen, 10000)?,
             chosen("--admin-listen", arguments.admin_listen, 7072)?,
@@ -119,8 +120,9 @@ impl Gateway {
         let secrets = write().with_context(|| format!("cannot write to {}", folder.display()))?;
 
         print_findings(arguments, &envoy.findings);
+        let is_strict = false;
         ensure!(
-            envoy.findings.exit_code(false) == 0,
+            envoy.findings.exit_code(is_strict) == 0,
             "these rules do not work here. Correct them, or adapt the output of \
              `latchkey envoy-config`"
         );

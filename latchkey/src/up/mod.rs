@@ -40,7 +40,8 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     let start = async {
         let (server, dashboard) = server::start(arguments, &gateway).await?;
         let envoy = envoy::start(&program, &gateway).await?;
-        // Without it, commands need flags, which the invitation then shows.
+        // The registration lets other commands find this `up`. Without it they need flags, which
+        // the printed text then shows.
         let registration = described(&gateway).register().ok();
         let token = token_command(&gateway, registration.is_some());
         print(&invitation(arguments, &gateway, &dashboard, &token));
@@ -111,6 +112,7 @@ fn token_command(gateway: &Gateway, is_registered: bool) -> String {
     )
 }
 
+/// The text that says that the gateway is ready, and what to try.
 fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token: &str) -> String {
     let address = addresses::reachable(gateway.listen);
     let service = match arguments.upstream {

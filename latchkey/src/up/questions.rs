@@ -7,15 +7,17 @@ use latchkey_core::config::Config;
 use latchkey_core::questions::AskedRules;
 use latchkey_core::record::OnAmbiguous;
 
-/// Fails if an address would never get a question.
+/// Fails if an address would never get a question. `deciding` are the values of `--ask`. `trials`
+/// are those of `--ask-trial`, whose answers are only shown, and decide no key.
 pub(super) fn check(deciding: &[String], trials: &[String], config: &Config) -> Result<()> {
     for (flag, values) in [("--ask", deciding), ("--ask-trial", trials)] {
         for value in values {
             // This only parses the value to find its rule. So it adds a trial like an --ask, for
             // which `decides` is true.
+            let is_trial = false;
             let mut asked = AskedRules::default();
             // The server reports an invalid value.
-            if asked.add(value, false).is_err() {
+            if asked.add(value, is_trial).is_err() {
                 continue;
             }
 

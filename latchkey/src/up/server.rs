@@ -75,6 +75,7 @@ fn pass_webhook_settings(command: &mut Command, arguments: &UpArguments, gateway
     }
 }
 
+/// What `up` logs of a line of the server's log. Empty for a line to hide.
 fn shorten(line: &str) -> &str {
     // A new store is no mistake here.
     if line.contains(crate::store::NEW_STORE_WARNING) {

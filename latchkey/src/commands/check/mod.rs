@@ -116,8 +116,9 @@ fn check_files(arguments: &CheckArguments, network: Network) -> Result<Output, I
 
     // A CI job may treat any text on standard error as a failure. So a check that passes shows the
     // hint only at a terminal, and only if it would fail with --strict.
+    let is_strict = true;
     let shows_hint =
-        !arguments.json && (code > 0 || (is_for_people() && findings.exit_code(true) > 0));
+        !arguments.json && (code > 0 || (is_for_people() && findings.exit_code(is_strict) > 0));
     let stderr = match findings.all().first() {
         Some(worst) if shows_hint => format!("See `latchkey explain {}`.\n", worst.lint.id()),
         Some(_) | None => String::new(),

@@ -31,6 +31,8 @@ pub(super) fn run(file: &Path, arguments: &CheckArguments) -> Result<Output, Inp
     checked.flatten()
 }
 
+/// Plays the recording in `file` through each of the `filters`, and reports on the one that guards
+/// the most requests. `findings` are those about the configuration itself.
 fn check(
     file: &Path,
     filters: &[Filter<'_>],
@@ -70,7 +72,8 @@ fn check(
     let best = verdicts.into_iter().max_by_key(|verdict| (verdict.guarded, verdict.errors));
     // Without any filter, only list the recorded calls.
     let Some(mut verdict) = best else {
-        return printed(&Survey::of(&mut recording)?, arguments.json, false);
+        let fails = false;
+        return printed(&Survey::of(&mut recording)?, arguments.json, fails);
     };
 
     for found in findings.all().iter().filter(|found| found.lint.severity() != Severity::Note) {

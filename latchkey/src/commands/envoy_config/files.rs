@@ -23,8 +23,8 @@ pub(super) fn folder_of_output() -> Option<PathBuf> {
     Some(if file.starts_with("/dev/fd") { Path::new(".") } else { file.parent()? }.to_owned())
 }
 
-/// Writes the filter under the name `filter`, and values for these variables, and returns what it
-/// did.
+/// Writes the filter under the name `filter`, and random values for the `variables` that are
+/// missing. Returns notes for the user.
 ///
 /// # Errors
 /// Which file could not be written, and why.
@@ -63,6 +63,7 @@ pub(super) fn write(
 /// filter, because a gateway may be using that one, and servers must be upgraded before gateways.
 fn write_filter(file: &Path) -> io::Result<String> {
     let name = file.display();
+    // The name is *taken* if it has anything but this program's filter.
     if is_taken(file) {
         return Ok(format!("{name} is not this version's filter, and stays. {}", advice()));
     }

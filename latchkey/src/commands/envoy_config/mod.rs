@@ -181,6 +181,8 @@ fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
     }
 }
 
+/// Generates the manifests of `--for`, or else a new Envoy file. For the latter, it also writes the
+/// filter and the secrets next to the output, if it knows that folder.
 fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     let rules = &rules(&arguments)?;
     let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
@@ -215,10 +217,12 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     let upstream = upstream.endpoint;
 
     let folder = arguments.files.or_else(files::folder_of_output);
+    // If the folder has another build under the filter's name, use a name with our version.
     let replacement = folder
         .as_ref()
         .and_then(|folder| pairing::replacement(folder, &filter, rules, pairing::Pairing::New));
     let filter = replacement.as_ref().map_or(filter, |new| new.filter.clone());
+    // We only write a filter under one of the names that Latchkey's releases use.
     let is_ours = pairing::is_own_name(&filter) || pairing::is_name_of_a_release(&filter);
     let written_filter = (replacement.is_some() || is_ours).then(|| filter.clone());
 

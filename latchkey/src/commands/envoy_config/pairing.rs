@@ -85,6 +85,8 @@ pub(super) fn replacement(
     Some(Replacement { filter, note })
 }
 
+/// Why the WebAssembly bytes in `filter` are too old for the `rules`, as the end of a sentence.
+/// `None` if they seem to fit.
 fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<String> {
     let config = Config::from_json(rules.text.as_bytes()).ok();
     let rules: Value = serde_json::from_str(&rules.text).unwrap_or_default();
@@ -157,7 +159,8 @@ pub(super) fn advice() -> String {
     format!("For this version's filter, upgrade your servers, and add --filter {by_version}")
 }
 
-/// The second name tells two builds of one version apart.
+/// Two file names for this program's filter: with its version, and with its digest too, which tells
+/// two builds of one version apart.
 fn versioned_names() -> [String; 2] {
     let stem = concat!("latchkey_plugin-", env!("CARGO_PKG_VERSION"));
     let digest = hex::encode(&Sha256::digest(FILTER)[..4]);

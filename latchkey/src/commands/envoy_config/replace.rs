@@ -23,9 +23,10 @@ pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> 
     Ok(copy)
 }
 
-/// Like [`replace`], for a file that Envoy watches. Envoy loads a file that is moved there at once,
-/// and would then have the filter without its cluster and its secret. It ignores a write until it
-/// restarts.
+/// Like [`replace`], but writes in place, for a file that Envoy watches.
+///
+/// Envoy loads a file at once if it is renamed into place, and would then have the filter without
+/// its cluster and its secret. It ignores a write in place until it restarts.
 pub(super) fn overwrite(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
     let copy = create_next_to(file, "bak", old, &fs::metadata(file)?)?;
     let write = |text: &str| {
@@ -70,6 +71,7 @@ fn create_next_to(file: &Path, ending: &str, text: &str, like: &Metadata) -> io:
     Err(io::Error::other(format!("it has {COPIES_MAX} copies already")))
 }
 
+/// Writes `text`, and gives the file the owner and the permissions of `like`.
 fn fill(mut file: File, text: &str, like: &Metadata) -> io::Result<()> {
     file.write_all(text.as_bytes())?;
     let owned = fchown(&file, Some(like.uid()), Some(like.gid()));

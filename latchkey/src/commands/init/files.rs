@@ -30,7 +30,7 @@ pub(super) fn read(file: &Path) -> Result<String, Failure> {
     }
 }
 
-/// Whether `file` could be changed, or created with its folders.
+/// Fails unless `file` can be changed, or created with its folders.
 pub(super) fn ensure_writable(file: &Path) -> Result<(), Failure> {
     let existing = file.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
     let file_exists = existing == file;

@@ -63,7 +63,9 @@ pub(super) async fn examine(
         let ours = if is_prepared_store { expected.as_ref() } else { None };
         let moves_followed = 0;
         let why = match Former::at(&old, &target.url, ours, moves_followed).await {
+            // The target has all that `old` has.
             Former::Included => continue,
+            // `old` has moved to `next`, which has no keys or cannot be read.
             Former::Gone(next) => {
                 warn_of_gone(&next);
                 continue;

@@ -16,6 +16,8 @@ const UNIT: &str = "/usr/lib/systemd/system/latchkey.service";
 /// The unit's sandbox hides these from the server.
 const HIDDEN_FOLDERS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
+/// Fails if the package's server could not open a file that `url` names. Does nothing unless the
+/// package is installed.
 pub(super) fn check(settings: &Path, url: &StoreUrl) -> Result<(), Failure> {
     if !Path::new(UNIT).exists() {
         return Ok(());

@@ -1,5 +1,5 @@
-//! The server needs the same secret and token as its gateways. `init` makes new ones only if nobody
-//! has any.
+//! Finds or makes the secret and the token for `latchkey init`. The server needs the same ones as
+//! its gateways, so `init` makes new ones only if nobody has any.
 //!
 //! The first of these places that has a value wins: the file that `secret_file` or `token_file`
 //! names, `server.env`, the package's `environment`, this terminal, and the gateways'
@@ -23,7 +23,7 @@ pub(super) struct Secrets {
 struct Secret {
     variable: &'static str,
     value: Option<String>,
-    /// Whether the server finds the value without help.
+    /// Whether the value is already in `server.env`, or in the file that the settings name.
     is_saved: bool,
 }
 
@@ -86,7 +86,8 @@ impl Secrets {
         Ok(Self { gateways_file, secret, token })
     }
 
-    /// For a store that has been used: a new secret would fit neither its keys nor its gateways.
+    /// Fails if no secret was found. Call this for a store that has been used: a new secret would
+    /// fit neither its keys nor its gateways.
     pub(super) fn ensure_known(&self) -> Result<(), Failure> {
         if self.secret.value.is_some() {
             return Ok(());

@@ -1,4 +1,7 @@
 //! The server's settings as `init` finds them, and the lines that it adds.
+//!
+//! The *target* is the store that `--store` names. The *package* is the Debian package, whose
+//! settings are in `/etc/latchkey`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -66,6 +69,8 @@ impl Settings {
             .or(self.saved_variables.get(STORE_VARIABLE))
     }
 
+    /// Makes the settings name the target, and adds `store_must_exist` and `listen` if they are
+    /// missing.
     pub(super) fn save(&self, target: &Target, listen: Option<SocketAddr>) -> Result<(), Failure> {
         let secrets = secrets_file(&self.file);
 
@@ -116,6 +121,7 @@ impl Settings {
     }
 
     /// Saves the target's address and `id` in `server.store`, unless that file has both already.
+    /// With `has_token`, a new file also says that the first operator needs no token.
     pub(super) fn save_store(
         &self,
         target: &Target,

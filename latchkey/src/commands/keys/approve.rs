@@ -62,6 +62,8 @@ pub(super) fn run(
     }
 
     let action = proposal.key_action();
+    // To approve is to send the same change again. `seen` is the state of the key that the author
+    // saw, and the server refuses the change if the key is no longer in it.
     let Proposal { seen, force, status, response, .. } = proposal.clone();
     let wanted = Wanted { status, response, ..Wanted::new(action, force, overrides) };
 

@@ -83,6 +83,7 @@ impl Wanted {
         Err(Failure::NotDone(Vec::from_iter(refusals).join(" ")))
     }
 
+    /// Why the server would refuse the change of this key. `None` if it may accept it.
     fn refusal(&self, client: &Client, key: &KeySummary) -> Result<Option<String>, Failure> {
         match self.action.effect(state_to_decide(key)) {
             Effect::Impossible(why) => return Ok(Some(format!("{why} Nothing was changed."))),
@@ -174,7 +175,8 @@ pub(super) fn change_keys(
         let detail = find::detail(&client, &key.identity, None)?.body;
         print_aside(&details::all(&detail));
     } else {
-        print_aside(&table(&keys, now_us, false).lines());
+        let is_wide = false;
+        print_aside(&table(&keys, now_us, is_wide).lines());
     }
     wanted.refuse_early(&client, &keys, change)?;
     print_aside(&format!("{}{result}\n", plan(&keys, wanted.action, wanted.force)));
@@ -213,6 +215,8 @@ fn check_role(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The state by which a change of this key is judged.
+///
 /// Under `one_at_a_time`, a session stays in progress for a while if nobody has seen its request
 /// end. Operators decide it like a held key.
 fn state_to_decide(key: &KeySummary) -> Open<KeyState> {

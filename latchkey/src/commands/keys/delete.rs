@@ -39,5 +39,7 @@ pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
     let filters = Filters { client: client.clone(), ..Default::default() };
     let which =
         Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
-    change_keys(&which, change, &Wanted::new(KeyAction::Delete, false, overrides), "")
+    let force = false;
+    let result_text = "";
+    change_keys(&which, change, &Wanted::new(KeyAction::Delete, force, overrides), result_text)
 }

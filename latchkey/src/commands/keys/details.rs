@@ -1,6 +1,9 @@
 //! Formats all that is known about one key, for `latchkey keys show` and for the preview before a
 //! change. Under `once_per`, that is a customer's order with its *tries*, such as a declined card
 //! and the card that then paid.
+//!
+//! Scripts read this output too. So `word(a, b)` gives `a` at a terminal, and in a pipe the stable
+//! text `b`. A *doubt* is the server's warning against a change of the key.
 
 use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::operations::Proposal;
@@ -13,7 +16,7 @@ use crate::commands::shared::table::{Table, fields};
 use crate::output::{is_for_people, word};
 use crate::text;
 
-/// Digits of an execution in a timeline.
+/// How many digits of an execution's id a timeline shows.
 const EXECUTION_DIGITS: usize = 8;
 
 /// How many of an order's tries are shown, unless you ask for all.
@@ -228,8 +231,8 @@ fn facts(detail: &KeyDetail) -> String {
 fn why_rejected(detail: &KeyDetail) -> &'static str {
     let key = &detail.summary;
     let is_resolved = detail.response.as_ref().is_some_and(|response| response.by_operator);
-    // An order also rejects requests after its result, and so does a session, which has no upstream
-    // key.
+    // The last two explanations only fit a plain key. An order also rejects requests after its
+    // result, and so does a session, which is recognised by its missing upstream key.
     let is_plain = !key.is_order && !key.upstream_key.is_empty();
     if key.observed && key.state == KeyState::Completed && !is_resolved {
         "The request ran while its rule only observed, so retries cannot get a replay."

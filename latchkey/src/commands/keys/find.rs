@@ -115,7 +115,8 @@ pub(super) fn detail_by(
     })
 }
 
-/// The one key that `name` names, and the store's time.
+/// The one key that `name` names, and the store's time. Fails if there is none, or if several
+/// match.
 fn one(
     client: &Client,
     name: &str,
@@ -172,6 +173,7 @@ fn refuse_ambiguous(found: &FoundKeys) -> Failure {
     Failure::Usage(why)
 }
 
+/// Asks the server. With `may_wait`, it repeats an empty search for up to [`SHARED_WITHIN`].
 fn search(client: &Client, query: &FindKeys, may_wait: bool) -> Result<FoundKeys, Failure> {
     let mut found: FoundKeys = client.post("/keys/find", query)?;
     if may_wait && found.keys.is_empty() && found.client.is_none() {

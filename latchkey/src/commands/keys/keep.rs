@@ -40,7 +40,8 @@ pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Resu
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
     }
 
-    print_aside(&table(&keys, now_us, false).lines());
+    let is_wide = false;
+    print_aside(&table(&keys, now_us, is_wide).lines());
     let unit = if *days == 1 { "day" } else { "days" };
     print_aside(&format!("\nThese keys will stay for at least {days} {unit} from now.\n\n"));
     let reason = terminal::reason(change)?;

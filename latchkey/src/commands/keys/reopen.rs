@@ -61,8 +61,8 @@ pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
         )));
     };
 
-    // A mistyped number or key can be that of another order. Nobody hits an upstream key by
-    // mistake.
+    // A mistyped order number or client's key can be that of another order, so it is not enough to
+    // reopen a try that has paid. Nobody hits an upstream key by mistake.
     let is_named_by_upstream_key =
         upstream_key.eq_ignore_ascii_case(&name) && name != detail.summary.label;
     let has_paid = orders::with_upstream_key(&detail.tries, &upstream_key)
@@ -122,6 +122,7 @@ fn try_meant_by_order(tries: &[OrderTry]) -> Option<&OrderTry> {
     // These tries keep the order from being paid again.
     let mut blocking =
         tries.iter().filter(|tried| !matches!(&*tried.standing, "declined" | "waits_for_retry"));
+    // Exactly one of them must exist.
     let (Some(only), None) = (blocking.next(), blocking.next()) else { return None };
 
     let was_reopened = tries.iter().any(|tried| tried.is_reopened);

@@ -35,7 +35,8 @@ impl DayArguments {
     }
 }
 
-/// Prints the CSV file at `path`. Half a file must not look like success.
+/// Downloads the CSV file at `path` of the admin API, and prints it. Fails if only a part was
+/// printed.
 pub(crate) fn print_csv(
     client: &Client,
     path: &str,

@@ -12,7 +12,7 @@ use latchkey_state::{Collection, StoreError, StoreUrl};
 use super::open_store::wait_for_store;
 use crate::output::print_aside;
 
-/// The marks of restored files could lead in a circle.
+/// How many marks are followed. Those of restored files could lead in a circle.
 const MOVES_MAX: usize = 8;
 
 /// What is at an address that has been used so far.
@@ -134,6 +134,7 @@ impl Former {
             }
             return Ok(Self::Included);
         }
+        // Its keys belong to another installation, so they do not count.
         if verdict == Verdict::Another {
             return Ok(Self::NoKeys);
         }

@@ -130,6 +130,8 @@ pub(crate) async fn wait_for_store<T>(opening: impl Future<Output = T>) -> T {
     store::with_progress(opening, progress).await
 }
 
+/// Finds the store that the arguments or the settings name, and prints its address. Fails if that
+/// is a missing SQLite file, unless `absent` allows creating it.
 pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Located, Failure> {
     let GuardedStore { url, must_exist, prepared } =
         resolve_guards(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;

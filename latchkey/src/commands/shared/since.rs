@@ -29,6 +29,8 @@ pub(crate) fn history_minutes(given: &str) -> Result<u64, &'static str> {
     minutes_within(given, HISTORY_MINUTES)?.ok_or("choose a time within the last 30 days")
 }
 
+/// How many minutes ago the `given` time or age is, rounded up. `None` if that is not between 1 and
+/// `minutes_max`.
 fn minutes_within(given: &str, minutes_max: u64) -> Result<Option<u64>, &'static str> {
     let age = match humantime::parse_duration(given) {
         Ok(age) => age,

@@ -29,7 +29,8 @@ pub(crate) fn line() -> Result<String, Failure> {
     Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
 }
 
-/// Checks that everything is given, or can be asked for. Before anything is printed.
+/// Fails if --reason or --yes is missing, and no terminal can ask for it. Call this before printing
+/// anything.
 pub(crate) fn check(arguments: &ChangeArguments) -> Result<(), Failure> {
     if let Some(reason) = &arguments.reason {
         valid_reason(reason)?;

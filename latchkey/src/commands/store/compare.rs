@@ -33,13 +33,15 @@ pub(super) async fn ensure_separate(from: &Opened, to: &Opened) -> Result<(), Fa
     Ok(())
 }
 
-/// Each hard link to a SQLite file has its own write-ahead log, which hides the latest writes.
+/// Whether both are one SQLite file. A test write would not show that for hard links, because each
+/// link has its own write-ahead log.
 fn is_same_file(one: &Opened, other: &Opened) -> bool {
     let metadata = [one, other].map(|opened| opened.url.file()?.metadata().ok());
     let [Some(one), Some(other)] = metadata else { return false };
     one.dev() == other.dev() && one.ino() == other.ino()
 }
 
+/// Makes a test write to `writer`, and returns whether `reader` shows it.
 async fn sees_writes(reader: &Opened, writer: &Opened) -> Result<bool, Failure> {
     let reading = reader.name_in_error(drive(reader.store.clone())).await?;
     let writing = writer.name_in_error(drive(writer.store.clone())).await?;
@@ -118,6 +120,7 @@ async fn look_up(
             continue;
         }
 
+        // *Freed* means that `other` has released or deleted a key that is still protected here.
         let of_this_key = if deleted.contains(&Identity(entry.name.0).to_hex()) {
             Keys::SomeFreedInOther
         } else if let Swapped::Changed(Some(theirs)) = answer.result {

@@ -27,6 +27,8 @@ use crate::data_loss;
 use crate::output::print_aside;
 use crate::text::time;
 
+/// Copies the store at the URL `from` into `to`, and with `moves` closes `from`. Fails if a server
+/// uses the source before or during the copy.
 pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Result<(), Failure> {
     let from = parse_url("FROM", from)?;
     let to = parse_url("TO", to)?;
@@ -39,7 +41,8 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     if from.name_in_error(is_served(&*from.store)).await? {
         return Err(still_served(&from));
     }
-    from.verify(false).await?;
+    let is_thorough = false;
+    from.verify(is_thorough).await?;
 
     // The stored stamp shows later whether a server has written meanwhile. A store of an older
     // version has none, so `stamp` makes one for the copy.
@@ -78,7 +81,8 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     Ok(())
 }
 
-/// Empties `to` for the copy. Returns `None` if a move finds everything there already.
+/// Empties `to` for the copy, and returns the `Filling` that keeps it unusable until `finish`.
+/// Returns `None` if a move finds everything there already.
 async fn prepare_target<'a>(
     from: &Opened,
     stamp: &StoreStamp,
@@ -153,6 +157,8 @@ async fn total_keys(store: &Opened) -> Result<usize, Failure> {
     Ok(keys)
 }
 
+/// Copies the store into a new SQLite `file`, while servers may run. If the store has lost keys,
+/// this writes the backup and then fails.
 pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<(), Failure> {
     let name = file.display();
     if file.exists() {
@@ -166,7 +172,8 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
 
     let Located { url, expected, .. } = locate(arguments, Absent::Tell)?;
     let from = Opened::at(url).await?;
-    from.verify(false).await?;
+    let is_thorough = false;
+    from.verify(is_thorough).await?;
     let found = from.find().await?;
     let must_exist = false;
     from.name_in_error(async { crate::store::admit(&found, expected.as_ref(), must_exist) })

@@ -1,5 +1,8 @@
 //! `latchkey store check` scans the store for damage and lost data. `store size` shows what takes
 //! its space.
+//!
+//! A store's *stamp* has its id and the time of its last write. `expected` is the id and the last
+//! stamp that this machine has saved.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +24,8 @@ use crate::text::time;
 pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let Located { url, expected, .. } = locate(arguments, Absent::Tell)?;
     let opened = Opened::to_read(url).await?;
-    opened.verify(true).await?;
+    let is_thorough = true;
+    opened.verify(is_thorough).await?;
     let stamp = opened.name_in_error(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
     let Scan { entries, keys, open, unreadable } = scan(&opened).await?;
 
@@ -102,7 +106,7 @@ async fn scan(opened: &Opened) -> Result<Scan, Failure> {
         scan.keys += count_keys(&page);
         for entry in page.iter().filter(|entry| entry.collection == Collection::Records) {
             match decode_stored(&entry.value.bytes) {
-                // A placeholder is only another name of a key or an order.
+                // A mark is no key of its own, but only another name of a key or an order.
                 Ok(Stored::Mark(_)) => {}
                 Ok(Stored::Record(record)) => scan.open += u64::from(record.unresolved()),
                 Err(_) => scan.unreadable.push(format!("{:?}", entry.name)),

@@ -124,7 +124,8 @@ pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
     }
 }
 
-/// A placeholder does not count: it is only another name of a key or an order.
+/// Whether the entry is the record of a key. A *placeholder* is not: it is only another name of a
+/// key or an order.
 fn is_key(entry: &Entry) -> bool {
     entry.collection == Collection::Records && !is_placeholder(&entry.value.bytes)
 }

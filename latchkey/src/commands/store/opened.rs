@@ -35,7 +35,8 @@ impl Opened {
         })
     }
 
-    /// Does not change a SQLite file, which may be a backup.
+    /// Opens a store for reading, and fails if it has moved. Does not change a SQLite file, which
+    /// may be a backup.
     pub(super) async fn to_read(url: StoreUrl) -> Result<Self, Failure> {
         let opened = match url.file() {
             Some(file) => Self::file(file)?,
@@ -43,12 +44,14 @@ impl Opened {
         };
         // The caller reports other faults, such as damage.
         if let Ok(found) = opened.find().await {
-            crate::store::admit(&found, None, false)
+            let must_exist = false;
+            crate::store::admit(&found, None, must_exist)
                 .map_err(|error| failure(&opened.url, &error))?;
         }
         Ok(opened)
     }
 
+    /// The store's *stamp* (its id, and the time of its last write), and whether it has data.
     pub(super) async fn find(&self) -> Result<Found, Failure> {
         self.name_in_error(find(&*self.store)).await
     }
@@ -73,7 +76,8 @@ impl Opened {
         self.name_in_error(crate::store::with_progress(self.store.verify(thorough), progress)).await
     }
 
-    /// The stamp for a copy. A store of an older version has everything until its latest key.
+    /// The stamp for a copy. A store of an older version has none, so this makes one with a random
+    /// id and the time of its latest key.
     pub(super) async fn stamp(&self) -> Result<StoreStamp, Failure> {
         if let Some(stamp) = self.name_in_error(whole_stamp(&*self.store)).await? {
             return Ok(stamp);
@@ -92,7 +96,8 @@ impl Opened {
         Ok(StoreStamp::new(Version::random().0, latest.ok_or_else(empty)?))
     }
 
-    /// Gives each page to `take`.
+    /// Reads all entries, and gives each page to `take`. `doing` begins the lines that show
+    /// progress.
     pub(super) async fn read(
         &self,
         doing: &str,
@@ -112,6 +117,7 @@ impl Opened {
         Ok(())
     }
 
+    /// Raises this store's counters to those of `from`.
     pub(super) async fn take_counts(&self, from: &Self) -> Result<(), Failure> {
         self.name_in_error(raise_counts(
             &*self.store,

@@ -55,13 +55,16 @@ struct Key {
     upstream_key: String,
 }
 
+/// Adds the backup in `file` to the store, records which period is still lost, and prints the
+/// report. Only with `merge` does it accept a backup of another store.
 pub(super) async fn restore(
     file: &Path,
     merge: bool,
     arguments: &StoreArguments,
 ) -> Result<(), Failure> {
     let backup = Opened::file(file)?;
-    backup.verify(true).await?;
+    let is_thorough = true;
+    backup.verify(is_thorough).await?;
 
     let found = backup.find().await?;
     // A backup of an older version does not name its store.
@@ -94,7 +97,8 @@ pub(super) async fn restore(
     }
 
     let to = Opened::at(url.clone()).await?;
-    to.verify(false).await?;
+    let is_thorough = false;
+    to.verify(is_thorough).await?;
     let driver = to.name_in_error(drive(to.store.clone())).await?;
     let log = audit_log_to_append(&driver, arguments).await?;
 
@@ -168,7 +172,8 @@ async fn record_loss(driver: &Driver, backup: &StoreStamp) -> Result<(), StoreEr
     driver.change_stamps(|stamp, moment| stamp.record_unwitnessed(found.clone(), moment.now)).await
 }
 
-/// The tokens that operators have revoked, and the keys that they have deleted.
+/// The audit entries since `since_us` about tokens that operators have revoked, and keys that they
+/// have deleted.
 pub(super) async fn removed_since(
     driver: &Driver,
     since_us: u64,
@@ -292,8 +297,10 @@ pub(super) fn record(entry: &Entry) -> Option<Record> {
     decode_record(&entry.value.bytes).ok()
 }
 
-/// The order that 0.5.0 has observed, if `entry` is its placeholder. The `present` record says
-/// whose order that is.
+/// The record for an order that 0.5.0 saw in observe mode, if `entry` is one.
+///
+/// That release stored only a *placeholder* for it, without rule or client, so these come from the
+/// `present` record. `None` if `present` is no order, or already has an observed try.
 fn observed_order(entry: &Entry, present: &Record) -> Option<Record> {
     let Ok(Stored::Mark(placeholder)) = decode_stored(&entry.value.bytes) else { return None };
     // A try that was observed may be this very placeholder.

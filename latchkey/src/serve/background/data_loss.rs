@@ -40,6 +40,7 @@ impl Task for WatchDataLoss {
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
+        // `watch` compares the stamp with the last one seen, and writes a new one.
         let stamped = self.driver.watch().await;
         let failure = stamped.as_ref().err().map(ToString::to_string);
         self.health.note_write(Writes::Changes, failure, Instant::now());
@@ -66,6 +67,7 @@ impl Task for WatchDataLoss {
 }
 
 impl WatchDataLoss {
+    /// Updates the metrics, and logs a loss once, and again if it grows or is acknowledged.
     fn report(&mut self, open_loss: Option<OpenLoss>) {
         let losses = &self.health.losses;
         let was_open = losses.is_open.swap(open_loss.is_some(), Ordering::Relaxed);

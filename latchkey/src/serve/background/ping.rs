@@ -58,7 +58,8 @@ impl Task for Ping {
             Err(error) => {
                 self.health.note(Err(error.message.clone()), Instant::now());
 
-                // Gateways repeat their calls, so a few late packets cost no request.
+                // A ping that fails slowly, soon after a success, is not logged. Gateways repeat
+                // their calls, so a few late packets cost no request.
                 let is_only_late =
                     began.elapsed() > limit / 2 && self.answered_at.elapsed() < READY;
                 if !is_only_late {

@@ -1,4 +1,5 @@
-//! Remembers which tokens are revoked, and writes them again if the store has lost that.
+//! Keeps the ids of operators' revoked tokens in the server's memory, and writes them back if the
+//! store has lost them. Otherwise a restored store would accept these tokens again.
 
 use latchkey_state::tables::RevokedTokens;
 

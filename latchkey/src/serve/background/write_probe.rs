@@ -1,8 +1,9 @@
-//! Finds out whether the store takes new keys, and tells the readiness probe.
+//! Finds out whether the store takes new keys, by writing a test entry (a *probe*), and tells
+//! `/readyz`.
 //!
-//! Slow stores get probes too, so probes must be rare. But the period must be shorter than
-//! [`READY`](crate::serve::health::READY), so that a second probe runs before one failure makes the
-//! server unready.
+//! A probe adds load even to a store that is already slow, so probes must be rare. But the task's
+//! period must be shorter than [`READY`](crate::serve::health::READY), so that a second probe runs
+//! before one failure makes the server unready.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

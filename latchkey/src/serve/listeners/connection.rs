@@ -27,8 +27,8 @@ use super::certificate::{Certificate, revoked};
 use super::http2;
 use super::served::{FIRST_REQUEST, Served, stopped};
 
-/// The time limit for later requests. Gateways should close idle connections earlier, so that they
-/// never use one that is closing.
+/// How long a connection may wait for each request after its first. Gateways should close idle
+/// connections earlier, so that they never use one that is closing.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How long a client may read nothing of a response.
@@ -37,7 +37,10 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How much is read at once. Without a limit, an unfinished head takes four times its size.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Serves a connection. If `stop` is true, it ends after the current request.
+/// Serves a connection. Once `stop` is true, it ends after the current request.
+///
+/// `caller` learns who has authenticated on it. `_permit` is its place within the listener's limit
+/// of connections, and is given back at the end.
 pub(super) async fn serve_connection(
     stream: TcpStream,
     tls: Option<(TlsAcceptor, Certificate)>,

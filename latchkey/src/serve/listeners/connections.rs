@@ -35,8 +35,8 @@ impl Connections {
         self.count() > self.free.available_permits()
     }
 
-    /// Waits for room for another connection. If there is none, closes a connection that may be
-    /// replaced.
+    /// Waits for room for another connection, and returns the permit that it must hold. If there is
+    /// no room, closes a connection that may be replaced.
     pub(super) async fn enter(
         &self,
         unauthenticated: &mut Unauthenticated,

@@ -1,4 +1,5 @@
-//! HTTP/2 for browsers.
+//! Serves one HTTP/2 connection of the admin listener, for browsers. It limits the time and memory
+//! that a caller gets before it has authenticated (`is_known`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -28,7 +28,8 @@ impl<T> Default for Cached<T> {
 }
 
 impl<T: Clone + Send + 'static> Cached<T> {
-    /// `None` if `read` fails, or if it is slow and there is no recent value.
+    /// The last value if it is fresh, or else the result of `read`. `None` if `read` fails, or if
+    /// it is slow and there is no recent value.
     pub(super) async fn get(
         &self,
         read: impl Future<Output = Option<T>> + Send + 'static,

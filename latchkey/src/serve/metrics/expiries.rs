@@ -9,10 +9,11 @@ use latchkey_state::endpoint::Endpoint;
 
 use crate::serve::listeners::certificate::Certificate;
 
-/// An operator's token with a shorter life is meant to expire.
+/// An operator's token with a shorter life is meant to expire, so it gets no metric.
 const LASTING_US: u64 = 14 * DAY_US;
 
-/// Unix times by kind and name. Of several tokens with one name, the last has replaced the others.
+/// The Unix time at which each certificate or token expires, by kind and name. Of several
+/// operators' tokens with one name, the one that expires last counts, as it replaces the others.
 pub(super) fn all(
     certificate: Option<&Certificate>,
     endpoint: &Endpoint,

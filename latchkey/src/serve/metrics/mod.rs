@@ -82,6 +82,7 @@ impl Metrics {
         Self { admin, ..self }
     }
 
+    /// Records the time of each scrape in `setup`, for `latchkey check --production`.
     #[must_use]
     pub(super) fn noting_scrapes_in(self, setup: Arc<Mutex<ServerSetup>>) -> Self {
         Self { setup, ..self }
@@ -257,15 +258,16 @@ impl Metrics {
     }
 }
 
-/// Without `findings`, the store is too slow or too damaged for a status, so nothing is known to be
-/// all right.
+/// Writes the findings of `latchkey status`. `None` means that the store is too slow or too damaged
+/// for a status, which counts as an urgent finding.
 fn write_status(text: &mut Text, findings: Option<&[Finding]>) {
     let must_act = findings.is_none_or(|findings| !findings.is_empty());
     text.value(&families::MUST_ACT, must_act.into());
 
     text.family(&families::FINDING);
     let Some(findings) = findings else {
-        write_finding(text, FindingKind::Unavailable, "", true);
+        let (no_rule, is_urgent) = ("", true);
+        write_finding(text, FindingKind::Unavailable, no_rule, is_urgent);
         return;
     };
     for finding in findings {

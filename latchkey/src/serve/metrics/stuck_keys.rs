@@ -71,7 +71,8 @@ async fn count(driver: &Driver, asked: &AskedRules) -> Result<StuckCounts, Store
     })
 }
 
-/// Gateways name the rules, so there may be any number.
+/// Keeps [`RULES_MAX`] rules, and sums up the others under [`NO_RULE`]. Gateways name the rules, so
+/// there could otherwise be any number of series.
 fn bounded(counts: ByRule) -> ByRule {
     let others: u64 = counts.values().skip(RULES_MAX).sum();
     let mut named: ByRule = counts.into_iter().take(RULES_MAX).collect();

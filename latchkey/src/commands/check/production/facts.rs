@@ -22,11 +22,11 @@ use crate::output::{is_for_people, print_aside};
 /// A server that has not renewed its entry for this long has stopped.
 const SILENCE_US: u64 = 3 * RENEWED_EVERY_S * SECOND_US;
 
-/// Each request to the server can fail alone, and then affects only the items that need its
-/// response.
+/// What the items of the checklist are judged by. Each request to the server can fail alone, and
+/// then only the items that need its response become `Unknown`.
 pub(super) struct Facts<'a> {
     filters: &'a [Filter<'a>],
-    /// With only the servers that run right now.
+    /// The store's settings, and how each server that runs right now describes itself.
     pub(super) setup: Result<Setup, String>,
     pub(super) status: Result<Status, String>,
     /// The last hour's sums for each rule and client.
@@ -94,8 +94,10 @@ fn get<T: DeserializeOwned>(
     Ok(client.get(path, query).map_err(|failure| failure.to_string())?.body)
 }
 
-/// A server that was killed a moment ago still has a fresh entry. So each server must renew its
-/// entry while we wait.
+/// The setup, with only the servers that are alive.
+///
+/// Each server renews an entry in the store every few seconds. One that was killed a moment ago
+/// still has a fresh entry, so this waits, and keeps only the servers that renew theirs.
 fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
     let first: Setup = get(client, "/setup", &())?;
     let began = Instant::now();

@@ -108,7 +108,8 @@ fn note(facts: &Facts<'_>) -> Option<String> {
     }
 }
 
-/// The worst flaw decides. The line names the others too, so that whoever accepts the item has seen them.
+/// Judges one item, by its own test and by the `findings` of `latchkey check`. The worst flaw
+/// decides. The text names the others too, so that whoever accepts the item has seen them.
 fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
     let own = match item {
         Item::Routes => traffic::routes(facts),
@@ -133,6 +134,7 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
         // Ask about a service that sheds load with 503 only if a rule would then hold the key.
         Item::Shedding if facts.rules().is_ok_and(|mut all| all.all(rules::decides_503)) => Ok(()),
         Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts | Item::Shedding => {
+            // Only the user can know these. The question is the item's requirement.
             Err(ItemResult::Question.because(item.explained().0))
         }
     };

@@ -1,5 +1,8 @@
 //! Judges the checklist items of `latchkey check --production` that need only Envoy's
 //! configuration.
+//!
+//! A rule with `key.is_session` has no keys to keep. It only stops overlapping requests of one
+//! session, so the items about retention and unknown outcomes do not apply to it.
 
 use latchkey_core::config::{OnStateFailure, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
@@ -36,7 +39,8 @@ pub(super) fn flaws(item: Item, findings: &Findings) -> Vec<Flaw> {
     flaws
 }
 
-/// Each error belongs to some item. A warning does only if it contradicts that item.
+/// The item of the checklist that this kind of finding counts against. Each error belongs to some
+/// item. A warning does only if it contradicts that item.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new error belongs to `routes`")]
 fn item_of(lint: Lint) -> Option<Item> {
     Some(match lint {

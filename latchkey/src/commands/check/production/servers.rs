@@ -137,8 +137,10 @@ pub(super) fn access(facts: &Facts<'_>) -> Judgement {
     Ok(())
 }
 
-/// Gateways do not sign off. So another configuration counts only if it has called since this one
-/// began.
+/// Fails unless the gateways run this configuration, and no other in its namespace.
+///
+/// A gateway that stops does not tell the server, so the old configuration stays listed for a
+/// while. It only counts if it has called since the new one began.
 pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
     let hashes: Vec<_> = facts.filters()?.iter().map(hash).collect();
     let now_us = known(&facts.setup)?.now_us;

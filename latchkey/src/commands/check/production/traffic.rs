@@ -20,6 +20,7 @@ pub(super) fn routes(facts: &Facts<'_>) -> Judgement {
     Err(Fail.with_remedy(format!("{}.", finding.text), RUN_STATUS))
 }
 
+/// Fails if many requests of a rule have ended without a known result, as after a short timeout.
 pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
     let mut has_requests = false;
     for Rule { name, .. } in facts.rules()? {
@@ -44,6 +45,7 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
     unknown_if(!has_requests, "No request has reached your service in the last hour.")
 }
 
+/// Fails if many of the rule's requests had a missing, invalid or reused key.
 pub(super) fn client_keys(facts: &Facts<'_>, Rule { name, key, .. }: &Rule) -> Judgement {
     // Leave out requests without a client, which may come from scanners.
     let named = last_hour(facts, |whole| whole.rule == *name && !whole.client.is_empty())?;
@@ -77,7 +79,8 @@ fn last_hour(facts: &Facts<'_>, is_wanted: impl Fn(&Whole) -> bool) -> Judgement
     Ok(sums)
 }
 
-/// At least 5 %, and more than the one or two that somebody has provoked for practice.
+/// Whether `requests` are at least 5 % of `all`, and more than the one or two that somebody has
+/// provoked for practice.
 fn are_many(requests: u64, all: &Sums) -> bool {
     requests > 2 && 20 * requests >= all.results.values().sum::<u64>() + all.observed.requests
 }

@@ -172,7 +172,7 @@ pub(super) fn request(
     })
 }
 
-/// `payments` for `/v1/payments`.
+/// A name for the rule that guards `path`: `payments` for `/v1/payments`.
 fn rule_name<'a>(path: &'a str, envoy: &Document) -> &'a str {
     // A route that has metadata for Latchkey may name the rule `default`.
     if envoy.text.contains("filter_metadata") && envoy.text.contains("latchkey") {

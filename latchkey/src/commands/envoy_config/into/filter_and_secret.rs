@@ -1,4 +1,5 @@
-//! Writes what Envoy needs next to its changed configuration: the filter, and the secret.
+//! `envoy-config --into`: writes what Envoy needs next to its changed configuration: the filter's
+//! WebAssembly file, and the secret. `new` is that changed configuration.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,8 @@ use crate::commands::envoy_config::pairing::{self, Pairing, Replacement};
 use crate::commands::envoy_config::{EnvoyConfigArguments, files};
 use crate::embedded::FILTER_FILE;
 
-/// Another name for the filter, if the file that `new` names does not suit its rules.
+/// A new file name for this version's filter, if the file that the configuration loads is another
+/// build, which does not fit its rules. `None` if that file can stay.
 pub(super) fn filter_replacement(
     users_files: &UsersFiles,
     arguments: &EnvoyConfigArguments,
@@ -47,6 +49,7 @@ pub(super) fn write(
     // Envoy already has a filter or a variable that the old configuration mentions.
     let is_wanted = |name: &str| arguments.files.is_some() || !users_files.mentioned(name);
     let filter = new.filter.as_str();
+    // We only write a filter under one of the names that Latchkey's releases use.
     let is_ours = pairing::is_own_name(filter)
         || arguments.filter.as_deref().is_some_and(pairing::is_name_of_a_release);
     let needs_filter = replacement.is_some() || (is_ours && is_wanted(filter));

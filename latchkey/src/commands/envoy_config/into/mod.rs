@@ -103,6 +103,7 @@ const fn refusal(stderr: String) -> Output {
     Output { stdout: String::new(), stderr, code: EXIT_REFUSED }
 }
 
+/// Fails if the result is to be printed, but another file than the main one has to change too.
 /// Standard output holds only the main file.
 fn ensure_printable(files: &UsersFiles, arguments: &EnvoyConfigArguments) -> Result<(), String> {
     if arguments.write || arguments.existing.diff {

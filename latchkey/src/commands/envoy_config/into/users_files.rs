@@ -155,7 +155,8 @@ impl UsersFile {
     }
 }
 
-/// Envoy's file can have API keys. The pattern also fits later copies, such as `FILE.bak.2`.
+/// Makes Git ignore the backup, because Envoy's file can have API keys. The pattern also fits later
+/// copies, such as `FILE.bak.2`.
 fn hide_backups_from_git(backup: &Path) {
     let name = backup.to_string_lossy();
     let without_number = name.trim_end_matches(char::is_numeric).trim_end_matches('.');

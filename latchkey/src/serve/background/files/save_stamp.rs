@@ -1,5 +1,7 @@
-//! Keeps the [`StampFile`] up to date. This is a task of its own, so that a slow disk delays no
-//! check for lost data.
+//! The server's task that saves the store's *stamp* (its id, and the time of its last write) in the
+//! local [`StampFile`]. After a restart, that file reveals an old copy of the store.
+//!
+//! This is a task of its own, so that a slow disk delays no check for lost data.
 
 use std::sync::Arc;
 

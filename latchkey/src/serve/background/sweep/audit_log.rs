@@ -1,5 +1,5 @@
-//! Deletes the entries of the audit log that are older than `audit_retention_days`, and those of
-//! requests that may have run twice.
+//! Deletes the entries that are older than `audit_retention_days` from the audit log, and from the
+//! list of requests that may have run twice.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,7 @@ impl Task for SweepAuditLog {
 
     async fn run(&mut self) -> Result<(), TaskError> {
         let moment = self.driver.moment();
+        // The store's clock has jumped lately, so recent entries could look old.
         if moment.is_clock_in_doubt {
             return Ok(());
         }

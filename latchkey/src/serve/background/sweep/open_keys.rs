@@ -24,7 +24,8 @@ impl Task for SweepOpenKeys {
 
     async fn run(&mut self) -> Result<(), TaskError> {
         let swept = sweep_listed_keys(&self.driver).await;
-        // Retries find expired keys too, so their audit entries must not depend on the list.
+        // A retry can also find that its key has expired. So write the audit entries even if the
+        // sweep above has failed.
         while audit_expiries(&self.driver, &self.log).await? > 0 {
             sleep(BUSY_PAUSE).await;
         }

@@ -16,6 +16,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The pause while there is more to delete. Deletion must keep up with new keys.
 pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
+/// Sleeps after a step of a sweep, and only briefly if the step had much to do.
+///
 /// `dropped` keys were deleted. `unlisted` keys were moved to the index of keys that wait for a
 /// retry.
 pub(super) async fn pause_after(Swept { dropped, unlisted, .. }: Swept) {
