@@ -65,7 +65,7 @@ pub(crate) fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     assignments(text).rfind(|(other, _)| *other == name).map(|(_, value)| value)
 }
 
-/// As in a shell, a variable's last line counts.
+/// All variables in `text`. As in a shell, a variable's last line counts.
 pub(crate) fn all(text: &str) -> BTreeMap<String, String> {
     assignments(text).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

@@ -53,6 +53,8 @@ impl RunningUp {
         entries.flatten().filter_map(|entry| Self::read(&entry.path())).collect()
     }
 
+    /// The `up` that the file describes, if it still runs, and so holds the lock. Deletes the file
+    /// of one that was killed.
     fn read(path: &Path) -> Option<Self> {
         let metadata = fs::symlink_metadata(path).ok()?;
         let is_own = metadata.uid() == rustix::process::geteuid().as_raw();

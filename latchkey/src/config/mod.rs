@@ -1,5 +1,9 @@
 //! Builds the server's configuration from its settings, and checks them. An invalid setting stops
 //! the start.
+//!
+//! `latchkey init` saves the address and id of its store next to the settings. That is the
+//! *prepared* store, and a server starts on no other. With the setting `only`, a process runs just
+//! the endpoint for gateways (`state`), or just the admin API.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -194,8 +198,11 @@ fn logs(settings: &Settings) -> Result<Logs, ConfigError> {
     })
 }
 
-/// A flag or a second settings file must not lead a server past the store that `latchkey init` has
-/// prepared next to it. Whoever means another store there sets `store_must_exist` to false.
+/// The store that `latchkey init` has prepared for the settings file, or else in its folder or the
+/// current one.
+///
+/// A flag or a second settings file must not lead a server past that store. Whoever means another
+/// store there sets `store_must_exist` to false.
 fn prepared_store(
     settings: &Settings,
     file: Option<&Path>,
@@ -211,9 +218,11 @@ fn prepared_store(
     Ok(prepared.map(|prepared| prepared.with_data_dir(data_dir(settings, variables).ok())))
 }
 
-/// Whether a missing or empty store is an error. After `latchkey init`, a server must not create a
-/// second store on this machine by accident. So `store_must_exist` alone decides only if it is set,
-/// if `store` is set, or if the settings file names a data directory.
+/// Whether a missing or empty store is an error.
+///
+/// `store_must_exist` decides if it is set, if `store` is set, or if the settings file names a data
+/// directory. Otherwise the store must exist once `latchkey init` has run on this machine, so that
+/// a server creates no second store by accident.
 fn must_exist(settings: &Settings, variables: &Variables) -> Result<bool, ConfigError> {
     let chosen = settings.get(table::STORE_MUST_EXIST);
     let directory = settings.get(table::DATA_DIR);
@@ -370,9 +379,11 @@ fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigEr
     }
 }
 
-/// The secret in the variable `name`, unless the setting `file` names a file for it. A terminal
-/// that also starts Envoy has the variable anyway, so that is an error only if the file lacks its
-/// value.
+/// The secret in the variable `name`, or in what `latchkey init` has saved. `None` if there is
+/// none, or if the setting `file` names a file, which the caller then reads.
+///
+/// Having both the variable and the file is an error only if the file lacks the variable's value,
+/// because a terminal that also starts Envoy has the variable anyway.
 fn unless_in_file<'a>(
     name: &str,
     file: &Setting,
@@ -440,7 +451,7 @@ fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigE
     Ok(url)
 }
 
-/// It follows the XDG specification, which ignores relative paths.
+/// The data directory, by the XDG specification, which ignores relative paths.
 pub(crate) fn default_data_dir(variables: &Variables) -> Option<PathBuf> {
     let absolute = |name| variables.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || Some(absolute("HOME")?.join(".local/share"));

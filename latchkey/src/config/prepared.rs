@@ -129,6 +129,7 @@ impl Prepared {
         self.data_file("last-write", file.as_os_str().as_encoded_bytes())
     }
 
+    /// The `address-…` link for the store at `url`.
     pub(crate) fn stamp_link(&self, url: &StoreUrl) -> PathBuf {
         self.data_file("address", url.address().as_bytes())
     }

@@ -1,5 +1,8 @@
 //! `latchkey audit accept`: signs the entries that `audit verify` reports as not covered by a
 //! signature.
+//!
+//! `audit verify` prints a *code* that stands for exactly these entries. This command verifies the
+//! log again, and only signs if it gets the same code.
 
 use clap::Args;
 use latchkey_admin_api::{Integrity, audit_entry};

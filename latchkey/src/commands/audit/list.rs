@@ -59,7 +59,8 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The server looks at a limited number of entries for each page, so a page can be empty.
+/// Asks for pages until it has the wanted number of entries, or the log ends. The server looks at a
+/// limited number of entries for each page, so a page can be short or empty.
 fn full_page(client: &Client, query: &AuditQuery) -> Result<AuditPage, Failure> {
     let wanted = query.limit.unwrap_or(ENTRIES);
     let mut page = client.get::<AuditPage>("/audit", query)?.body;

@@ -64,7 +64,8 @@ pub(crate) fn run(arguments: &SettleArguments) -> Result<(), Failure> {
     client.show("/settlements", &(), list)
 }
 
-/// Starts a settlement, unless you only want its preview.
+/// Shows the preview, asks for confirmation, and starts the settlement. `None` for a dry run.
+/// `file` is the content of `path`, in Base64.
 fn start(
     client: &Client,
     arguments: &SettleArguments,
@@ -105,6 +106,7 @@ fn start(
     if preview.changes == 0 {
         return Err(Failure::NotDone(why_nothing_changes(&preview, &asked.choices).to_owned()));
     }
+    // Without --label, --key or --upstream-key, the server has guessed how lines name their keys.
     if change.yes && asked.choices.template.is_empty() {
         let flag = flag(&preview.choices);
         return Err(Failure::Usage(format!(
@@ -213,6 +215,7 @@ fn response(arguments: &SettleArguments) -> Result<Option<SuppliedResponse>, Fai
     Ok(Some(SuppliedResponse { headers, body: body.unwrap_or_default() }))
 }
 
+/// The lines that `--only COLUMN=VALUE` selects. `None` for all lines.
 fn selection(conditions: &[Condition]) -> Result<Option<LineSelection>, Failure> {
     let Some(first) = conditions.first() else { return Ok(None) };
     if conditions.iter().any(|other| other.column.to_lowercase() != first.column.to_lowercase()) {

@@ -105,7 +105,8 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// No token exists without an entry in the audit log.
+/// Creates a token, and returns its description and its secret text. If the audit log cannot record
+/// that, it removes the token again.
 pub(super) async fn create_audited(
     driver: &Driver,
     log: &AuditLog,
@@ -201,7 +202,8 @@ async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The tokens that servers reject until you confirm them.
+/// The tokens that servers reject until you confirm them. They are older than a loss of data, so
+/// the store may have lost that one was revoked.
 pub(super) struct InDoubt {
     pub(super) tokens: Vec<TokenInfo>,
     /// They were all created before this time.
