@@ -1,4 +1,8 @@
 //! A recorded data loss: its period, its cause, and the namespaces that it affects.
+//!
+//! A store can lose writes, as in a failover to a replica that lags. Retries of the lost keys would
+//! run again. So servers record the loss in the store's *stamp*, the entry by which they detect it,
+//! until an operator acknowledges it. Times are µs of the store's clock.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +66,7 @@ impl Loss {
         }
     }
 
-    /// Merges the unacknowledged data losses in `stamps`.
+    /// Merges the unacknowledged data losses in `stamps`. `None` if they have none.
     pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a StoreStamp>) -> Option<Self> {
         stamps.into_iter().filter_map(StoreStamp::open_loss).cloned().reduce(Self::merge)
     }

@@ -1,4 +1,5 @@
-//! What a move does if its target is a separate store that has data, as after a trial copy.
+//! Plans the move of Latchkey's data to another store if that target already has data, as after a
+//! trial copy.
 //!
 //! A move copies the data of a source store into a target, and then marks the source as moved.
 //!
@@ -20,20 +21,23 @@ pub struct MoveSide {
     /// Whether the other store lacks the latest entry of its audit log. Revoking a token changes
     /// neither a stamp nor a key.
     pub has_own_audit_entry: bool,
-    /// Whether `latchkey init` has prepared this machine's server for it. A running server says
-    /// less, because people also start one on a trial copy.
+    /// Whether `latchkey init` has set up this machine's server to use this store, which suggests
+    /// that it is in real use. A running server would not show that, because people also start one
+    /// on a trial copy.
     pub is_prepared: bool,
 }
 
-/// Whether the other store of a move has this store's keys. Expired keys do not count.
-/// The greatest value of any key counts for the store.
+/// Whether the other store of a move has this store's keys. Expired keys do not count. Keys are
+/// compared one by one, and the latest variant in this list that any key has counts for the whole
+/// store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Keys {
     /// This store has no keys.
     None,
     /// The other store knows at least as much about each key.
     AllInOther,
-    /// The same, but the other store has since released or deleted a key that this one protects.
+    /// The other store lacks nothing, but has since released or deleted a key whose retries this
+    /// store stops.
     SomeFreedInOther,
     /// The other store lacks a key, or its result.
     SomeOnlyHere,
@@ -54,6 +58,7 @@ impl Keys {
     }
 }
 
+/// Whether the key waits for a retry, or the order may be paid by another key.
 fn lets_request_run(record: &Record) -> bool {
     matches!(record.state, State::Retryable { .. }) || (record.is_order() && record.frees_order())
 }
@@ -81,6 +86,8 @@ pub enum MoveRefusal {
 /// # Errors
 /// If the move could lose a key or a decision, or let a request run again.
 pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Result<MovePlan, MoveRefusal> {
+    // The target may already have everything. If it has released or deleted keys, accept that only
+    // if it is in real use: on a trial copy, somebody may only have practised.
     if !source.has_own_audit_entry && has_received(&target.found, source) {
         let target_is_live = target.is_prepared && !source.is_prepared;
         match source.keys {
@@ -91,6 +98,7 @@ pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Result<MovePlan, MoveR
         }
     }
 
+    // Otherwise the target can be overwritten, if it has nothing that the source lacks.
     let is_old_copy = source.found.includes(&target.found) || is_unused_copy(target, source);
     if is_old_copy && target.keys != Keys::SomeOnlyHere {
         return Ok(MovePlan::RefillTarget);
@@ -98,6 +106,8 @@ pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Result<MovePlan, MoveR
     Err(MoveRefusal::Diverged)
 }
 
+/// Whether `copy` is a copy of `original` that was never in real use.
+///
 /// A server stamps its store even while it is idle. So a copy on which someone has only tried to
 /// start a server has writes that its original lacks, although nobody has decided anything there.
 fn is_unused_copy(copy: &MoveSide, original: &MoveSide) -> bool {
@@ -110,11 +120,13 @@ fn is_unused_copy(copy: &MoveSide, original: &MoveSide) -> bool {
 /// Whether a copy or a merge has brought the latest state of `source` into `target`.
 fn has_received(target: &Found, source: &MoveSide) -> bool {
     match (&target.stamp, &source.found.stamp) {
-        // A merge into a copy records the writes that the copy had missed.
+        // A copy has its original's id. It is up to date if it has the original's last stamp, or if
+        // a merge has recorded the writes that it had missed, as a loss.
         (Some(copy), Some(original)) if copy.id == original.id => {
             copy.unrecorded_loss(&original.as_seen(), None).is_none()
         }
-        // In another store, only the keys can show a merge.
+        // Stamps with different ids cannot be compared, so only the keys can show a merge. The
+        // caller compares them, which proves nothing if the source has none.
         _ => source.keys != Keys::None,
     }
 }

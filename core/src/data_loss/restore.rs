@@ -1,4 +1,5 @@
-//! What a restore does if both the backup and the store have a record for the same key or order.
+//! What the restore of a backup does if both the backup and the store have a record for the same
+//! key or order. `present` is the store's record.
 //!
 //! An order's record nests a record for each key that has tried to pay it: its *tries*. A plain key
 //! is its own only try. A *fence* orders a key's attempts, so a higher fence is a later attempt.
@@ -65,10 +66,12 @@ fn is_same_try(backup: &Record, present: &Record) -> bool {
 /// Whether the backup's record of one payment attempt for an order should replace the store's. A
 /// success is undone only if the service has said that the payment has failed after all.
 fn knows_more(backup: &Record, present: &Record) -> bool {
-    // "Reopened" means that the service has said so.
+    // A try is *reopened* if the service has said that its payment has failed after all. That
+    // outranks the other record, unless the store has a later attempt than a reopened backup.
     if backup.is_reopened() || present.is_reopened() {
         return !present.is_reopened() && backup.fence >= present.fence;
     }
+    // The store's try has surely not paid, and that is newer than all that the backup knows.
     let is_later_decision = present.frees_order()
         && present.changed_at > backup.changed_at
         && !overlooks_attempt(present, backup);
@@ -87,6 +90,7 @@ pub fn replaces(backup: &Record, present: &Record) -> bool {
     }
 
     let is_later = backup.changed_at > present.changed_at && !overlooks_attempt(backup, present);
+    // The store does not know the backup's latest attempt, and would let a retry run.
     let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
     // The backup has this attempt's result. The store's record (`present`) may still have a later
     // change time, if a retry found it in progress and updated it.

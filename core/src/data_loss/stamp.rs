@@ -1,4 +1,8 @@
 //! The entry that servers keep writing to a store, to notice lost data and jumps of its clock.
+//!
+//! Servers write the time into this *stamp* every second, and they and their gateways remember what
+//! they have seen. Say that a gateway has seen 12:00:05, and the store's stamp went from 12:00:01
+//! straight to 12:00:09. Then the store has lost the writes after 12:00:01.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,9 +53,9 @@ pub struct StoreStamp {
     pub born_us: u64,
     /// When a server last wrote a stamp to the store. This value never decreases.
     pub at_us: u64,
-    /// Intervals between consecutive writes of the stamp. If a server or gateway saw a stamp with a
-    /// time inside an interval, the store has lost that write. This proves data loss even after
-    /// later writes.
+    /// Intervals between consecutive writes of the stamp, as `(from, to)`, newest first. If a
+    /// server or gateway saw a stamp with a time inside an interval, the store has lost that write.
+    /// This proves data loss even after later writes.
     pub(super) gaps: Vec<(u64, u64)>,
     /// The store's latest data loss.
     pub loss: Option<Loss>,
@@ -172,7 +176,8 @@ impl StoreStamp {
     }
 
     /// Whether this is the stamp of a backup, or of a copy that lacks a write that servers have
-    /// `seen`. Such a store may lack the latest keys, so it must not move back.
+    /// `seen`. Such a store may lack the latest keys, so its data must not be moved back into the
+    /// store in use.
     #[must_use]
     pub fn is_old_copy<'a>(&self, seen: impl IntoIterator<Item = &'a SeenStamp>) -> bool {
         // A backup distrusts all tokens up to its last write. A server's next write is later.
@@ -221,8 +226,8 @@ impl StoreStamp {
         self.advance(now);
     }
 
-    /// Records a loss if a node has evicted keys. `last` has the counts that this server has
-    /// compared before.
+    /// Records a loss if a node of the store has evicted keys to free memory. `counts` are the
+    /// nodes' counts now, and `last` has those that this server has compared before.
     ///
     /// A node's first count proves nothing, because it may be older than our keys. A count can also
     /// be reset.
@@ -238,6 +243,8 @@ impl StoreStamp {
 
         for (node, count) in counts {
             let last = last.and_then(|last| last.get(node));
+            // A node that the stamp does not know starts with this server's last count, or else
+            // with its present one.
             let known = self.evictions.entry(node.clone()).or_insert(*last.unwrap_or(count));
             // An unchanged count says nothing, because another server may have read a newer one.
             if last == Some(count) {

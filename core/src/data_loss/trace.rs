@@ -1,4 +1,7 @@
 //! Whether a data loss has removed an execution from its record, and whether the key has run again.
+//!
+//! An *execution* is a gateway's work on one request. Its *fence* is a number that rises with each
+//! attempt of the key. `record` is what the store has for that key after the loss.
 
 use crate::record::attempts::{Attempt, Fate};
 use crate::record::counter::Counts;

@@ -9,7 +9,7 @@ use super::{Loss, SeenStamp, StoreStamp};
 /// What there is at a store's address.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// Stores of old versions have none.
+    /// The store's stamp. An empty store has none, and neither has that of an old version.
     pub stamp: Option<StoreStamp>,
     /// Whether a server has ever written to it.
     pub has_data: bool,
@@ -41,8 +41,10 @@ pub enum Verdict {
     Moved(String),
 }
 
-/// Judges a store. Read `expected` first, because a running server writes a newer stamp every
-/// second.
+/// Compares the store that was `found` with the `expected` one, if any.
+///
+/// The caller must read `expected` before `found`. A running server writes a newer stamp every
+/// second, so the other order could make an intact store look older.
 #[must_use]
 pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
     let Some(stamp) = &found.stamp else {
@@ -71,8 +73,9 @@ pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
 }
 
 impl SeenStamp {
-    /// Whether this store can be a fresh start in place of `other`. Two stores that were used side
-    /// by side belong to different installations.
+    /// Whether this store was first written after `other` was last seen, so that it can be a fresh
+    /// start in place of `other`. Two stores that were used side by side belong to different
+    /// installations.
     #[must_use]
     pub const fn began_after(&self, other: &Self) -> bool {
         self.born_us > other.at_us

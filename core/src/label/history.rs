@@ -9,6 +9,9 @@
 //! A label is the user's own name for an operation, such as an order number. A *stranger's* key is
 //! one without authentication. The store may evict it (`may_be_dropped`), and it never gets into a
 //! client's own list.
+//!
+//! A list *overflows* once a key does not fit. It then takes no more keys, and only notes until
+//! when a key that it lacks can exist (`overflows_until_us`).
 
 use serde::{Deserialize, Serialize};
 
@@ -71,7 +74,8 @@ impl LabelGroup {
     #[must_use]
     pub fn new(mut shared: LabelHistory, own: &LabelHistory, now: StoreTime) -> Self {
         let lacks_other_clients = shared.overflows_until_us.is_some();
-        // From that time on, no key of this client can be missing from both lists.
+        // Once `clients_complete_from_us` has passed, each key of this client is in one of the two
+        // lists.
         let is_complete = shared.clients_complete_from_us.is_some_and(|from_us| from_us <= now.0);
 
         for key in own.keys.iter().chain(&own.latest_success) {
@@ -85,7 +89,7 @@ impl LabelGroup {
             lacks_own_keys: (lacks_other_clients && !is_complete)
                 || own.overflows_until_us.is_some(),
             lacks_other_clients,
-            // One of them is `latest_success`, which is now in `keys`.
+            // One of the successes that did not fit is `latest_success`, which is now in `keys`.
             successes_left_out: own.successes_left_out.saturating_sub(1),
         }
     }
@@ -123,8 +127,8 @@ impl LabelHistory {
         }
 
         let is_full = self.overflows_until_us.is_some();
-        // Do not index this unauthenticated key again. Its claim would have indexed it, so its
-        // absence means that the key was evicted while this update was queued.
+        // A key is first listed while it runs. So if a stranger's key is past that and is not
+        // listed, it was evicted while this update was queued. Do not list it again.
         if key.may_be_dropped && key.standing != Standing::Running && !is_full {
             return false;
         }
@@ -173,6 +177,7 @@ impl LabelHistory {
         }
 
         let is_full = self.overflows_until_us.is_some();
+        // A declined key has not paid, so a full list loses nothing without it.
         if key.standing == Standing::Declined && (is_full || self.keys.len() >= KEYS_MAX) {
             return false;
         }
@@ -188,6 +193,7 @@ impl LabelHistory {
             return true;
         }
 
+        // The key does not fit. Of such keys, only the latest success is kept.
         let is_new_success = key.standing == Standing::Succeeded
             && self
                 .latest_success

@@ -51,8 +51,12 @@ pub fn history_name(subject: &Subject) -> Option<[u8; 32]> {
     (!subject.label.is_empty()).then(|| name_of(&subject.namespace, &subject.label))
 }
 
-/// The history and the client's name for each of the subject's [aliases](Subject::aliases). A key
-/// is entered in all of these too, so that the keys from before a new secret find it.
+/// For each of the subject's [aliases](Subject::aliases): the store's name for that label's list,
+/// and the client's name.
+///
+/// A label or a client that is a credential is stored as a digest, and so has one alias for each
+/// secret. A key is entered in all of these lists too, so that the keys from before a new secret
+/// find it.
 pub fn alias_histories(subject: &Subject) -> impl Iterator<Item = ([u8; 32], &String)> {
     let labelled = subject.aliases().iter().filter(|alias| !alias.label.is_empty());
     labelled.map(|alias| (name_of(&subject.namespace, &alias.label), &alias.client))

@@ -26,6 +26,7 @@ pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdic
     // When an operator released this key in spite of the other keys, or 0 if nobody has. Only what
     // those keys did after that time counts.
     let accepted_at = record.attempts.other_keys_accepted_at;
+    // Without knowledge of the other keys, run only if an operator has accepted that risk.
     let Some(others) = others else {
         let is_accepted = accepted_at > StoreTime(0);
         return if is_accepted { OtherKeysVerdict::Run } else { OtherKeysVerdict::Hold };

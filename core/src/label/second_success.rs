@@ -23,8 +23,11 @@ pub struct SecondSuccess<'a> {
     pub finding: Finding,
 }
 
-/// The double payments under `rule` among one client's `keys` with the same label. Rules are
-/// compared because a refund under another rule has the same label, but is not a second payment.
+/// The double payments under `rule` among one client's `keys` with the same label.
+///
+/// Rules are compared because a refund under another rule has the same label, but is not a second
+/// payment. Orders under `once_per` are included whatever their rule, since several rules can share
+/// them.
 #[must_use]
 pub fn second_successes<'a>(
     rule: &str,
@@ -37,10 +40,11 @@ pub fn second_successes<'a>(
         .filter(|key| counts_as_payment(key))
         .collect();
 
-    // Sort by fence, which is the time of a key's claim, with one exception. Say that key A gets
-    // stuck, key B pays, and then the service says that A was done too. A is then flagged as a
-    // suspected duplicate at once. Sort A last, so that this function also flags A, and not B. That
-    // repairs a lost write.
+    // Sort by fence, which is the time of a key's claim, so that the later payment counts as the
+    // duplicate. There is one exception. Say that key A gets stuck, key B pays, and then the
+    // service says that A was done too. A is then flagged as a suspected duplicate at once. Sort A
+    // last, so that this function also flags A, and not B. If the write of A's entry in the list of
+    // duplicates was lost, it is then made again.
     let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
         (record.is_some_and(is_suspected_by_done), key.fence, &key.identity)
@@ -67,6 +71,7 @@ fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
     let (key, record) = success;
     let request = request_of(success);
 
+    // The method and path of each earlier payment with the same rule and method.
     let mut earlier_requests = Vec::new();
     for other @ (other_key, other_record) in earlier {
         if key.is_order && other_key.is_order {
@@ -83,7 +88,8 @@ fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
         }
     }
 
-    // Capturing an earlier payment is not a double payment, but capturing it twice is.
+    // The same request again is a duplicate. So is any other, unless it is a later step of the
+    // first: capturing an earlier payment is not a double payment, but capturing it twice is.
     earlier_requests.contains(&request)
         || earlier_requests.first().is_some_and(|first| !is_later_step(first, request))
 }
@@ -125,6 +131,7 @@ pub fn are_two_steps(one: &str, other: &str) -> bool {
     is_later_step(one, other) || is_later_step(other, one)
 }
 
+/// Whether two requests, such as `POST /pay`, have different methods. False if one is unknown.
 fn has_other_method(one: &str, other: &str) -> bool {
     let Some((method, _)) = one.split_once(' ') else { return false };
     let Some((other_method, _)) = other.split_once(' ') else { return false };

@@ -55,6 +55,7 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
         // Any other failure lets a retry run, so there is nothing to add.
         Err(_) => return,
     }
+    // The key counts as used only if the request has one, and no retry may run.
     observation.ran |= !subject.key.is_empty() && !observation.may_rerun;
 
     let result = match run.fate() {
@@ -63,6 +64,7 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
         Fate::Declined | Fate::NoEffect => OrderResult::Declined,
         Fate::MayRun | Fate::Partial | Fate::Unknown => OrderResult::Unknown,
     };
+    // Only a request under `once_per` has an order to report.
     observation.order =
         subject.order.and(run.claim.candidates.first()).map(|candidate| ObservedOrder {
             identity: Identity::of(subject).0.to_vec(),

@@ -1,4 +1,5 @@
-//! What a gateway reports about a request in observe mode, besides its claim and its result.
+//! What a gateway reports about a request in observe mode, where rules let every request pass. The
+//! report also has the claim that enforcing would have sent, and the request's result.
 //!
 //! From claim and result, [`crate::transition::observed`] decides what enforce mode would have
 //! done. This module covers what no record can show: Envoy's own retries, identical requests that
@@ -16,8 +17,10 @@ use crate::record::journal::{CannotTell, ObservedRun};
 use crate::time::StoreTime;
 use crate::wire::state_v1::Observation;
 
-/// Two equal requests without a common key look like a retry if they are no further apart. Clients
-/// retry within seconds, and people order the same thing again after minutes.
+/// The longest time between two equal requests without a common key for which the second looks like
+/// a retry, in µs.
+///
+/// Clients retry within seconds, and people order the same thing again after minutes.
 pub const ALIKE_US: u64 = 60_000_000;
 
 /// The tolerated skew between a gateway's clock and the store's, in µs. It includes the report's
@@ -27,6 +30,8 @@ const CLOCKS_DIFFER_US: u64 = 5_000_000;
 /// Who produced a response in observe mode: the upstream, another filter, or Envoy itself.
 #[must_use]
 pub fn origin(response: &UpstreamResponse<'_>) -> Origin {
+    // Nothing goes through an internal listener here. But Envoy's attributes give the same details
+    // and attempt count as that listener's headers, and `Route::Internal` judges by those.
     let origin = classify::origin(Route::Internal, response);
     // `attempts` is Envoy's count of its router's tries, as text.
     let is_unsent = matches!(response.attempts, None | Some(b"" | b"0"));
@@ -40,13 +45,14 @@ pub fn origin(response: &UpstreamResponse<'_>) -> Origin {
 /// either, the service was most likely down for all of them.
 #[must_use]
 pub fn is_resent(response: &UpstreamResponse<'_>) -> bool {
-    // `origin` says "never sent" only of a first attempt, so judge the last one as if it were that.
+    // The function `origin` never returns `NeverSent` after a retry, since an earlier attempt may
+    // have been sent. To learn whether the last attempt was sent, pass it as if it were the first.
     response.was_retried()
         && origin(&UpstreamResponse { attempts: Some(b"1"), ..*response }) != Origin::NeverSent
 }
 
 /// Why enforce mode might have got another result than this observe-mode `response`, which took
-/// `duration_us`.
+/// `duration_us`. `None` if the result would have been the same.
 #[must_use]
 pub fn cannot_tell(
     response: &UpstreamResponse<'_>,

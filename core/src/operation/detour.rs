@@ -1,5 +1,8 @@
 //! Why a server tells a gateway to claim again, as when a changed rule gives a stored key another
 //! name.
+//!
+//! A *claim* asks for the right to run a request. A key's *name*, or *identity*, is the digest
+//! under which its record is stored.
 
 use crate::record::subject::OrderDigest;
 

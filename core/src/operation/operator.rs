@@ -1,5 +1,9 @@
 //! What an operator can do to a record, such as a release, and the replies. A service's answer
 //! about a stuck key takes the same way.
+//!
+//! A key is *stuck* if its outcome is unknown, and its retries are blocked. An *execution* is a
+//! gateway's work on one request. A *label* is the user's own name for an operation, such as an
+//! order number.
 
 use crate::record::execution::{ExecutionId, Fence};
 use crate::record::final_kind::FinalKind;

@@ -67,10 +67,12 @@ impl AskedRules {
     ) -> Result<Self, AskedRuleError> {
         let mut rules = Self::default();
         for value in deciding {
-            rules.add(value.as_ref(), false)?;
+            let is_trial = false;
+            rules.add(value.as_ref(), is_trial)?;
         }
         for value in trials {
-            rules.add(value.as_ref(), true)?;
+            let is_trial = true;
+            rules.add(value.as_ref(), is_trial)?;
         }
         Ok(rules)
     }

@@ -1,5 +1,8 @@
 //! What is known about each attempt of a key. From that, [`crate::standing`] decides whether the
 //! key took effect.
+//!
+//! An *attempt* is one request that a gateway sends to the service for the key. A *late answer* is
+//! a response that comes after the gateway's timeout.
 
 use crate::record::{Fence, HISTORY_MAX};
 use crate::time::StoreTime;

@@ -1,5 +1,7 @@
 //! Counters of rare events, such as suspected duplicates, which the store updates atomically with
 //! the record.
+//!
+//! An *execution* is a gateway's work on one request. It owns the request's key for a *lease*.
 
 /// Rare events that a store counts in the same atomic step that causes them, so that the count
 /// survives restarts and adds up over a fleet.

@@ -1,4 +1,8 @@
-//! What is stored for a key.
+//! The *record*: what the store has for one idempotency key.
+//!
+//! An *execution* is a gateway's work on one request. It *claims* the key, and then owns it for a
+//! *lease*, which it renews. `hold` is the setting that forbids a retry after an unknown
+//! (ambiguous) outcome.
 //!
 //! ```text
 //!            claim                complete
@@ -180,6 +184,7 @@ impl Record {
     pub fn lease_until(&self, resumed_at: StoreTime) -> Option<StoreTime> {
         match &self.state {
             State::InProgress { .. } if self.subject.is_session => {
+                // The session includes its last µs, and a lease does not include its end.
                 Some(self.session_ends_at().plus(1))
             }
             State::InProgress { lease_until, .. } => {

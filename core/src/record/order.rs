@@ -6,6 +6,8 @@
 //! the current try, and carries the earlier ones. So whatever works for a key works for an order's
 //! current try.
 //!
+//! This file also computes the name under which any record is stored: its [`Identity`].
+//!
 //! An order's operations and records have forms that older servers refuse.
 
 pub use super::subject::OrderDigest;
@@ -66,6 +68,9 @@ impl Identity {
     pub fn of(subject: &Subject) -> Self {
         let Some(OrderDigest(order)) = &subject.order else { return Self::of_plain_key(subject) };
 
+        // If the client's name is a credential, the subject may have only its digest. `unmasked`
+        // then swaps the result for the identity of the real name.
+        //
         // Hash an empty string in place of the key. Keys are never empty, so an order's identity
         // cannot equal a key's.
         subject.unmasked(Self(framed_digest([
@@ -83,6 +88,7 @@ impl Identity {
         (!subject.key.is_empty()).then(|| Self::of_plain_key(subject))
     }
 
+    /// The identity of the subject's key or session, whether or not it has an order.
     fn of_plain_key(subject: &Subject) -> Self {
         let Subject { namespace, client, key, scope, .. } = subject;
         let parts = [namespace, client, key].map(|part| part.as_bytes());

@@ -20,8 +20,8 @@ pub const KEPT_US: u64 = 60_000_000;
 /// A success within this time after an unseen end may be a second payment.
 const UNSEEN_KEPT_US: u64 = HOUR_US;
 
-/// A customer who has seen an error tries again soon. A success counts as that try until this long
-/// after the cooldown.
+/// A customer who has seen an error tries again soon. So a success until this long after the
+/// cooldown counts as a repeat of a request with an unknown outcome.
 const NEXT_TRY_US: u64 = 5 * MINUTE_US;
 
 /// The response to an earlier request of a login session, kept for a double click that may still be
@@ -68,7 +68,8 @@ pub struct Unknown {
 }
 
 impl Unknown {
-    /// The `locked_until` of a request that an operator has released, or has called failed.
+    /// The `locked_until` of a request that an operator has released, or has called failed. It
+    /// locks nothing, but still counts as an unseen end.
     pub(crate) const RELEASED: Option<StoreTime> = Some(StoreTime(0));
 
     /// Whether a later success raises an alarm. It does so only if nobody has seen this request's
@@ -88,14 +89,15 @@ impl Ended {
         self.unknown.as_ref().is_some_and(|unknown| unknown.locked_until.is_some())
     }
 
-    /// Whether `later` can be from the same customer. Only guests with different cookies are surely
-    /// not.
+    /// Whether the request `later` can be from the same customer as this one. That is ruled out
+    /// only if both are from guests, and their cookies differ.
     pub(crate) fn concerns(&self, later: &SessionRequest) -> bool {
         self.guest.is_empty()
             || later.guest.is_empty()
             || self.guest.iter().any(|digest| later.guest.contains(digest))
     }
 
+    /// Whether this request's unseen end still keeps the customer's next request waiting at `now`.
     pub(crate) fn locks_at(&self, now: StoreTime) -> bool {
         let locked_until = self.unknown.as_ref().and_then(|unknown| unknown.locked_until);
         locked_until.is_some_and(|until| now <= until)
@@ -195,7 +197,8 @@ impl Record {
         self.subject.is_session && now > self.session_ends_at()
     }
 
-    /// Whether the session stops requests in a way that its state does not show.
+    /// Whether the session stops requests in a way that its state does not show: by a cooldown, or
+    /// by the lock of an earlier request, which is another guest's.
     pub(crate) fn has_cooldown_or_guests_lock(&self) -> bool {
         if self.subject.has_cooldown() {
             return true;

@@ -7,8 +7,9 @@ use crate::fingerprint::Candidate;
 /// The most redirects that a client can follow with one key.
 pub const HOPS_MAX: usize = 5;
 
-/// The key's redirects, and whether other requests are barred from taking the key. Unlike `sent`
-/// and the list of past executions, this never shrinks.
+/// The key's redirects, and whether other requests are barred from taking the key. A release resets
+/// a record's count of attempts, and its list of past executions is capped, but these two facts
+/// stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trail {
     /// Whether the service may have stored the key for this request. If so, no other request gets
@@ -40,7 +41,8 @@ impl Record {
     }
 
     /// Whether the service may have stored the key for this request, so that no different request
-    /// may reuse the key.
+    /// may reuse the key. Also true if the record has no trail to say so, or if the request may
+    /// have run twice.
     pub(crate) fn is_bound_to_request(&self) -> bool {
         self.trail.as_ref().is_none_or(|trail| trail.is_bound)
             || self.history.iter().any(|past| past.suspected)

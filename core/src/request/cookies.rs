@@ -1,4 +1,8 @@
 //! The keyed digests by which a server compares the cookies of a session's requests and responses.
+//!
+//! Under `one_at_a_time`, a customer's requests take turns. One that has waited is refused if the
+//! response before it has changed a cookie that it carries. The server sees only digests, keyed
+//! with the gateways' secrets, and never a cookie.
 
 use std::borrow::Cow;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -5,6 +5,7 @@
 use super::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN, EXPOSE};
 use crate::http::syntax::is_media_type;
 
+/// A request's headers: their names, in lower case, and values.
 type Request = [(Vec<u8>, Vec<u8>)];
 
 /// Whether this is a CORS header that the service has set.

@@ -156,6 +156,7 @@ pub fn is_lookalike(name: &str, rule: &Rule) -> bool {
     // The name is owned only if it had an underscore. Any other name is no lookalike.
     let Cow::Owned(name) = hyphenated(name) else { return false };
     let mut key_parts = rule.key.forms.iter().flatten();
+    // `forms` list the parts of composite keys, which can be headers too.
     let is_part = key_parts.any(|part| matches!(part, Part::Header(header) if *header == name));
     is_client(&name, rule) || is_key(&name, &rule.key) || is_part || is_ours(&name)
 }
@@ -184,6 +185,7 @@ pub fn may_be_reserved(name: &[u8]) -> bool {
             || name.contains(&b'_'))
 }
 
+/// Whether the rule reads the client's name from the header `name`.
 fn is_client(name: &str, rule: &Rule) -> bool {
     rule.clients()
         .any(|client| matches!(&client.name, ClientName::Header(header) if header == name))
@@ -258,8 +260,8 @@ pub fn with_derived_key(
     let standard: &[&str] = match rule.key.upstream {
         UpstreamKey::Derived => &[ours::KEY],
         UpstreamKey::Operation => &[ours::OPERATION],
-        // Send the derived key in both headers. The first attempt ran before the rule changed, and
-        // used one of them.
+        // This rule passes on the client's key, but this key's first attempt ran before the rule
+        // changed, and sent the derived key in one of these headers. So send it in both.
         UpstreamKey::Client => &[ours::KEY, ours::OPERATION],
     };
     let mut headers: Vec<_> =
@@ -327,8 +329,8 @@ pub fn is_hop_by_hop(name: &str, connection: &[String]) -> bool {
     HOP_BY_HOP.contains(&name) || connection.iter().any(|named| named == name)
 }
 
-/// Whether the response header `name`, in lower case, is stored and replayed. Cookies need
-/// `set_cookie`.
+/// Whether the response header `name`, in lower case, is stored and replayed. Cookies are stored
+/// only if `set_cookie`, the rule's setting for that, is true.
 #[must_use]
 pub fn stored(name: &str, set_cookie: bool) -> bool {
     if matches!(name, "set-cookie" | "set-cookie2") {

@@ -1,4 +1,5 @@
-//! Recognises the request that follows a 307 or 308 (RFC 9110 §15.4.8 and §15.4.9).
+//! Recognises the request that follows a 307 or 308 (RFC 9110 §15.4.8 and §15.4.9). It has the same
+//! idempotency key but another URL, and must not be rejected as a reused key.
 //!
 //! Such a response does not prove that nothing was done: it is the default of Starlette's
 //! `RedirectResponse` (`FastAPI`, "Custom Response"), which handlers return after their work. So it
@@ -121,7 +122,8 @@ impl Delivery {
         secret.keyed(b"content", &self.content)
     }
 
-    /// The redirect in a response, if the same request may follow it.
+    /// The digests to store for a redirect: of this request, and of the request that may follow it.
+    /// `None` if the response lets no further request run.
     #[must_use]
     pub fn redirect(&self, status: u16, location: &[u8], secret: &Secret) -> Option<Redirect> {
         if !matches!(status, 302 | 307 | 308) {
@@ -156,6 +158,8 @@ impl Delivery {
         (destination.with_other_slash == self.digest()).then_some(AddressCorrection::TrailingSlash)
     }
 
+    /// Whether `destination` differs from this request's address only in scheme or port, and does
+    /// not lead from `https` down to `http`.
     fn asks_for_other_transport(&self, destination: &Destination) -> bool {
         let is_downgrade = self.transport.is_https && !destination.transport.is_https;
         destination.digest == self.digest()
@@ -163,6 +167,8 @@ impl Delivery {
             && !is_downgrade
     }
 
+    /// Resolves `location` against this request's address. `None` if it is empty, or only a
+    /// fragment.
     fn destination(&self, location: &[u8]) -> Option<Destination> {
         let (reference, _fragment) = split(location.trim_ascii(), b'#');
         if reference.is_empty() {

@@ -14,6 +14,7 @@ impl Record {
         if self.has_ended_last_attempt() {
             self.terms.ttl_us = self.resolved_retention_us();
         }
+        // Express the time until which an operator keeps the key as a retention.
         let kept_us = self.kept_until.since(self.retention_begins());
         self.terms.ttl_us = self.terms.ttl_us.max(kept_us);
         self.terms.held_ttl_us = self.terms.held_ttl_us.max(kept_us);

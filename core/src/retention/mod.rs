@@ -11,6 +11,9 @@
 //!
 //! An operator can also keep a key until a given time, whatever happens to the key meanwhile.
 //!
+//! A key is *held* if its outcome is unknown and its rule forbids a retry. A running key's gateway
+//! is *lost* if it has stopped renewing its *lease*, the time for which it owns the key.
+//!
 //! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So
 //! transitions also raise the record's [`Terms`](crate::record::Terms), which every version
 //! honours.
@@ -93,7 +96,8 @@ impl Record {
             return false;
         }
         // Do not report this unauthenticated key's expiry, or anyone could fill the audit log with
-        // forged webhooks. A leftover is such a key that the service has not confirmed.
+        // forged webhooks. A leftover is such a key that the service has not confirmed. It is
+        // reported only if losing it matters, as when it blocks retries.
         if self.leftover().is_some() && !self.is_missed_if_dropped() {
             return false;
         }
@@ -148,6 +152,8 @@ impl Record {
         }
     }
 
+    /// The time from which retention counts: the end of a running key's lease, or else the last
+    /// change.
     fn retention_begins(&self) -> StoreTime {
         match self.state {
             State::InProgress { lease_until, .. } => lease_until,
@@ -167,6 +173,7 @@ impl Record {
         }
     }
 
+    /// Whether the last attempt that `attempts_max` allows has ended without a result.
     fn has_ended_last_attempt(&self) -> bool {
         matches!(self.state, State::Retryable { .. }) && self.has_used_all_attempts()
     }
@@ -180,11 +187,13 @@ impl Record {
         self.tries().any(|tried| tried.try_counts_in(namespace))
     }
 
+    /// [`Self::counts_in`] for one key, without the other keys of its order.
     pub(crate) fn try_counts_in(&self, namespace: &str) -> bool {
         if !self.is_observed() {
             return true;
         }
-        // `ended` has a session's earlier requests that may have paid.
+        // A key is bound if the service may have stored something for its request. `ended` has a
+        // session's earlier requests that may have paid.
         let did_nothing =
             self.is_only_observed() && !self.is_bound_to_request() && self.ended().is_empty();
         self.subject.namespace == namespace && !did_nothing

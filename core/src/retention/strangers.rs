@@ -1,12 +1,12 @@
-//! What requests without authentication may leave in the store.
+//! What *strangers*, senders without authentication, may leave in the store.
 //!
 //! Anyone can post to a webhook's path, and only the service can tell a forged event from a real
 //! one. So Latchkey passes them on, and limits what stays if the service does not confirm them.
 //! Each such key is a [`Leftover`] of one kind. A rule keeps the latest [`Strangers::keys_max`] of
 //! each kind, so a flood of refused requests cannot push out a key that may have had an effect.
 //!
-//! A held event is never dropped, because its next delivery would run again. While a rule has
-//! `keys_max` of them, it refuses new events instead.
+//! An event is *held* if its key blocks retries. It is never dropped, because its next delivery
+//! would run again. While a rule has `keys_max` of them, it refuses new events instead.
 //!
 //! A success, and whatever an operator has decided or kept, is never a leftover.
 
@@ -41,8 +41,9 @@ pub enum Leftover {
 }
 
 impl Strangers {
-    /// Whether the number of unauthenticated keys of this kind is limited. A key that may have paid
-    /// is never dropped if its rule may have authentication.
+    /// Whether the number of unauthenticated keys of this kind is limited. `is_certain` says that
+    /// the rule surely has no authentication. Otherwise a key that may have paid could be a
+    /// customer's, and is never dropped, unless it is a failed webhook event.
     pub(crate) const fn limits(self, leftover: Leftover) -> bool {
         match leftover {
             Leftover::Refused => true,
@@ -94,9 +95,12 @@ impl Terms {
         self.allows_forged_events() && is_event_refusal(status, kind.is_success())
     }
 
-    /// Classifies a response with `status` under the key's settings. A webhook that the service has
-    /// refused may be forged, so the refusal is final only if the rule says so (`is_stated`). Even
-    /// then, it is replayed only for the same body.
+    /// Classifies a response with `status` under the key's settings. Returns the usual `meaning`,
+    /// unless that is the refusal of a webhook.
+    ///
+    /// Such a webhook may be forged, so its refusal becomes "not done", and the next delivery runs.
+    /// The refusal stays final only if the rule says so (`is_stated`). Even then, it is replayed
+    /// only for the same body.
     #[must_use]
     pub fn meaning(&self, meaning: Meaning, status: Option<u16>, is_stated: bool) -> Meaning {
         if let Meaning::Final(kind) = meaning
@@ -142,6 +146,7 @@ impl Record {
             State::Completed { .. } => Leftover::Held,
             State::Retryable { unknown, .. } => {
                 let would_be_held = self.terms.on_ambiguous.holds() && !self.is_observed();
+                // `unknown`: the last attempt may have succeeded.
                 if !unknown && !self.is_bound_to_request() {
                     Leftover::Refused
                 } else if would_be_held || self.has_used_all_attempts() {

@@ -3,9 +3,10 @@
 //! It does not matter here whether the attempt is the latest one, or why its answer comes late. The
 //! caller then decides what the key's state becomes.
 //!
-//! An attempt's *fate* is whether it has taken effect. A *receipt* is any response that may mean
-//! success, even a redirect to a result page. `env.is_enabled` is always true in a server. Only
-//! tests turn a safeguard off, to show that it is needed.
+//! An attempt's *fate* is whether it has taken effect, and the key's *standing* is the same for all
+//! attempts together. A *receipt* is any response that may mean success, even a redirect to a
+//! result page. `env.is_enabled` is always true in a server. Only tests turn a safeguard off, to
+//! show that it is needed.
 
 use super::{Env, Safeguard};
 use crate::operation::{Fail, Timing};
@@ -18,7 +19,9 @@ use crate::record::{CompletedBy, Fence, Record, Sealed, State};
 pub(super) struct Answer {
     pub(super) fate: Fate,
     status: Option<u16>,
+    /// How the gateway's call to the service stands: still open after a timeout, hung up, or ended.
     call: Call,
+    /// Whether the response is one to store and replay.
     is_final: bool,
     may_be_receipt: bool,
 }
@@ -51,7 +54,8 @@ impl Answer {
         Self { fate, status: fail.status, call, is_final: false, may_be_receipt: false }
     }
 
-    /// Whether this answer says more than the stored `attempt` does.
+    /// Whether this answer says more than the stored `attempt` does: the call has got further, or
+    /// has a final response with another status. Reports can be repeated and reordered.
     fn adds_to(self, attempt: &Attempt) -> bool {
         let is_other_result = self.is_final && self.status != attempt.status;
         self.call.progress() > attempt.call.progress() || is_other_result
@@ -105,8 +109,9 @@ impl Record {
         }
         self.attempts.put(attempt);
 
-        // Raise the record's revision here only if its state stays the same: a state transition
-        // raises it anyway.
+        // A new revision rejects an operator's decision that is based on the old facts. Raise it
+        // here only if the state stays the same, as for an earlier attempt or a completed key: a
+        // state transition raises it anyway.
         let keeps_state = fence != self.fence || !self.unresolved();
         if keeps_state && (attempt.contradicts_result || Standing::of(self) != standing_before) {
             self.revision = self.revision.saturating_add(1);
@@ -123,6 +128,7 @@ impl Record {
         if answer.may_be_receipt {
             let is_completed_without_receipt =
                 !self.unresolved() && !self.may_have_stored_receipt();
+            // `is_closed`: the service has said "not done" about this attempt.
             return is_completed_without_receipt || attempt.is_closed();
         }
 

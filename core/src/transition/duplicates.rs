@@ -1,9 +1,12 @@
-//! Says why a request may have run twice. The transitions count these requests, and auditors need
-//! the cause.
+//! Says why a request may have run twice. A transition, which applies one operation to a key's
+//! record, only counts such requests. The server then asks here for the cause.
 //!
 //! The causes go into the *list of duplicates*, which operators read. A [`Finding`] is one entry of
 //! it. An attempt's fencing token (`fence`) is also the time of its claim in µs, so entries use it
 //! as a time.
+//!
+//! Under `once_per`, a record is an *order*, with one *try* for each key that has tried to pay it.
+//! "Done" and "not done" are the service's answers when the server asks about an unknown outcome.
 
 use serde::{Deserialize, Serialize};
 
@@ -265,6 +268,8 @@ pub fn release_of(record: &Record) -> Option<Cause> {
 }
 
 /// Why the attempt that this claim starts may be a duplicate. `None` if it cannot be one.
+///
+/// `release` is the cause if the transition has counted no duplicate: see [`release_of`].
 fn cause_of_retry(claimed: &Claimed, release: Option<Cause>, step: &Step) -> Option<Cause> {
     // A key's first attempt can be a duplicate too, if an operator has released its order after
     // another key ran.

@@ -1,9 +1,11 @@
-//! Deliveries of a webhook that the service has not confirmed may be forged, so they must not keep
-//! the real event out.
+//! Lets a real webhook event take its key from an earlier delivery that may be forged. The event's
+//! id is the key, and anyone can send it. Only the service can tell which delivery is real.
 //!
 //! An attacker can send the id `evt_1` with another content type. The record then has the
 //! attacker's fingerprint, and the real `evt_1` would be a mismatch. Instead, the real event takes
 //! the key over wherever a retry of the attacker's request could run.
+//!
+//! A *fingerprint* is a digest of the parts of a request that a retry must repeat.
 
 use super::{Env, lease_left_us};
 use crate::operation::{Claim, Ticket};
@@ -15,7 +17,9 @@ pub(super) fn may_be_forgery_of(record: &Record, claim: &Claim) -> bool {
     record.unresolved() && record.terms.allows_forged_events() && claim.terms.allows_forged_events()
 }
 
-/// Whether a webhook delivery with another fingerprint may take the key of `record`.
+/// Whether a webhook delivery with another fingerprint may take the key of `record`. It may after a
+/// known failure or an operator's release. After an unknown outcome or a lost gateway, it may only
+/// if the rule lets a request run twice.
 pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
     let may_run_twice = !record.holds_on_ambiguous();
     match &record.state {
@@ -59,8 +63,9 @@ pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Opti
     Some(freed)
 }
 
-/// A success proves which webhook delivery was real. That delivery gets the key back from a forgery
-/// that has taken it.
+/// Gives the key back to the delivery of `ticket`, by restoring its fingerprint and host. Call this
+/// when that delivery reports a success: it was the real one, and a forgery may have taken its key
+/// meanwhile.
 pub(super) fn give_back(record: &mut Record, ticket: &Ticket) {
     if record.unresolved() && record.terms.allows_forged_events() {
         record.candidate = ticket.candidate.clone();

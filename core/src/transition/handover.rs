@@ -39,7 +39,8 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     if env.is_enabled(Safeguard::FingerprintReplaced) {
         handed_over.candidate = candidate.clone();
     }
-    // A key without a result needs no more. A completed key gets here only through its redirect.
+    // If the key has no result, the copy is ready. If it is completed, its result is a redirect
+    // that the claim follows, and becomes a hop.
     let State::Completed { outcome: redirect, .. } = &record.state else {
         return Some(handed_over);
     };
@@ -90,7 +91,8 @@ fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool
     }
 }
 
-/// Whether `claim` is of a kind that can take a key from another request.
+/// Whether `claim` is of a kind that can take a key from another request. These cannot: a late copy
+/// of an earlier claim, a duplicate that has waited, and a claim from a filter up to 0.2.0.
 fn may_take_key(record: &Record, claim: &Claim) -> bool {
     let has_claimed_before = record.knows(claim.execution);
     !has_claimed_before && !claim.waited && !claim.is_of_older_filter()
@@ -120,7 +122,8 @@ fn follows_redirect(outcome: &Sealed, trail: &Trail, claim: &Claim) -> bool {
     !leads_back && has_room
 }
 
-/// Whether `state` has a result that a claim's `deliveries` are compared with.
+/// Whether `state` has a result that a claim's `deliveries` are compared with: a redirect, or a
+/// refusal that is replayed only for one webhook body (`only_for`).
 fn has_delivery_digest(state: &State) -> bool {
     let State::Completed { outcome, .. } = state else { return false };
     outcome.redirect.is_some() || outcome.only_for.is_some()
@@ -128,7 +131,8 @@ fn has_delivery_digest(state: &State) -> bool {
 
 impl Record {
     /// Whether a claim on this record needs `deliveries`: the digests of its request's method,
-    /// address and body.
+    /// address and body. A gateway leaves them out until a record asks for them. `tries` are the
+    /// records of an order's keys, or only this record.
     pub(super) fn needs_deliveries(&self) -> bool {
         self.tries().any(|tried| {
             tried.is_observed()

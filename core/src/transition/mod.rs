@@ -1,4 +1,5 @@
-//! Everything that can happen to a record, as one pure function.
+//! Everything that can happen to a record, which is what the store has for one idempotency key, as
+//! one pure function.
 //!
 //! A server calls [`apply`] on the record that it expects, and writes the result with
 //! compare-and-swap. If the store has a different record, the server calls [`apply`] again with

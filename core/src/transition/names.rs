@@ -10,6 +10,10 @@
 //! 1. [`reserve`] writes the pointer "moved to `new`" under `old`, if `old` is free. A gateway that
 //!    knows only `old` then finds either the record or this pointer, and does not run the request.
 //! 2. [`locate`] looks at what all names have now, and chooses the name for the record.
+//!
+//! In the code, such a pointer is a *placeholder* (`Stored::Mark`). Other placeholders point to a
+//! key's order, or note that an older version has let the request pass in observe mode. A
+//! *stranger* is a sender without authentication.
 
 use crate::bounds::EXECUTE_TIMEOUT_MAX_MS;
 use crate::key::identity::Identity;

@@ -2,8 +2,9 @@
 //! record the result (resolve), delete the key, or delay its expiry (keep). The upstream service
 //! can say whether the request took effect.
 //!
-//! Operators have Release, Resolve, Forget and Keep. A server that [asks the
-//! service](crate::questions) is an operator too, and also has Close, `NoteDone` and `StopAsking`.
+//! Each decision carries the version of the record that its author has `seen`. Operators have
+//! Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions) is an
+//! operator too, and also has Close, `NoteDone` and `StopAsking`.
 //!
 //! The service's answer applies if no attempt has begun since the server asked, and the key still
 //! needs a decision:
@@ -31,6 +32,7 @@ use crate::record::{
 };
 use crate::time::StoreTime;
 
+/// Applies an operator's decision or the service's answer to the record of one key.
 pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, env: &Env) -> Step {
     let Some(record) = record else {
         return Step::unchanged(None, Reply::Operator(OperatorReply::NotFound));
@@ -94,6 +96,7 @@ fn release(
         record.attempts.other_keys_accepted_at = env.now;
     }
 
+    // `attempts_max` limits the `sent` attempts, less those that the service has `closed`.
     record.sent = 0;
     record.closed = 0;
     let not_before = StoreTime(0);
@@ -118,6 +121,7 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     record.note_unreported_attempt(env);
     record.attempts.clear(ClearedBy::Service, |attempt| attempt.fate != Fate::Succeeded);
     if env.is_enabled(Safeguard::ClosedAttemptsAreFree) {
+        // Closed attempts do not count towards `attempts_max`.
         record.closed = record.sent;
     }
     // The service has recorded the key for this request, so a different request must not reuse the
@@ -180,6 +184,7 @@ fn note_done(
     }
     record.bind_to_request();
 
+    // The retry would pay again, so block it.
     if is_first_done && let State::Retryable { last_status, .. } = record.state {
         record.sent = record.sent.max(1);
         record.closed = 0;
@@ -228,6 +233,7 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
         // the order.
         record.leave_to_person();
     }
+    // The operator's "failed" speaks for all attempts, so each counts as having had no effect.
     if outcome.kind.is_failure() {
         record.note_unreported_attempt(env);
         record.attempts.clear(ClearedBy::Operator, |_| true);
@@ -244,6 +250,8 @@ fn forget(record: Record, seen: Seen, env: &Env) -> Step {
         return unchanged(record, OperatorReply::Changed);
     }
 
+    // The key's next fencing token comes from a server's clock. The pause makes sure that it is
+    // above the deleted record's, even if the servers' clocks differ.
     let is_at_rest =
         env.now.since(record.changed_at) >= REST_US || !env.is_enabled(Safeguard::DeletedAtRest);
     match &record.state {

@@ -1,5 +1,5 @@
-//! Whether a once blocked key may run again, as another key with its label (say, an order number)
-//! may have paid.
+//! Whether a key that an unknown outcome had blocked may run again. Meanwhile its customer may have
+//! paid with another key. Both keys then have the same *label*, such as an order number.
 
 /// Whether a key that was held for an operator may run, given the other keys with its label. See
 /// [`crate::label::recheck`].

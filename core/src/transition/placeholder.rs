@@ -20,6 +20,7 @@ pub fn apply_to_placeholder(placeholder: &Placeholder, event: &Event, env: &Env)
 
     match placeholder.kind {
         PlaceholderKind::Moved(target) => claim::claim_moved_key(target, claim, env),
+        // The key belongs to an order, so the gateway must claim that order instead.
         PlaceholderKind::Order { digest, .. } => {
             Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(digest))))
         }

@@ -43,6 +43,7 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
     let renewed_until = env.now.plus(lease_left_us);
     match &mut record.state {
         State::InProgress { lease_until, .. } => *lease_until = renewed_until,
+        // The key was held because this gateway seemed lost, but it is back.
         State::Held { lost_lease: true, .. } if env.is_enabled(Safeguard::OwnerReturns) => {
             // Treat the attempt as running again, unless the service has meanwhile said that it is
             // done.
@@ -59,7 +60,8 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
     Step::changed(Some(record), Reply::Renewed { lease_left_us })
 }
 
-/// The execution has a final outcome.
+/// Applies an execution's final `outcome`. It becomes the key's result, or is only noted on its
+/// attempt. A record that the store has lost is restored.
 pub(super) fn complete(
     record: Option<Record>,
     ticket: &Ticket,
@@ -122,6 +124,7 @@ pub(super) fn complete(
         may_be_duplicate && record.history.suspect(ticket.execution, ticket.fence);
 
     let is_success = answer.fate == Fate::Succeeded;
+    // Never true in a server: see `takes_success`.
     let is_ignored = is_success && !takes_success(&record, is_owner, env);
     let is_newly_noted = !is_ignored && record.note_answer(ticket.fence, answer, env);
 
@@ -194,8 +197,9 @@ fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
         && outcome.text.len() > stored.text.len()
 }
 
-/// The execution has ended without a final outcome, or has timed out and still waits for a late
-/// answer.
+/// Applies the report that an execution has ended without a final outcome, or has timed out and
+/// still waits for a late answer. The key then usually waits for a retry, or is *held*: its retries
+/// are blocked until an operator or the service decides.
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
     // An execution without a fencing token never got the reply to its claim, so it cannot have sent
@@ -270,6 +274,7 @@ fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &
 fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     let is_listening =
         matches!(record.attempts.get(record.fence), Some(Attempt { call: Call::Open { .. }, .. }));
+    // There is no status to store, and no wait for a late answer to note.
     if fail.status.is_none() && !is_listening {
         return;
     }
@@ -293,6 +298,8 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if !unknown {
         // An attempt with a known failure does not count towards `attempts_max`.
         record.sent = record.sent.saturating_sub(1);
+        // The service may have stored something for this request, so no different request may take
+        // its key.
         if fail.kind.binds_key() {
             record.bind_to_request();
         }
@@ -335,8 +342,8 @@ fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &Env) -> Step 
 /// Restores a record that the store has lost, from its execution's ticket. The revision comes from
 /// the clock, so an operator's view from before the loss does not match.
 fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
-    // Under `hold` or `ask`, the service has said "not done" about the earlier attempts. Otherwise
-    // they are unknown.
+    // The ticket may follow attempts with an unknown outcome. Under `hold` or `ask`, it was granted
+    // only because the service has said "not done" about them. Otherwise they are still unknown.
     let mut attempts = Attempts::default();
     if ticket.follows_unknown() && !ticket.terms.on_ambiguous.holds() {
         // The ticket has no details, so one entry stands for them all. Its number, 0, means

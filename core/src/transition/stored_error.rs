@@ -58,8 +58,8 @@ pub const fn is_error_or_redirect(status: u16) -> bool {
     status >= 300
 }
 
-/// Whether `outcome` is an error that is no decline of a payment. A run of these points to a fault
-/// in front of the service, such as a proxy that answers 405 during maintenance.
+/// Whether `outcome` is an error that is no decline of a payment. Many of these in a row point to a
+/// fault in front of the service, such as a proxy that answers 405 during maintenance.
 #[must_use]
 pub const fn is_other_error(outcome: &Sealed) -> bool {
     outcome.status >= 400 && matches!(outcome.kind, FinalKind::Refused | FinalKind::Unclear)
@@ -98,14 +98,15 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
         return Some(Obstacle::Resolved);
     }
 
-    // A 303 may lead to a login page, so the check of `Location` below decides. No other success
-    // may run again.
+    // A 303 counts as a success, but may lead to a login page, so the check of `Location` below
+    // decides. No other success may run again.
     if !can_qualify(outcome.status) || (outcome.is_success() && outcome.status != 303) {
         return Some(Obstacle::NoRejection);
     }
 
     // An error can follow work: a payment redirects to its receipt, Envoy follows, and the
-    // receipt's page answers 404.
+    // receipt's page answers 404. So the gateway must have seen no sign of work (`shows_no_work`).
+    // A key is *bound* if the service may have stored something for its request.
     let mut earlier_attempts =
         record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
     let earlier_may_have_acted =

@@ -2,7 +2,8 @@
 //! when the server may send its reply, and for how long that reply lets the gateway own the key
 //! (the *lease*).
 //!
-//! The server and the model checker both call this code.
+//! The server and the model checker both call this code. `env.is_enabled` is always true in a
+//! server. Only the model checker turns a safeguard off, to show that it is needed.
 
 use super::{Env, Safeguard};
 use crate::operation::Reply;
@@ -28,8 +29,8 @@ pub enum Next {
     Reply,
 }
 
-/// Whether to write, read or reply next. A server never replies from memory: another one may have
-/// changed the record.
+/// Whether to write, read or reply next. `changed` says whether the transition has changed the
+/// record. A server never replies from memory: another one may have changed the record.
 #[must_use]
 pub fn next(changed: bool, certainty: Certainty, env: &Env) -> Next {
     if changed {

@@ -1,10 +1,10 @@
 //! *Masks* a credential that serves as a client's name or as an idempotency key: the store gets
 //! only its keyed digest.
 //!
-//! A record's identity is made of the client's name and its key, and must never change. A server
-//! computes it itself, so that no gateway can write into another namespace. So a gateway sends both
-//! the credential and its keyed digest. On decoding the message, the server computes the
-//! identities, and swaps the credential for its digest.
+//! A record's *identity*, its name in the store, is made of the client's name and its key, and must
+//! never change. A server computes it itself, so that no gateway can write into another namespace.
+//! So a gateway sends both the credential and its keyed digest. On decoding the message, the server
+//! computes the identities, and swaps the credential for its digest.
 
 use super::Subject;
 use crate::key::identity::Identity;
@@ -55,10 +55,12 @@ impl Subject {
         }
 
         let identities = self.identities().zip(real_identities).map(Into::into).collect();
+        // Each pair in `identities` is `[masked, real]`.
         self.mask = Some(Box::new(Mask { identities, aliases: mask.aliases, ..Mask::default() }));
     }
 
-    /// The identity of the record, and for an order also that of the client's key.
+    /// The identity of the record, and for an order also that of the client's key. Both are
+    /// computed from the fields as they are now.
     fn identities(&self) -> impl Iterator<Item = Identity> + use<> {
         [Identity::of(self)].into_iter().chain(self.order.and(Identity::of_key(self)))
     }

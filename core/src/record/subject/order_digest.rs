@@ -5,8 +5,10 @@
 pub struct OrderDigest(pub [u8; 32]);
 
 impl OrderDigest {
-    /// The digest of the order with these `values`, in the group named `orders`. The rule's name is
-    /// not included.
+    /// The digest of an order's id.
+    ///
+    /// `values` has one value for each part that `once_per` names. `orders` is the rule's setting
+    /// of that name, by which several rules share their orders. The rule's name is not included.
     #[must_use]
     pub fn new(orders: Option<&str>, values: &[Vec<u8>]) -> Self {
         // A part of the order id can be a large request body, and BLAKE3 is much faster than

@@ -1,4 +1,8 @@
 //! What a gateway says about one request of a login session, under a rule with `one_at_a_time`.
+//!
+//! Such a rule lets a customer's requests run only one after the other. After a possible payment,
+//! it refuses the next request for a *cooldown*. Cookies are sent only as digests, which are keyed
+//! with the gateways' secrets.
 
 use crate::record::final_kind::FinalKind;
 

@@ -1,7 +1,9 @@
-//! Finds a request's key: in a header, in its query, in a field of its body, or in several parts.
+//! Finds a request's idempotency key: in a header, in its query, in a field of its body, or in
+//! several parts.
 //!
 //! A *part* is one place in a request, such as a header or a body field. A *form* is a list of
-//! parts that make one composite key, with the id last: `["x-depot", "body:event.id"]`.
+//! parts that make one composite key, with the id last: `["x-depot", "body:event.id"]`. A
+//! *spelling* is how a cookie's value is written: with or without `%` escapes.
 
 mod deprecated;
 mod label;
@@ -53,6 +55,7 @@ pub struct Found {
 }
 
 impl Found {
+    /// A key that has no other parts.
     const fn alone(key: Key) -> Self {
         Self {
             key,
@@ -82,6 +85,7 @@ impl Found {
         former.into_iter().chain(self.with_one_part()).collect()
     }
 
+    /// The key as 0.2.0 stored it, if that was by the last part alone.
     fn with_one_part(&self) -> Option<Self> {
         self.had_one_part.then(|| Self::alone(self.key.clone()))
     }
@@ -146,6 +150,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         if self.has_empty_parameter(rule) { Err(KeyError::Empty) } else { Ok(None) }
     }
 
+    /// The key in the one body field at `path`. `None` if the body lacks it.
     fn key_from_body_field(
         &self,
         rule: &KeyRule,
@@ -218,7 +223,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 Ok(Some(found)) if !found.has_name_of(&former) => {
                     Ok(Some(Found { former: Some(Box::new(former)), ..found }))
                 }
-                // Both parsers agree, or only the old one finds a key.
+                // Both parsers agree, or only the old one finds a key. A request that 0.3.0
+                // accepted then keeps its key.
                 Ok(_) | Err(_) => Ok(Some(former)),
             }
         })
@@ -244,6 +250,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             let mut ends_with_flag = false;
             for part in form {
                 let next_field = if part.path().is_some() { next_fields.next() } else { None };
+                // Fields count only if the whole body could be read.
                 let field = match next_field {
                     Some(field) if fields.reading == Reading::Complete => field,
                     Some(_) | None => &Field::Missing,
@@ -260,6 +267,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             }
         }
 
+        // No form fits. If the body is unreadable, it may still have a key, which must not be
+        // missed.
         match fields.reading {
             Reading::Unreadable(error) => Err(error.into()),
             Reading::Complete | Reading::OtherFormat => Ok(None),
@@ -311,6 +320,7 @@ fn key_from_values(
         Some(framed_digest(digests.iter().map(|digest| digest.as_bytes().as_slice())))
     };
 
+    // `first_id` is the part by which 0.2.0 identified this sender's events.
     let had_one_part = within.is_some() && form.last() == rule.first_id.as_ref();
     Ok(Some(Found { key, other_parts, within, had_one_part, former: None, is_of_guests: false }))
 }

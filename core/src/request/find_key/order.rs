@@ -1,5 +1,8 @@
 //! Finds the order that a request pays under a rule with `once_per`, and says how requests for one
 //! order are compared.
+//!
+//! Such a rule lets each order be paid once, whatever key a request has. It names the *parts* of a
+//! request that make the order's id, such as a header or a body field.
 
 use latchkey_basics::sort::sort;
 
@@ -113,6 +116,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             })
         };
 
+        // `fields` has one value for each part that is a body field, in the order of the parts.
         let mut fields = fields.into_iter();
         let mut values = Vec::new();
         for part in &rule.parts {

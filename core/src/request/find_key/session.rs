@@ -1,5 +1,6 @@
-//! Finds a request's session under a rule with `one_at_a_time`, and what tells its caller from
-//! others.
+//! Finds a request's login session under a rule with `one_at_a_time`, which lets a customer's
+//! requests run only one after the other. The rule names one *part* of the request for that, such
+//! as a cookie.
 //!
 //! A *guest* is a customer who has not signed in. Pages often send one value for all guests, such
 //! as `JWT null`, so such a session does not identify a customer.
@@ -22,19 +23,21 @@ use crate::request::cookies;
 use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use crate::time::SECOND_US;
 
-/// A shorter credential is no secret. No list could have all that pages send for guests, such as
-/// `JWT null`.
+/// The length from which a credential can be a secret. Shorter values count as a guest's, because
+/// no list could have all that pages send for guests, such as `JWT null`.
 const SECRET_CHARACTERS_MIN: usize = 16;
 
-/// Shorter values, such as `0` and `-1`, stand for "no cart".
+/// The length from which a cookie's number identifies a cart. Shorter values, such as `0` and `-1`,
+/// stand for "no cart".
 const NUMBER_CHARACTERS_MIN: usize = 3;
 
-/// Longer `Basic` tokens have a real name or password, and are not worth decoding.
+/// The longest `Basic` token that may be a guest's. Longer ones have a real name or password, and
+/// are not worth decoding.
 const GUEST_BASIC_BYTES_MAX: usize = 28;
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The key for the request's session cookie or token. It is a digest, so a cookie can have any
-    /// length and any bytes.
+    /// length and any bytes. `None` if the request has no session.
     pub(super) fn session(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         let Some(part) = rule.forms.iter().flatten().next() else { return Ok(None) };
         let values = self.session_values(part)?;
@@ -42,7 +45,9 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             return Ok(None);
         }
 
-        // This reuses the digest for orders' ids. No set of orders can have a name with spaces.
+        // Hash the values as an order's id is hashed, with "one at a time" as the name of the group
+        // of orders. No real group can have a name with spaces, so the digest cannot equal an
+        // order's.
         let OrderDigest(digest) = OrderDigest::new(Some("one at a time"), &values);
         let found = Found::alone(checked(hex::encode(&digest), KEY_LENGTH_MAX_BYTES)?);
 
@@ -58,6 +63,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         self.session_values(part).is_ok_and(|values| values.is_empty())
     }
 
+    /// The request's values of `part`, without those that mean "no session". Fails if `part` is a
+    /// field of a body that cannot be read.
     fn session_values(&self, part: &Part) -> Result<Vec<Vec<u8>>, KeyError> {
         let mut values: Vec<_> =
             self.head_values(part, Spelling::Plain).into_iter().map(Cow::into_owned).collect();
@@ -115,9 +122,11 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         self.lines("cookie").collect::<Vec<_>>().join(&b"; "[..])
     }
 
-    /// The request's headers that a double click must have too, whatever the rule's fingerprint
-    /// says. The shared response has cookies, and a caller who only knows a cart's id must not get
-    /// them.
+    /// The names of the headers that must be equal for two requests to count as a double click,
+    /// whatever the rule's fingerprint says. `part` has the session.
+    ///
+    /// Both requests then get one response. That response has cookies, and a caller who only knows
+    /// a cart's id must not get them.
     #[must_use]
     pub fn identifying_headers(&self, part: &Part) -> Vec<&str> {
         let is_session_secret = part.is_credential()
@@ -128,6 +137,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let mut names = Vec::new();
         for (name, _) in self.headers {
             let name = name.as_ref();
+            // A secret session already proves the caller, so its other cookies may differ.
             let identifies =
                 if name == b"cookie" { !is_session_secret } else { names_caller(name) };
             if identifies {

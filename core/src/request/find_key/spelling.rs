@@ -1,7 +1,9 @@
 //! The spellings of a cookie's value. Express and PHP read `a%3Ab` and `a:b` as one value.
 //!
-//! Version 0.6.0 has stored keys, orders and labels as the client spelled them. So the two usual
-//! spellings are still stored as they are, and a claim has the other spellings as previous names.
+//! Version 0.6.0 has stored keys, orders and labels as the client spelled them. Those records must
+//! still be found. So a value that comes plain, or with the usual escapes, is still stored as it
+//! was sent. The gateway also gives the server the other spellings, as previous names under which
+//! to look for the record.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
@@ -35,6 +37,7 @@ pub enum Spelling {
 }
 
 impl Spelling {
+    /// The cookie value that the client has `sent`, in this spelling.
     pub(super) fn of(self, sent: &[u8]) -> Vec<u8> {
         let stays_as_sent = match self {
             Self::Sent => true,

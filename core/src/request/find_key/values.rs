@@ -25,6 +25,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             (Part::Header(_) | Part::Query(_) | Part::Cookie(_) | Part::Path(_), _) => {
                 let mut values = self.head_values(part, spelling);
                 match (values.len(), part) {
+                    // Several values are an error, because services differ in which one they read.
                     (0 | 1, _) => values.pop()?,
                     (lines, Part::Header(_)) => return Some(Err(KeyError::SeveralLines(lines))),
                     (_, Part::Query(_)) => return Some(Err(FieldError::TwiceInQuery.into())),
@@ -45,8 +46,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         if value.is_empty() { None } else { Some(Ok(value)) }
     }
 
-    /// All values of a header, cookie, query parameter or path parameter. Every field of a rule
-    /// reads them here.
+    /// All values of a header, cookie, query parameter or path parameter. All settings of a rule
+    /// read them through this function. Empty for a part of the body.
     pub(super) fn head_values<'a>(
         &'a self,
         part: &'a Part,
@@ -81,6 +82,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             .map(|(_, value)| decoded(value))
     }
 
+    /// Calls `then` with the body, together with the type and the encodings that the headers
+    /// declare.
     pub(super) fn with_body<R>(&self, then: impl FnOnce(Body<'_>) -> R) -> R {
         let content_type = self.lines("content-type").next().unwrap_or_default();
         let codings = self.lines("content-encoding").collect::<Vec<_>>().join(&b',');

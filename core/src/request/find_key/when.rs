@@ -1,7 +1,8 @@
-//! Decides whether a request fits its rule's `match.when`, with as little of its body as possible.
+//! Decides whether a request fits its rule's condition (`match.when`), with as little of its body
+//! as possible.
 //!
-//! JSON, URL-encoded forms and small bodies are read whole. Any other body may be a large upload,
-//! so it is read only until its fields decide.
+//! JSON, URL-encoded forms and small bodies are read whole. Any other body may be a large *upload*,
+//! such as a multipart form with a file, so it is read only until its fields decide.
 
 use std::borrow::Cow;
 
@@ -65,6 +66,7 @@ enum Declared {
     Text,
     /// A stream of gRPC, whose client may wait for the service before it sends anything.
     Grpc,
+    /// Any other type, with a larger or an unknown length.
     Upload,
 }
 
@@ -98,6 +100,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         std::str::from_utf8(value).ok()?.parse().ok()
     }
 
+    /// Whether the request fits what `when` says about everything but its body.
     pub(in crate::request) fn fits_head<'a>(&'a self, when: &'a Condition) -> bool {
         when.fits_head(
             |part| self.values_to_match(part),
@@ -158,6 +161,7 @@ fn by_body(
     }
 }
 
+/// Decides by the complete `body`.
 fn by_whole(
     when: &Condition,
     paths: &[&[String]],
@@ -176,6 +180,7 @@ fn by_whole(
         {
             Selection::Fits
         }
+        // A batch is a JSON list of operations. It passes only if none of them can fit.
         Reading::Complete if fields.is_batch(paths) => {
             let Some(members) = fields.of_batch(paths) else { return Selection::Batch };
             let none_fits = members.iter().all(|member| when.fits_body(paths, member) == Fit::No);
@@ -198,9 +203,11 @@ fn by_beginning(
     arrived: Arrived,
 ) -> Selection {
     let is_final = arrived == Arrived::TooMuch;
-    let Some(beginning) = body.beginning(arrived == Arrived::Beginning) else {
+    let more_follows = arrived == Arrived::Beginning;
+    let Some(beginning) = body.beginning(more_follows) else {
         return without_fields(when, paths);
     };
+    // `beginning` is already decompressed, so it has no `codings`.
     let fields = read_fields(when, paths, Body { codings: b"", bytes: &beginning.bytes, ..body });
 
     if is_final && fields.is_batch(paths) {
@@ -224,6 +231,7 @@ fn by_beginning(
         Fit::No if is_final && lacks_field => Selection::Undecided,
         Fit::No if is_final || !beginning.may_repeat_fields => Selection::Other,
         Fit::Unreadable if is_final => Selection::Unreadable(FieldError::Invalid),
+        // The rest of the body may still change the answer, as by repeating a field.
         Fit::No | Fit::Unreadable => Selection::NeedsBody,
     }
 }
@@ -260,6 +268,7 @@ fn read_fields<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fie
     Fields { values, ..fields }
 }
 
+/// Decides as if the body had none of the condition's fields.
 fn without_fields(when: &Condition, paths: &[&[String]]) -> Selection {
     by_fields(when, paths, &vec![Field::Missing; paths.len()])
 }

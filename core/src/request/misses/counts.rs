@@ -8,7 +8,8 @@ use latchkey_basics::sort::sort;
 /// text such as `POST /pay`. Each entry has `N` counters, such as one for each ten seconds.
 pub type MissCounts<K, const N: usize> = BTreeMap<(K, String), [u64; N]>;
 
-/// Keeps the `kept` most frequent paths, and counts the others under an empty one. No sum changes.
+/// Keeps the `kept` most frequent paths, and counts the others under the empty path of their kind.
+/// No sum changes.
 pub fn keep_leading<K: Ord, const N: usize>(counts: &mut MissCounts<K, N>, kept: usize) {
     let mut totals: Vec<_> = counts
         .iter()

@@ -1,4 +1,5 @@
-//! Why a request is not guarded. Statistics, the dashboard and the debug log all give this reason.
+//! Why a request is not guarded, and so passes without protection against duplicates. Statistics,
+//! the dashboard and the debug log all give this reason.
 //!
 //! A rule *comes close* if only one thing keeps it from guarding the request, such as its method.
 //! That points to a mistake in the rule.
@@ -16,7 +17,7 @@ use crate::config::{Config, PathMatch, Rule};
 use crate::http::condition::{Choice, Condition};
 use crate::http::syntax::plain_host;
 
-/// The methods that count even if no rule comes close.
+/// The methods that can change something. Their requests are reported even if no rule comes close.
 const CHANGING: [&str; 4] = ["POST", "PATCH", "PUT", "DELETE"];
 
 /// Why a rule has not guarded a request.
@@ -46,26 +47,30 @@ pub enum Reason {
 /// rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reached {
-    /// No rule has its method, host and path. Its route may have named one.
+    /// No rule has the request's method, host and path. The value is the rule that its Envoy route
+    /// names, if any.
     NoRule(Option<usize>),
-    /// This rule is the first that has them, but no rule's condition fits.
+    /// This rule is the first with the request's method, host and path, but no rule's condition
+    /// fits.
     Condition(usize),
-    /// This rule has them, but the body could not decide its condition.
+    /// This rule has the request's method, host and path, but the body could not decide its
+    /// condition.
     UndecidedBody(usize),
-    /// It has this rule, but no key or session.
+    /// The request matches this rule, but has no key or session.
     NoKey(usize),
-    /// It has this rule, but no client.
+    /// The request matches this rule, but its client is unknown.
     NoClient(usize),
 }
 
 /// A request that no rule guards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missed {
-    /// Each rule that comes close, by its index, with the reason. `None` if no rule does.
+    /// Each rule that comes close, by its index, with the reason. If no rule does, there is one
+    /// entry without an index.
     pub reasons: Vec<(Option<usize>, Reason)>,
     /// The method, and the path without ids. Empty if the rules store no requests.
     pub request: String,
-    /// False if it has nothing in common with a rule, not even a key.
+    /// False if the request has nothing in common with a rule, not even a key.
     pub resembles_payment: bool,
 }
 
@@ -147,7 +152,8 @@ impl Reason {
 }
 
 impl Missed {
-    /// Whether it may have been a payment, if it has got `status`. A scanner mostly gets 404.
+    /// Whether the request may have been a payment, given its response's `status`. A scanner mostly
+    /// gets 404.
     #[must_use]
     pub const fn may_pay(&self, status: Option<u16>) -> bool {
         // Of the 4xx, only 402 shows that the request has reached code that takes payments.
@@ -195,6 +201,8 @@ pub fn why<T: AsRef<[u8]>>(
         {
             template = pattern.template();
         }
+        // A rule can forbid storing its requests' paths. That also covers paths that resemble its
+        // own.
         hides_path |= !rule.store.request && (reason.is_some() || similar.is_some());
         if let Some(reason) = reason {
             reasons.push((Some(index), reason));
@@ -244,6 +252,8 @@ fn request_line(method: &str, path: &[u8], template: Option<&str>) -> String {
 ///
 /// A request to another path counts only if it fits a condition that names a value, such as
 /// `query:action` being `pay`. Otherwise every POST would come close.
+///
+/// `has_path` is true if the request's path resembles the rule's, or its route names the rule.
 fn only_difference<T: AsRef<[u8]>>(
     rule: &Rule,
     headers: &[(T, T)],
@@ -264,6 +274,7 @@ fn only_difference<T: AsRef<[u8]>>(
         (true, true, true) if when.is_some() && !matches!(reached, Reached::NoRule(_)) => {
             return Some(Reason::Condition);
         }
+        // Even with `has_path`: the path may only resemble the rule's.
         (true, true, _) => Reason::Path,
         (false, true, true) => Reason::Method,
         (true, false, true) => Reason::Host,

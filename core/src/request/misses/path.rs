@@ -1,4 +1,5 @@
-//! A path without the ids and secrets in it. Only segments that read like words stay.
+//! Shortens the path of an unguarded request for statistics and logs, which must not have its ids
+//! and secrets. Only segments that read like words stay.
 
 /// Beyond this length, further segments are left out.
 pub(super) const BYTES_MAX: usize = 80;

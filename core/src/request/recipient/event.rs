@@ -45,6 +45,7 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    /// Computes the notes of `request`. `is_named_by_id` is as in the field of that name.
     pub(super) fn of(request: &Parts<'_>, is_named_by_id: bool, secrets: &[Secret]) -> Self {
         let body_digest = blake3::hash(request.body).into();
         let digests = [body_digest, credentials_digest(request)];
@@ -74,10 +75,13 @@ impl Delivery {
         body_part(self.unkeyed_note.as_bytes())
     }
 
+    /// Whether this request's body differs from that of the request with the note `made_for`.
     pub(super) fn has_other_body(&self, made_for: &[u8]) -> bool {
         self.all_notes().all(|note| body_part(note) != body_part(made_for))
     }
 
+    /// What this request gets of the stored response: all of it if it is the request with the note
+    /// `made_for`. Otherwise it gets the status, and the body only if that merely confirms.
     pub(super) fn fit(
         &self,
         made_for: Option<&[u8]>,
@@ -136,6 +140,7 @@ fn body_part(note: &[u8]) -> &[u8] {
     note.get(..2 * DIGEST_BYTES).unwrap_or(note)
 }
 
+/// Whether `body` is short, and has only [`CONFIRMING_WORDS`] and JSON's punctuation.
 fn only_confirms(body: &[u8]) -> bool {
     if body.is_empty() || body.len() > CONFIRMATION_BYTES_MAX {
         return false;

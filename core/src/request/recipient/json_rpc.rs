@@ -3,8 +3,8 @@
 //! A JSON-RPC client finds the call of a response by its `id` (JSON-RPC 2.0, §5), and gives a retry
 //! a new one. With the old `id`, the replay would answer no call, or another one. So each `id` in a
 //! replay becomes that of the call at the same index in the retry. A batch's responses can come in
-//! any order (§6), so the first request's ids are stored with the response. All other bytes stay as
-//! they are.
+//! any order (§6), so the first request's ids are stored with the response. That list of ids is the
+//! *note*. All other bytes stay as they are.
 
 use std::collections::BTreeMap;
 
@@ -45,6 +45,7 @@ struct Message<'a> {
     jsonrpc: Option<IgnoredAny>,
     method: Option<IgnoredAny>,
     params: Option<IgnoredAny>,
+    /// Whether the member `result` is present.
     #[serde(default, deserialize_with = "is_present")]
     result: bool,
     error: Option<IgnoredAny>,
@@ -125,7 +126,8 @@ impl Calls {
     }
 
     /// Rewrites the JSON-RPC ids in a response that was stored for other ids, or without a list of
-    /// ids. `made_for` is the first request's `note`.
+    /// ids. `made_for` is the first request's `note`. Refuses the replay if the ids cannot be
+    /// paired or rewritten.
     pub(super) fn fit(
         &self,
         made_for: Option<&[u8]>,
@@ -148,6 +150,7 @@ impl Calls {
 
         match changed {
             Some(changed) if changed.as_bytes() == body => Fit::Whole,
+            // The old `ETag` would not fit the new body, so it is dropped.
             Some(changed) if !BODY_BOUND_HEADERS.into_iter().any(has_header) => {
                 let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
                 Fit::Changed(Response::new(status, headers, changed.into_bytes()))

@@ -61,7 +61,8 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         changed_at: env.now,
         history: History::default(),
         state: in_progress(&claim.terms, env),
-        // Without a trail, no different request can ever take this key.
+        // The trail notes whether a different request may take this key. Without one, none ever
+        // can. That is needed for older filters, which report some unknown outcomes as retryable.
         trail: (!claim.is_of_older_filter()).then(Trail::default),
         attempts: Attempts::default(),
         kept_until: StoreTime(0),
@@ -116,6 +117,7 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
         // it would not help.
         record.terms.on_ambiguous = OnAmbiguous::Hold;
     }
+    // An attempt that is known to have succeeded holds the key too: nothing may run after it.
     if other_keys == OtherKeysVerdict::Hold || record.known_success().is_some() {
         let held = State::Held { last_status: last.status, lost_lease: false };
         return super::hold(record, held, env);
@@ -156,6 +158,7 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
 
 /// The reply to the claim if the next attempt may not start.
 fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env) -> Option<Reply> {
+    // An earlier attempt has timed out, but its gateway still waits for the response.
     if record.open_call_until(env.now).is_some() && env.is_enabled(Safeguard::OpenCallBlocksRetries)
     {
         return Some(Reply::NotClaimed(verdict(record, env)));
@@ -200,7 +203,8 @@ fn take_durations(record: &mut Record, claimed: &Terms) {
         stored_strangers.keys_max = claimed_strangers.keys_max;
     }
 
-    // A redirect can lead to another rule, which must not shorten the retention of the redirect.
+    // `hops` are the redirects that the client has followed with this key. A redirect can lead to
+    // another rule, which must not shorten the retention of the redirect.
     let retention_min_us = if record.hops().is_empty() { 0 } else { record.terms.ttl_us };
     record.terms.ttl_us = claimed.ttl_us.max(retention_min_us);
     record.terms.held_ttl_us = claimed.held_ttl_us.max(retention_min_us);
@@ -238,6 +242,7 @@ fn in_progress(terms: &Terms, env: &Env) -> State {
     State::InProgress { claimed_at: env.now, lease_until }
 }
 
+/// What the gateway is told when its claim on `record` is granted.
 fn claimed(record: &Record, env: &Env) -> Claimed {
     Claimed {
         fence: record.fence,

@@ -6,8 +6,9 @@
 //! another name in the store.
 //!
 //! An *execution* is a gateway's work on one request, and owns the key for a *lease*. *Terms* are
-//! the rule's settings that are stored with the key. `env.is_enabled` is always true in a server.
-//! Only tests turn a safeguard off, to show that it is needed.
+//! the rule's settings that are stored with the key. `holds_on_ambiguous` is true if they forbid a
+//! retry after an unknown outcome. `env.is_enabled` is always true in a server. Only tests turn a
+//! safeguard off, to show that it is needed.
 
 mod attempt;
 mod moved;
@@ -22,6 +23,7 @@ use crate::operation::{Claim, Reply, Verdict};
 use crate::record::counter::Counter;
 use crate::record::{Record, State, Strangers, Terms};
 
+/// Decides `claim` for the key with this `record`, which is `None` for a new key.
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     let Some(mut record) = record else { return attempt::first(claim, env) };
 

@@ -1,4 +1,8 @@
 //! Handles a claim that finds no record in the store, but a pointer to where its key has moved.
+//!
+//! A key's name in the store changes if its rule changes, as in how it names clients. The old name
+//! then gets a pointer to the new one, so that a gateway with the old rule does not take the key
+//! for new, and run the request again.
 
 use super::attempt;
 use crate::key::identity::Identity;

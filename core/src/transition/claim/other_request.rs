@@ -1,4 +1,9 @@
 //! Handles a claim that reuses a key for a different request.
+//!
+//! A *claim* asks for the right to run a request. Requests are compared by *fingerprint*, a digest
+//! of what a retry must repeat. A claim has several (`candidates`), one for each secret and version
+//! of the settings. A different request usually gets `Mismatch`, but takes the key if the earlier
+//! request had no effect, was redirected to it, or may be a forged webhook.
 
 use super::{decide, hold, not_claimed, tighten_terms};
 use crate::operation::{Claim, Detour, Reply, Verdict};
@@ -57,7 +62,9 @@ fn wait_behind_forgery(record: Record, env: &Env) -> Step {
     not_claimed(record, env)
 }
 
-/// Different fingerprints prove a different request only if they were made in the same way.
+/// The reply to a claim whose fingerprints differ from the stored one: a mismatch, "the rule has
+/// changed", or a request to claim again in another form. Different fingerprints prove a different
+/// request only if they were made in the same way.
 fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
     let stored = &record.candidate;
     // The stored fingerprint has the format of Latchkey's first release. Ask for one in that

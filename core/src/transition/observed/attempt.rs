@@ -4,8 +4,9 @@
 //! After such an attempt's unknown outcome, the key stays retryable. Only the next enforced claim
 //! may hold the key for an operator. So the key needs no operator until it blocks a request.
 //!
-//! A *run* is such a request. Under `once_per`, a record is an order, and has one *try* for each
-//! key that has tried to pay it. A plain key's record is its own only try.
+//! A *run* is such a request, and its *fate* is whether it has taken effect. Under `once_per`, a
+//! record is an order, and has one *try* for each key that has tried to pay it. A plain key's
+//! record is its own only try.
 
 use crate::fingerprint::later_derived_key;
 use crate::record::attempts::{Attempt, Call, Fate};
@@ -27,9 +28,13 @@ const TRIES_MAX: usize = 64;
 /// replaces only a weaker state.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Strength {
+    /// Nothing stops a retry.
     RetryRuns,
+    /// A final response without an effect, such as a decline.
     Failed,
+    /// The request may have had an effect.
     MayHaveActed,
+    /// The key has no result, but no retry may run, as when it waits for an operator.
     Blocked,
     /// A redirect that may lead to the page of a successful payment.
     MayBeReceipt,
@@ -80,8 +85,9 @@ impl ObservedRun {
         }
     }
 
-    /// Whether the request counts as having run. An error may hide a success, but usually the
-    /// request did nothing.
+    /// Whether the request counts as having run, in the search for duplicates: its response may
+    /// mean success, or none came. An error response does not count. It may hide a success, but
+    /// usually the request did nothing.
     pub(super) fn has_run(&self) -> bool {
         if self.may_be_unsent() {
             return false;
@@ -92,8 +98,8 @@ impl ObservedRun {
         }
     }
 
-    /// Whether Envoy has retried the request, and could not send its last try. It does not report
-    /// the earlier tries.
+    /// Whether Envoy has retried the request, and could not send its last try. Envoy does not
+    /// report its earlier tries, so none of them may have reached the service.
     pub(super) fn may_be_unsent(&self) -> bool {
         self.cannot_tell == Some(CannotTell::EnvoyRetried)
             && !self.is_resent
@@ -133,6 +139,7 @@ fn highest_fence(record: &Record) -> Fence {
     attempts.map(|attempt| attempt.fence).fold(record.latest_fence(), Fence::max)
 }
 
+/// Adds `run` to the try of its key, or as a new try, and moves that try to the end of `tries`.
 fn add_to_order(tries: &mut Vec<Record>, run: &ObservedRun, fence: Fence, env: &Env) {
     let own = tries.iter().rposition(|tried| is_own(tried, &run.claim));
     let is_full = tries.len() >= TRIES_MAX;
@@ -147,7 +154,9 @@ fn add_to_order(tries: &mut Vec<Record>, run: &ObservedRun, fence: Fence, env: &
     tries.extend(add_to_try(tried, run, fence, env));
 }
 
-/// A session's record has the request that ends last, and the cooldowns of all requests.
+/// Adds `run` to a login session under `one_at_a_time`. The record describes the request that ends
+/// last. It also keeps each customer's *cooldown*: the time after a possible payment in which
+/// enforcing would refuse the next request.
 fn add_to_session(
     record: Option<Record>,
     run: &ObservedRun,
@@ -188,6 +197,9 @@ fn ends_after(session: &Record, run: &ObservedRun, env: &Env) -> bool {
     session.changed_at > run.ended_at || is_taken
 }
 
+/// Lists `run` as an attempt of one key, whose record is `tried`, or new. The key's state becomes
+/// that of `run` only if [`Strength`] allows it. `None` if no record can be made of the run's
+/// claim.
 fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env) -> Option<Record> {
     let mut tried = match tried {
         Some(tried) => with_latest_attempt_listed(tried, run, env),
@@ -195,7 +207,8 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
     };
 
     let mut strength = Strength::of_record(&tried, env);
-    // The decline of one card says nothing about another card that has had the same key.
+    // The decline of one card says nothing about another card that has had the same key. So if a
+    // different request may have had an effect, this run's failure must not replace its state.
     let is_same_request = run
         .claim
         .candidates
@@ -256,7 +269,7 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
 }
 
 /// Copies the result of `tried` into its `attempts`, because `run` may replace that result or
-/// follow its redirect.
+/// follow its redirect. Also passes the key on to `run`, where enforce mode would.
 fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -> Record {
     super::deprecated::fingerprints::complete_record(&mut tried, &run.claim);
     let State::Completed { outcome, by } = &tried.state else { return tried };

@@ -1,6 +1,9 @@
 //! After a rule switches from only observing requests to enforcing, retries find records that
 //! observe mode wrote, which have no response to replay. This file adapts those records, and the
 //! replies that come from them.
+//!
+//! A *transition* applies one operation, such as a claim, to a record. An order's record has one
+//! *try* for each key that has tried to pay it.
 
 use super::deprecated::fingerprints::complete_record;
 use crate::operation::{Claim, Event, FilterEvent, Reply, Verdict};
@@ -10,15 +13,18 @@ use crate::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 use crate::transition::order::rearrange;
 
-/// What a record knows from observe mode. Any change makes that stale, so it is put back only if
-/// the record stays unchanged.
+/// What is taken out of a record before a transition, and put back only if the transition changes
+/// nothing. Any change makes it stale.
 pub(in crate::transition) struct SetAside {
     /// The record as it was stored, if a claim has seen it in another form.
     original: Option<Box<Record>>,
+    /// The record's list of its latest requests in observe mode.
     journal: Option<Box<Journal>>,
 }
 
 impl SetAside {
+    /// Takes the journal out of `record`. For a claim, also adapts a record from observe mode,
+    /// which can make it `None`.
     pub(in crate::transition) fn take(record: &mut Option<Record>, event: &Event) -> Self {
         let mut original = None;
         if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
@@ -30,6 +36,7 @@ impl SetAside {
         Self { original, journal: record.as_mut().and_then(|record| record.journal.take()) }
     }
 
+    /// Undoes [`Self::take`].
     pub(in crate::transition) fn put_back(self, record: &mut Option<Record>) {
         if let Some(original) = self.original {
             *record = Some(*original);
@@ -39,6 +46,8 @@ impl SetAside {
     }
 }
 
+/// Turns a replay without a stored response into `Verdict::Observed`.
+///
 /// An outcome can lack its response: the request ran in observe mode, its pending payment has
 /// failed, or its order had no room for the response. The client then learns only the status.
 pub(in crate::transition) fn replay_only_stored_responses(reply: &mut Reply) {
@@ -73,11 +82,13 @@ pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
     })
 }
 
+/// Fills in from `claim` what an older version did not store, and counts the observed attempt.
 fn prepare(observed: &mut Record, claim: &Claim) {
     complete_record(observed, claim);
     // Count the observe-mode attempt only now that the rule enforces. With `attempts_max` 1, the
     // key would otherwise have run out of attempts in observe mode.
     if observed.is_only_observed() && observed.may_have_succeeded() {
+        // `sent` is the count that `attempts_max` limits.
         observed.sent = 1;
     }
 }

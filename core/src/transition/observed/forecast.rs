@@ -119,12 +119,13 @@ impl Forecast {
         let pays_again = was_paid && run.fate() == Fate::Succeeded;
 
         let finding = match answer {
-            // See `judge_in_session`.
+            // A session has no key to compare, so `judge_in_session` sets its finding later.
             _ if subject.is_session => None,
             Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
             Some(Answer::Runs(_)) => has_run_twice.then_some(Finding::Allowed),
             // From here on, enforcing would not have run the request.
             _ if has_run_twice => Some(Finding::Prevented),
+            // A second payment of an order is no wrongly blocked request: `pays_again` reports it.
             Some(Answer::Error(_)) if !pays_again => Some(Finding::Blocked),
             Some(Answer::Replay) if has_run && !was_paid => Some(Finding::Blocked),
             Some(Answer::Error(_) | Answer::Replay) | None => None,
@@ -165,6 +166,8 @@ pub(super) struct Replayed {
     pub(super) forecasts: Vec<Forecast>,
 }
 
+/// Goes through the journal's requests twice: as enforcing would have treated them, for the
+/// answers, and as they really ran, for the record.
 pub(super) fn replay(journal: &Journal, env: &Env) -> Replayed {
     let simulation = Simulation { record: journal.base.clone(), cannot_tell: None, env: *env };
     let predictions = simulation.play(&journal.runs);
@@ -315,6 +318,8 @@ impl Simulation {
         (self.apply(FilterEvent::Claim(with_token)), budget)
     }
 
+    /// Reports the result of `run` to the simulated record, as its gateway would have after
+    /// `claimed`.
     fn report(&mut self, run: &ObservedRun, claimed: Claimed) {
         self.cannot_tell = self.cannot_tell.or(run.cannot_tell);
         if run.cannot_tell == Some(CannotTell::HungUp)
@@ -327,6 +332,8 @@ impl Simulation {
 
         let earlier_may_have_succeeded = claimed.earlier_may_have_succeeded;
         let ticket = run.claim.ticket(claimed);
+        // After an attempt with an unknown outcome, a response such as 409 can mean that the
+        // service still works on that attempt. It is then no result.
         let is_still_running =
             run.may_mean_running && (earlier_may_have_succeeded || ticket.follows_unknown());
 
@@ -350,6 +357,8 @@ impl Simulation {
         }));
     }
 
+    /// Applies `event` to the simulated record. If the server would now ask the service, all later
+    /// answers are guesses.
     fn apply(&mut self, event: FilterEvent) -> Reply {
         let Env { now, resumed_at, .. } = self.env;
         let step = apply(self.record.take(), &Event::Filter { void_after: now, event }, &self.env);

@@ -37,7 +37,8 @@ pub struct News {
     pub replaces: Option<Forecast>,
 }
 
-/// Adds the observe-mode request `run` to `record`. A repeated report changes nothing.
+/// Adds the observe-mode request `run` to `record`. Returns the forecasts that are new or have
+/// changed. A repeated report changes nothing.
 pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec<News> {
     if let Some(stored) = record
         && let Some(journal) = &stored.journal
@@ -89,7 +90,8 @@ fn changed_forecasts(before: &[Forecast], after: Vec<Forecast>) -> Vec<News> {
     news
 }
 
-/// The list of observe-mode requests in `record`, with room for the request of `claim`.
+/// The list of observe-mode requests in `record`, with room for the request of `claim`. A full list
+/// moves its oldest request into `base`, the record from before the listed requests.
 fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal {
     // If the rule's `outcomes` setting has changed, restart the list of observe-mode requests from
     // this record.
@@ -110,6 +112,7 @@ fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal 
     journal
 }
 
+/// Sets the client's idempotency key in all listed requests. An empty `key` erases it.
 fn set_key(journal: &mut Journal, key: &str) {
     for run in &mut journal.runs {
         key.clone_into(&mut run.claim.subject.key);

@@ -1,5 +1,8 @@
-//! Whether an observed request of a session was a duplicate. A session has no key, so only two
-//! equal requests that have both run are evidence of that.
+//! Whether a request of a login session under `one_at_a_time` was a duplicate, for the statistics
+//! of observe mode, in which every request passes.
+//!
+//! A session has no key, so only two equal requests that have both run are evidence of that. A
+//! *run* is one observed request, and `answer` is what enforcing would have answered to it.
 //!
 //! | finding | the request | enforcing would have |
 //! |---|---|---|
@@ -41,7 +44,9 @@ impl Forecast {
                 self.cannot_tell.get_or_insert(CannotTell::ServiceDecides);
                 None
             }
+            // The answer is only a guess.
             _ if self.cannot_tell.is_some() => None,
+            // Enforcing would have refused the request, because an earlier one may have paid.
             Some(Answer::Error(Kind::MayHavePaid)) if has_overlapped || is_repeat => {
                 Some(Finding::Prevented)
             }
@@ -53,6 +58,7 @@ impl Forecast {
     }
 }
 
+/// Whether `run` began before the `earlier` request had ended.
 fn overlaps(run: &ObservedRun, earlier: &ObservedRun) -> bool {
     // A request without a response may have been cancelled by a second click.
     let margin_us = if earlier.status().is_none() { SECOND_CLICK_US } else { 0 };

@@ -37,6 +37,8 @@ const TRIES_WITHOUT_PAUSE: usize = 8;
 /// payments above `TRIES_WITHOUT_PAUSE`. 3 s after 20 payments, 3 minutes after 100.
 const PAUSE_UNIT_US: u64 = 20_000;
 
+/// Decides `claim` by the table above. Its own key is decided as any key is, and then stopped if it
+/// would run while another key blocks the order.
 pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
     let index = own_index(tries, claim);
     let own = tries.get(index);
@@ -95,8 +97,7 @@ fn own_index(tries: &Tries, claim: &Claim) -> Option<usize> {
 
 /// Whether `claim` is a retry of `tried`.
 ///
-/// Without a key, the same request is a retry until it is declined. After that, the customer may
-/// try it again.
+/// Without a key, the same request is a retry until it is declined. After that, it is a new try.
 pub(in crate::transition) fn is_own(tried: &Record, claim: &Claim) -> bool {
     if tried.knows(claim.execution) {
         return true;
@@ -216,9 +217,9 @@ fn turn_away(tries: &mut Tries, index: usize, claim: &Claim, env: &Env) -> Decid
         return Decided::not_claimed(verdict(holder, env));
     }
 
-    // Reply that the order is held for an operator, but write nothing. Only the order's current key
-    // can store that state, and another key replaces it as the current one only if it surely has
-    // not paid.
+    // The order must be held for an operator. Only its current key can store that state, and the
+    // holder can become current only if the present one surely has not paid. Otherwise reply that
+    // the order is held, but write nothing.
     let is_current = Some(index) == tries.current();
     if !is_current && !tries.get(tries.current()).is_some_and(Record::frees_order) {
         return Decided::not_claimed(Verdict::Held { last_status: holder.last_status() });

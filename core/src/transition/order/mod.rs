@@ -65,6 +65,7 @@ pub(super) fn apply(order: Option<Record>, event: &Event, env: &Env) -> Step {
         Event::Operator { event: decision, .. } => apply_decision(&mut tries, decision, event, env),
     };
     if changed {
+        // Choose which try stands for the order now, and drop expired tries.
         tries.settle(&mut counts, env);
     }
     let record = tries.pack();
@@ -113,6 +114,8 @@ fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &En
     })
 }
 
+/// Applies an operator's decision or the service's answer. A reopen and a "done" name their try.
+/// All others concern the *current* try, which stands for the order in the store.
 fn apply_decision(
     tries: &mut Tries,
     decision: &OperatorEvent,
@@ -146,8 +149,8 @@ fn apply_decision(
         if let Some(tried) = &mut step.record
             && revision_before != Some(tried.revision)
         {
-            // The operator's or the service's decision about the order also applies to retries with
-            // this key.
+            // While an order is held only to block its other keys, this key's retries still see
+            // `own_state`. The decision applies to them too, so drop that state.
             tried.order_fields().own_state = None;
         }
         step

@@ -1,4 +1,4 @@
-//! Whether a key belongs to an order, and to which.
+//! Ties an idempotency key to one order under `once_per`, and checks that tie before a claim.
 //!
 //! Before a key claims an order, a pointer to that order is stored under the key. So the key cannot
 //! pay a second order, and a gateway without `once_per` does not run it again. The pointer costs
@@ -10,6 +10,11 @@
 //! | a pointer to another order | an order | is rejected |
 //! | a pointer to an order | none, since `once_per` was switched off | claims that order |
 //! | a record, from before `once_per` was switched on | an order | claims that record |
+//!
+//! A *name* is the digest under which the store has a record or a pointer (a *placeholder*). A key
+//! or an order has several names if its rule has changed. A *detour* tells the gateway how to
+//! change its claim: `Order(Some(_))` means "claim this order", and `Order(None)` means "claim the
+//! key's own record".
 
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour};
@@ -71,7 +76,8 @@ pub fn obstacle(
         return Some(Obstacle::Detour(Detour::Order(Some(digest))));
     }
 
-    // A retryable key would run again, so first check the payments in the order's record.
+    // A key with its own record is sent to that record. The exception is a key that would run again
+    // there, while the order may be paid or knows the key: then the order decides.
     let mut orders = records.iter().filter_map(|order| order.stored);
     let is_order_in_the_way = orders.any(|order| is_in_the_way(order, keys));
     for own_record in own_records {
@@ -126,6 +132,7 @@ pub fn detour_to(index: usize, stored: Option<&Stored>) -> Detour {
     }
 }
 
+/// Whether a request has used this name: it has more than a pointer.
 const fn is_in_use(stored: &Stored) -> bool {
     matches!(
         stored,

@@ -4,6 +4,9 @@
 //! is safe. But a newer attempt of the same key has the same derived key: the 202 is lost, the
 //! payment fails, an operator releases the key, and its retry pays. So a call applies only to the
 //! attempts up to its fencing token, or to the first attempt if the call has no such token.
+//!
+//! The *derived key* is the idempotency key that the service gets. A *fencing token* (`fence`)
+//! rises with each attempt. An order has one *try* for each key that has tried to pay it.
 
 use super::Decided;
 use super::tries::Tries;
@@ -50,8 +53,9 @@ pub(super) fn reopen(
     let has_failed = |payment: &Payment| Some(payment.fence) <= last_failed;
     let has_newer_payment = !payments.iter().all(has_failed);
     if has_newer_payment {
-        // Without a fencing token, the service's report of a failed payment could also be about the
-        // newer attempt.
+        // The call must not decline the newer attempt. It has nothing left to do if the attempts
+        // that it covers are already known to have failed, or the key is declined. Without a
+        // fencing token, the call could also be about the newer attempt.
         let mut failed = payments.iter().filter(|payment| has_failed(payment));
         let is_failure_known = fence.is_some() && failed.all(|payment| payment.is_cleared);
         if is_failure_known || is_declined {
@@ -61,6 +65,7 @@ pub(super) fn reopen(
     }
 
     let has_ended = tried.is_observed() || matches!(tried.own_state(), State::Completed { .. });
+    // An attempt is still running, or its outcome is unknown.
     if !has_ended && tried.try_standing() != Standing::WaitsForRetry {
         return unchanged(OperatorReply::Live);
     }
@@ -73,6 +78,8 @@ pub(super) fn reopen(
     })
 }
 
+/// Makes the try a decline, and all its attempts count as having had no effect. `is_declined` says
+/// whether it was a decline before.
 fn mark_reopened(tried: &mut Record, is_declined: bool, env: &Env) {
     tried.attempts.clear(ClearedBy::Operator, |_| true);
 
@@ -95,6 +102,7 @@ fn unchanged(reply: OperatorReply) -> Decided {
     Decided::unchanged(Reply::Operator(reply))
 }
 
+/// The attempts of `tried` that may have begun a payment.
 fn payments(tried: &Record) -> impl Iterator<Item = Payment> {
     let listed =
         tried.attempts.iter().filter(|attempt| attempt.fate.may_be_success()).map(|attempt| {

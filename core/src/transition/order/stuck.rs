@@ -1,6 +1,9 @@
 //! Blocks (holds) an order until an operator decides, although its current key needs no decision
 //! itself.
 //!
+//! Under `once_per`, several keys can try to pay one order. The *current* key is the one whose
+//! record stands for the order.
+//!
 //! Key A gets a final 409, which is neither a success nor a decline. A's retries get that 409, so
 //! nothing about A is open. But nobody knows whether the order is paid, and no other key may run.
 //! So the order is held, which lets operators and the service decide it like any held key. A's
@@ -26,7 +29,7 @@ pub(super) fn own_standing(tried: &Record) -> KeyStanding {
 }
 
 /// Runs `decide` on one key's record as if its order were not held for an operator. The order stays
-/// held unless the key's state changes.
+/// held unless the key's state changes, or the key now surely has not paid.
 pub(super) fn as_own_key_sees_it(
     tried: Option<Record>,
     decide: impl FnOnce(Option<Record>) -> Step,

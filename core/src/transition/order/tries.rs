@@ -15,6 +15,8 @@ use crate::transition::{Env, Step};
 /// them.
 const EARLIER_RESPONSES_BYTES_MAX: usize = 64 * 1024;
 
+/// An order's tries. Methods take a try's index as an `Option`, where `None` is a key without a
+/// try.
 pub(super) struct Tries {
     /// One record for each key that has tried to pay the order, oldest first, but with the current
     /// key last. Their own `earlier` lists are empty.
@@ -28,6 +30,7 @@ pub(super) struct Tries {
 }
 
 impl Tries {
+    /// Lists the tries of the stored `order`. Empty if there is none.
     pub(super) fn unpack(order: Option<Record>) -> Self {
         let mut tries =
             Self { list: Vec::new(), dropped_declines: 0, revision: 0, has_other_changed: false };
@@ -60,6 +63,7 @@ impl Tries {
         self.list.len()
     }
 
+    /// The index of the current try. `None` for a new order.
     pub(super) const fn current(&self) -> Option<usize> {
         self.list.len().checked_sub(1)
     }
@@ -125,6 +129,8 @@ impl Tries {
 
     /// Call this after a change. Makes the record of the key that blocks the order the top-level
     /// record, so that key listings and operators see that key, and the service is asked about it.
+    /// Holds the order for an operator if that key's result is unclear, and drops old tries and
+    /// responses.
     pub(super) fn settle(&mut self, counts: &mut Counts, env: &Env) {
         if self.list.last().is_some_and(Record::frees_order)
             && let Some(holder) = self.holder_besides(self.current())
@@ -199,6 +205,7 @@ pub(crate) fn rearrange(
     let mut tries = Tries::unpack(order);
     change(&mut tries.list);
 
+    // `true` sorts last, and the last record becomes the top-level one.
     tries.list.sort_by_key(|tried| {
         let is_open = matches!(tried.state, State::InProgress { .. } | State::Held { .. });
         (is_open, tried.try_standing() == Standing::Succeeded, !tried.frees_order())

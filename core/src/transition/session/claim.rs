@@ -5,6 +5,10 @@
 //! *cooldown* is the time after a possible payment in which the next request is refused. *Guests*
 //! are customers who share one session value, and differ only in their other cookies. A *twin* is
 //! the same request at the same time, as after a double click.
+//!
+//! A *claim* is a gateway's request for the right to run. `ended` lists the session's earlier
+//! requests that may have paid, and `answered` has its last responses. A fencing token (`fence`)
+//! identifies a request, and is also the time at which it began.
 
 use super::{earlier, is_running};
 use crate::operation::{Claim, Reply, Verdict};
@@ -17,6 +21,8 @@ use crate::transition::{Env, Step, claim as key_claim, verdict};
 /// later, because forgetting a guest would end that protection.
 const GUESTS_MAX: usize = 1024;
 
+/// Starts the request of `claim` as the session's running one, or replies with what its client gets
+/// instead.
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     // A new session, or a repeat of the running request's claim, works as for a key.
     let mut record = match record {
@@ -57,8 +63,9 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     step
 }
 
-/// Why the request of `claim` does not run now.
+/// What the client gets if the request of `claim` may not run now. `None` if it may run.
 fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Option<Verdict> {
+    // The network has repeated the claim of a request that is over.
     if record.knows(claim.execution) {
         return Some(Verdict::Spent);
     }
@@ -73,13 +80,14 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
         // A request that has waited has overlapped with the latest one, whatever the clocks say.
         let has_waited_for_it = claim.waited && earlier.fence == record.fence;
         let overlaps = has_waited_for_it || has_overlapped(claim, earlier.at, env);
+        // `outdates`: the earlier response has changed a cookie that this request still carries.
         if is_cooling_down || (overlaps && earlier.outdates(request)) {
             return Some(Verdict::MayHavePaid);
         }
     }
 
-    // A running request stops all guests. After an unseen end, it stops only those whom it
-    // concerns.
+    // A running request stops all guests. After an unseen end, it stops only requests that may be
+    // from the same customer.
     let has_ended = ended.iter().any(|earlier| earlier.fence == record.fence)
         || record.is_past_session(env.now);
     if matches!(record.state, State::InProgress { .. }) && !has_ended {
@@ -93,7 +101,8 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
     (ended.len() >= GUESTS_MAX).then_some(Verdict::RetryLater { after_us: SECOND_US })
 }
 
-/// A request gets a replay only if it has overlapped with an identical request.
+/// The stored response of an identical request that has overlapped with this one. `None` if there
+/// is none: a session replays nothing else.
 fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<&'a Sealed> {
     if !claim.waited {
         return None;

@@ -4,6 +4,9 @@
 //! A request's end is *seen* if a response came. After an *unseen* end, the service may still work
 //! on the request, so it *locks* the session for a while. A *cooldown* is the time after a possible
 //! payment in which the next request is refused.
+//!
+//! A fencing token (`fence`) identifies a request. A gateway is *lost* if it has stopped renewing
+//! its *lease*, the time for which it owns the session.
 
 use crate::record::attempts::Fate;
 use crate::record::session::{Answered, Ended, Unknown};
@@ -25,7 +28,7 @@ const ANSWERED_BYTES_MAX: usize = 1024 * 1024;
 const ENDED_MAX: usize = 64;
 
 impl Ended {
-    /// A request that may have paid has got its response `at` this time.
+    /// The entry for a request that may have paid, and has got its response `at` this time.
     pub(in crate::transition) fn seen(
         execution: ExecutionId,
         fence: Fence,
@@ -48,12 +51,14 @@ impl Ended {
         }
     }
 
-    /// The gateway has lost contact with the request that is in progress.
+    /// The entry for the request that `record` has in progress, if contact with it was lost `at`
+    /// this time. It locks the session.
     pub(super) fn unseen(record: &Record, at: StoreTime) -> Self {
         let mut ended = Self::seen(record.execution, record.fence, &record.subject, at);
         let locked_until = record.session_ends_at();
         if record.subject.has_cooldown() {
-            // Some clients retry each 409 "in progress", and would pay again once the lock ends.
+            // Some clients retry each 409 "in progress", and would pay again once the lock ends. So
+            // the cooldown, which refuses them, outlasts the lock.
             ended.cooldown_until = ended.cooldown_until.max(locked_until.plus(1));
         }
         Self { unknown: Some(Unknown::new(&record.subject, Some(locked_until))), ..ended }
@@ -81,6 +86,7 @@ pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
                 ended.push(Ended::unseen(record, *lease_until));
             }
         }
+        // An operator has resolved the request, and it may have paid. That counts as a response.
         State::Completed { outcome, by: CompletedBy::Operator }
             if Fate::of_result(outcome.kind).may_have_acted() =>
         {
@@ -92,7 +98,9 @@ pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
             ));
         }
         State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
-            // An operator has lifted the lock and the cooldown, and may be wrong.
+            // An unseen end that is no longer in progress: an operator has released it, or called
+            // it failed. That lifts the lock and the cooldown. The entry stays, because the
+            // operator may be wrong.
             if let Some(at) = reported_at {
                 ended.push(Ended {
                     cooldown_until: StoreTime(0),
@@ -125,6 +133,8 @@ fn trim(ended: &mut Vec<Ended>, now: StoreTime) {
     ended.reverse();
 }
 
+/// Drops the responses that are too old to replay, and then the oldest until the rest fit the
+/// limits.
 pub(super) fn trim_responses(answered: &mut Vec<Answered>, now: StoreTime) {
     answered.retain(|earlier| now.since(earlier.at) <= ANSWERED_US);
     while answered.len() > ANSWERED_MAX || total_bytes(answered) > ANSWERED_BYTES_MAX {

@@ -1,8 +1,13 @@
-//! Under `one_at_a_time`, the requests of one login session run one after the other.
+//! What a server does to the stored record of a login session under `one_at_a_time`. Such a rule
+//! lets a customer's requests, which have no key, run only one after the other.
 //!
-//! The record is in progress while the service may work. Each request starts it anew as a first
-//! attempt, so no budget, pause or limit applies. If nobody sees the end of a request, the session
-//! stays taken until a late answer comes, or for five minutes. So it never needs an operator.
+//! The record is in progress while the service may work. Each request starts the record again as a
+//! first attempt, so no retry budget, pause or attempt limit applies.
+//!
+//! A request has an *unseen end* if no response came, so that the service may still work on it. The
+//! session then stays locked until a late answer comes, or for five minutes. So it never needs an
+//! operator. The record lists such requests in `trail.ended`, by their fencing token (`fence`), a
+//! number that rises with each request.
 //!
 //! | file | decides |
 //! |---|---|
@@ -29,21 +34,28 @@ use crate::record::{ExecutionId, FinalKind, Record, State};
 
 /// Classifies the service's response under a `one_at_a_time` rule. If the service has finished the
 /// request, even an error response is stored, to be replayed after a double click.
+///
+/// `under_key_rule` is what the response would mean under a rule with keys. There, `Failed` means
+/// that no response is stored.
 #[must_use]
-pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
-    match for_key {
+pub fn meaning(under_key_rule: Meaning, status: Option<u16>) -> Meaning {
+    match under_key_rule {
         Meaning::Failed(kind) if status.is_some() => match Fate::of_failure(kind, status) {
             // A status such as 504 may come from a proxy while the service still works.
-            Fate::MayRun => for_key,
+            Fate::MayRun => under_key_rule,
             Fate::NoEffect => Meaning::Final(FinalKind::Refused),
+            // `of_failure` never returns `Declined` or `Succeeded`. With the other two, the request
+            // has ended, and may have had an effect.
             Fate::Declined | Fate::Partial | Fate::Unknown | Fate::Succeeded => {
                 Meaning::Final(FinalKind::Unclear)
             }
         },
-        Meaning::Failed(_) | Meaning::Final(_) => for_key,
+        Meaning::Failed(_) | Meaning::Final(_) => under_key_rule,
     }
 }
 
+/// Applies a gateway's or an operator's `event` to a session's `record`, which is `None` if it does
+/// not exist.
 pub(super) fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let Event::Filter { event, .. } = event else { return decide(record, event, env) };
     match event {
@@ -54,9 +66,12 @@ pub(super) fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     }
 }
 
-/// An operator's decision does not end the service's work, so the session still awaits that
-/// request's answer.
+/// Applies an operator's decision, such as a release, as for a key.
+///
+/// The decision may end the running request in the record, but the service can still be working on
+/// it. So the request is listed as an unseen end, which lets the session accept its late answer.
 fn decide(record: Option<Record>, event: &Event, env: &Env) -> Step {
+    // The record, if its latest request is still in progress before the decision.
     let running = record.as_ref().filter(|record| is_running(record, record.execution));
     let unseen = running.map(|record| Ended::unseen(record, env.now));
 
@@ -67,12 +82,14 @@ fn decide(record: Option<Record>, event: &Event, env: &Env) -> Step {
         && !is_running(record, unseen.execution)
     {
         let ended = &mut record.trail.get_or_insert_default().ended;
+        // Replace the request's entry, if it has one.
         ended.retain(|earlier| earlier.fence != unseen.fence);
         ended.push(unseen);
     }
     step
 }
 
+/// Whether the record is in progress for `execution`, which is a gateway's work on one request.
 fn is_running(record: &Record, execution: ExecutionId) -> bool {
     record.execution == execution && matches!(record.state, State::InProgress { .. })
 }

@@ -6,6 +6,11 @@
 //!
 //! An end is *unseen* if no response came. The session then stays *locked* for a while. A
 //! *cooldown* is the time after a possible payment in which the next request is refused.
+//!
+//! The record's `trail` has what the session remembers: in `ended` the requests that may have paid,
+//! and in `answered` the last responses. A fencing token (`fence`) identifies a request, and is
+//! also the time at which it began. `Reply::Gone` tells the gateway that the session does not wait
+//! for its report.
 
 use super::{earlier, is_running};
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing};
@@ -16,6 +21,8 @@ use crate::record::{CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, 
 use crate::time::StoreTime;
 use crate::transition::{Env, Step, report as key_report};
 
+/// Stores a request's final response: as the session's state if that request is the running one,
+/// and otherwise among the last responses.
 pub(super) fn complete(
     mut record: Option<Record>,
     ticket: &Ticket,
@@ -23,7 +30,8 @@ pub(super) fn complete(
     env: &Env,
 ) -> Step {
     if record.is_none() && ticket.subject.has_cooldown() {
-        // The store has lost the session, but the cooldown must still begin.
+        // The store has lost the session, but the cooldown must still begin. A renewal restores the
+        // record from the `ticket`, which is the granted claim.
         record = key_report::renew(None, ticket, env).record;
     }
     let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
@@ -49,6 +57,8 @@ pub(super) fn complete(
     note_response(record, response, outcome.kind, &ticket.subject)
 }
 
+/// Applies the report of a request without a response to store. If the service may still work on
+/// it, that is an unseen end. Otherwise the request is over, and no longer blocks the session.
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
     let Some(fence) = awaited_fence(&record, fail.execution) else {
@@ -65,6 +75,7 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
         }
     };
     if is_running(&record, fail.execution) {
+        // `sent` counts attempts towards `attempts_max`, which does not apply to a session.
         record.sent = 0;
         let retryable = State::Retryable {
             last_status: fail.status,
@@ -88,6 +99,7 @@ fn awaited_fence(record: &Record, execution: ExecutionId) -> Option<Fence> {
     unseen.find(|earlier| earlier.execution == execution).map(|earlier| earlier.fence)
 }
 
+/// Lists the running request as an unseen end. The record stays in progress, which is the lock.
 fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if !is_running(&record, fail.execution) {
         return Step::unchanged(Some(record), Reply::Gone);
@@ -108,7 +120,8 @@ fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if record.ended().iter().all(|earlier| earlier.fence != record.fence) {
         let unseen = Ended::unseen(&record, env.now);
         record.trail.get_or_insert_default().ended.push(unseen);
-        // An operator who has seen the request running has got no warning yet.
+        // An operator who has seen the request running has got no warning about its unknown
+        // outcome. A new revision rejects a decision from that stale view.
         record.revision = record.revision.saturating_add(1);
     }
     Step::changed(Some(record), Reply::Reported)
@@ -126,8 +139,8 @@ fn note_response(
     let ended = &mut record.trail.get_or_insert_default().ended;
     let before = ended.extract_if(.., |earlier| earlier.fence == response.fence).last();
 
-    // If the lock has ended and the next request has begun, this answer comes too late to clear
-    // anything.
+    // An answer usually clears its request's unknown outcome. But if the lock has ended and the
+    // next request has begun, it comes too late for that.
     response.unknown = match before {
         Some(before) if !is_latest && !before.locks_at(response.at) => before.unknown,
         Some(_) | None => None,

@@ -1,8 +1,9 @@
-//! What the list of duplicates says about a session's requests with an unknown outcome.
+//! Which requests of a login session go into the *list of duplicates*, where operators see what may
+//! have been paid twice. Under `one_at_a_time`, those are the requests with an unknown outcome.
 //!
-//! A session frees itself, so this list is the only place where an operator finds such a request
-//! later. The request first has an entry of its own. A late answer withdraws that entry, and a
-//! following success replaces it with a pair.
+//! A session unlocks after a while without an operator, so this list is the only place where an
+//! operator finds such a request later. The request first has an entry of its own. A late answer
+//! withdraws that entry, and a following success replaces it with a pair.
 //!
 //! A *pair* is one entry for two requests that may both have paid: the unknown one, and that
 //! success. A request's fencing token (`fence`) is also the time at which it began.
@@ -112,6 +113,8 @@ impl Entry {
         self.finding.fence != record.fence || !matches!(record.state, State::InProgress { .. })
     }
 
+    /// The entry of its own for the request of `execution`. `None` if its outcome is known, or it
+    /// is part of a pair.
     fn of_request(
         record: &Record,
         execution: ExecutionId,
