@@ -335,6 +335,7 @@ fn against_failure(record: &Record, now: StoreTime) -> Vec<Doubt> {
     Vec::from_iter(still_working(record, now))
 }
 
+/// The warnings for an operator who wants to let a blocked key's retry run.
 fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     let mut doubts = against_failure(case.record, now);
     for other in &case.others.keys {
@@ -421,6 +422,8 @@ const fn is_same_series(other: &OtherKey) -> bool {
 /// settled in June.
 fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     let Some(evidence) = &case.evidence else { return false };
+    // The line's identifier fits `other` too, and the operator has not ruled out its client or
+    // rule.
     let is_named = other.shares == evidence.names_key_by
         && (other.is_same_client || !evidence.is_limited_to_client)
         && (other.is_same_rule || !evidence.is_limited_to_rule);
@@ -480,6 +483,7 @@ fn cannot_check(case: &Case<'_>) -> Option<Doubt> {
     matters.then_some(Doubt::CannotCheck(gap))
 }
 
+/// Warns if the service may still be working on an attempt whose end nobody has seen.
 fn still_working(record: &Record, now: StoreTime) -> Option<Doubt> {
     let until = record.may_run_until(now).filter(|until| *until > now)?;
     Some(Doubt::StillWorking { until })
@@ -492,8 +496,8 @@ pub const fn last_claim(record: &Record) -> StoreTime {
     StoreTime(record.fence.0)
 }
 
-/// A provider's "not paid" releases a key only if that line of the export is recent enough to cover
-/// the last attempt.
+/// Warns if a provider's "not paid" may be older than the key's last attempt, and so cannot justify
+/// a release.
 ///
 /// Either the line's own times prove that, or the operator states that the file was exported after
 /// the attempt ended. Such a file would also list a successful payment.
@@ -506,6 +510,7 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
         if line.latest < began {
             return Some(Doubt::EvidenceTooOld { evidence_at: line.latest, needed_at: began });
         }
+        // A file that was exported before the attempt began cannot have a line about it.
         let is_contradicted = evidence.exported_at.is_some_and(|at| at < began);
         if !is_contradicted && is_about_last_attempt(case, evidence, line, ended) {
             return None;

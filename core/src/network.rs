@@ -1,4 +1,5 @@
-//! The latency of a network path, the timeouts that fit it, and the default of `state.timeout_ms`.
+//! Estimates the latency between gateway, server and store, and the timeouts that fit it.
+//! `state.timeout_ms` is a gateway's timeout for one call to the server.
 
 pub use crate::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 

@@ -4,6 +4,10 @@
 //! on the store's clock. A rule has an account, and so can each of its clients.
 //!
 //! There are no debts: a rejected withdrawal changes nothing.
+//!
+//! A *first execution* is a key's first attempt, and a *re-execution* is a retry that reaches the
+//! service. Each re-execution needs one *token*. So retries cannot overload a service that is
+//! failing.
 
 #[cfg(test)]
 mod tests;

@@ -79,6 +79,7 @@ fn apply_defaults(rule: &raw::Rule, written: &mut Value, mut defaults: Value) {
     merge(written, defaults);
 }
 
+/// The defaults under `one_at_a_time`. `part` is that setting's value, such as `cookie:sessionid`.
 fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
     // Only requests with the same credentials share a response. If the session's id is no secret,
     // as with a cart's number, the cookies must match too. These are the headers that 0.6.0
@@ -120,12 +121,14 @@ fn complete_previous(
     let entry = written.get_mut("previous").and_then(|entries| entries.get_mut(index));
     let Some(Value::Object(entry)) = entry else { return };
 
+    // `once_per` and `orders` have no defaults, so an omitted one is just the rule's.
     for (name, current) in current_order_fields {
         entry.entry(name).or_insert(current.unwrap_or_default());
     }
 
     let profile = if entry.contains_key("profile") { previous.profile } else { rule.profile };
     let source = if entry.contains_key("source") { previous.source } else { rule.source };
+    // The profile's defaults come first, so they win.
     let mut all_defaults =
         [profile.map(|profile| profile.defaults(source)), source.map(Source::defaults)];
     entry.insert("source".to_owned(), json!(source));
@@ -150,9 +153,9 @@ fn complete_previous(
     }
 }
 
-/// Drops the default `key.required` if the rule itself says where the key is: the defaults of a
-/// `profile` or webhook `source` only describe their usual key. The default stays under
-/// `on_state_failure: pass`, which cannot require a key.
+/// Drops the default `key.required` if the rule itself says where the key is: a `profile` or
+/// webhook `source` may make its usual key optional, which says nothing about another key. The
+/// default stays under `on_state_failure: pass`, which cannot require a key.
 fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
     let raw::Key { header, also, body, query, parts, fallback, .. } = &rule.key;
     let has_list = !also.is_empty() || !parts.is_empty() || !fallback.is_empty();
@@ -183,8 +186,8 @@ fn keep_own_key(own: &Value, defaults: &mut Value, source: Option<Source>) {
     }
     default_key.remove("fallback");
 
-    // Keep the webhook sender's id header: `key.also` adds further headers, and does not replace
-    // it. An id with a colon, such as `body:id`, is not in a header.
+    // Keep the webhook sender's id header (`first_id`): `key.also` adds further headers, and does
+    // not replace it. An id with a colon, such as `body:id`, is not in a header.
     if let Some(source) = source
         && let Some(header) = source.sender().first_id
         && is_set(own, "also")

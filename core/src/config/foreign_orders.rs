@@ -1,11 +1,16 @@
 //! Whether a stored order belongs to another rule's set of orders.
+//!
+//! Under `once_per`, each order is paid once. A rule's setting `orders` names its *set*, such as
+//! `payments` or `refunds`, and rules with the same name share their orders. An order of another
+//! set is *foreign*, and must not block the rule's request.
 
 use super::{Config, REQUEST_BYTES_MAX, Rule, Target};
 
 impl Config {
-    /// Whether a stored order belongs to a rule whose `orders` setting, which names its set of
-    /// orders, differs from `rule`'s. `rule` has found the order under a previous storage name. The
-    /// order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
+    /// Whether a stored order, which `rule` has found under a previous storage name, belongs to
+    /// another set of orders.
+    ///
+    /// The order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
     ///
     /// Say that a configuration had one rule for payments, and now also has one for refunds. Both
     /// also look up the orders that were stored without an `orders` name. Such an order is foreign
@@ -15,6 +20,7 @@ impl Config {
     pub fn is_foreign_order(&self, rule: &Rule, request: &str, rule_name: &str) -> bool {
         let target = stored_target(request);
         let reached = self.rules_reached_by(target.as_ref(), rule_name);
+        // The sets of all rules that could have stored the order.
         let mut possible_sets: Vec<_> = reached.into_iter().filter_map(orders_of).collect();
 
         // The rule named in the order's record may also have stored the order: an Envoy route can
@@ -37,7 +43,8 @@ impl Config {
     /// The rules that may have guarded a request to `target`, whose record names `rule_name`.
     fn rules_reached_by(&self, target: Option<&Target<'_>>, rule_name: &str) -> Vec<&Rule> {
         // An order's record has the request's path but not its host. So any rule that matches the
-        // path may have stored the order, up to the first rule that takes all these requests.
+        // path may have stored the order, up to the first rule that takes all these requests: it
+        // has all hosts, and passes none on to later rules.
         let mut reached = Vec::new();
         for rule in self.rules.iter().filter(|rule| has_endpoint(rule, target)) {
             reached.push(rule);

@@ -1,4 +1,5 @@
-//! Defaults for clients of known APIs, and for senders of events.
+//! The defaults that a rule gets from its `profile`, for clients of a known API, and from its
+//! `source`, a known sender of webhook events.
 //!
 //! They have the format of a rule, and the rule's own fields override them. They never change
 //! `execute` or `on_ambiguous`, which decide about safety.

@@ -26,7 +26,7 @@ pub(super) struct ParseError {
     pub(super) message: String,
 }
 
-/// A box keeps the many results of serde's code small.
+/// The error is boxed, so that the many `Result`s in serde's generated code stay small.
 type Error = Box<ParseError>;
 type Result<T, E = Error> = std::result::Result<T, E>;
 

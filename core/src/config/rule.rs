@@ -385,13 +385,13 @@ impl Rule {
         // Updating the list of keys with the same label takes two round trips to the store: a read
         // and a write. Under `once_per`, the list is read together with the order, so only the
         // write adds a round trip.
-        let for_history = match (&self.once_per, self.label.is_empty()) {
+        let for_label_list = match (&self.once_per, self.label.is_empty()) {
             (Some(_), _) => 1,
             (None, false) => 2,
             (None, true) => 0,
         };
         let for_loss_check = u64::from(self.heeds_loss);
-        PLAIN_ROUND_TRIPS + for_history + for_loss_check
+        PLAIN_ROUND_TRIPS + for_label_list + for_loss_check
     }
 
     /// The request part, such as a cookie, that identifies a customer's session under `one_at_a_time`.
@@ -474,7 +474,8 @@ impl Rule {
         recipes
     }
 
-    /// Whether a request with the rule's method, host and path can still go on to the next rule.
+    /// Whether a request with the rule's method, host and path can still go on to the next rule: if
+    /// it does not fit `match.when`, or has no session.
     #[must_use]
     pub const fn may_pass_on(&self) -> bool {
         self.matches.when.is_some() || self.key.is_session

@@ -1,4 +1,8 @@
-//! The schema's constraints that types cannot express.
+//! The constraints in the JSON Schema of the filter's configuration that its Rust types cannot
+//! express.
+//!
+//! The types here only describe fields in that schema. The functions return lists of alternatives,
+//! of which an object must fit one.
 
 #![expect(dead_code, reason = "the kinds of text are only described, never made")]
 
@@ -130,6 +134,7 @@ fn absent(fields: &[&str]) -> Map<String, Value> {
     fields.iter().map(|field| ((*field).to_owned(), nothing())).collect()
 }
 
+/// The schema of a field that is not set.
 fn nothing() -> Value {
     json!({ "enum": [null, false] })
 }

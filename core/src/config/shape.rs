@@ -15,6 +15,7 @@ const SHOWN_MAX: usize = 40;
 /// A configuration without its unknown and mistyped fields.
 pub(super) struct Shape {
     pub(super) config: raw::Config,
+    /// The JSON from which `config` was read.
     pub(super) value: Value,
     pub(super) errors: Vec<ConfigError>,
 }
@@ -39,6 +40,7 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
     };
 
     let mut errors = Vec::new();
+    // Each round removes one invalid field, until the rest parses.
     let mut config = None;
     while config.is_none() && errors.len() <= ERRORS_MAX {
         match parse(value.to_string().as_bytes()) {

@@ -11,7 +11,10 @@ impl Rule {
         Terms { strangers: self.strangers(client), ..self.terms }
     }
 
-    /// The limits for the keys of `client`. `None` if no limit applies.
+    /// The limits for the keys of `client`. `None` if it counts as authenticated, or is a session.
+    ///
+    /// The rule's `open_to_strangers` decides that. Without it, callers count as strangers if they
+    /// share one name, or if a webhook's sender names itself.
     fn strangers(&self, client: &str) -> Option<Strangers> {
         // Exempt the keys of customer sessions (`one_at_a_time`) from the cap on unauthenticated
         // senders' keys, so that a flood of requests cannot evict a session's key.

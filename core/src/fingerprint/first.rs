@@ -1,5 +1,9 @@
 //! Computes fingerprints of large bodies and JSON as the first release did, so that its stored keys
 //! still match.
+//!
+//! A *fingerprint* is a digest of the parts of a request that a retry must repeat. Its `version`
+//! says how they were hashed. A `Candidate` has a finished fingerprint, and `Framed` is the input
+//! for one.
 
 use super::{Candidate, Framed, VERSION_JSON, VERSION_LARGE, VERSION_RAW, json};
 
@@ -16,8 +20,8 @@ const fn first_version(present: u32) -> Option<u32> {
 }
 
 impl Candidate {
-    /// Whether `stored` is in the fingerprint format of Latchkey's first release that this
-    /// fingerprint's format has replaced. The two may then differ even for the same request.
+    /// Whether `stored` is from the first release, and has the format that `self`'s format has
+    /// replaced. The two may then differ even for the same request.
     pub(crate) fn has_replaced(&self, stored: &Self) -> bool {
         let is_older = first_version(self.fingerprint.version) == Some(stored.fingerprint.version);
         // `recipe` is the checksum of the fingerprint's settings, and 0 from older versions.
@@ -33,7 +37,8 @@ impl Framed {
     }
 
     /// The fingerprint's hash input for this request and its `body`, in the format of Latchkey's
-    /// first release.
+    /// first release. `None` if that format is the same, or `body` is not valid JSON although it
+    /// must be.
     #[must_use]
     pub fn as_at_first(&self, body: &[u8]) -> Option<Self> {
         let version = first_version(self.version)?;

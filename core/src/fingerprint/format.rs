@@ -1,5 +1,5 @@
-//! Normalizes bodies: removes what differs between two encodings of the same content, such as a
-//! multipart boundary.
+//! Normalizes bodies before they are hashed, so that a retry counts as the same request. That
+//! removes what differs between two encodings of the same content, such as a multipart boundary.
 //!
 //! The setting `normalize: ["multipart"]` covers every multipart body, and the comment on
 //! [`Format::Multipart`] describes that setting for users. In the code, it takes two formats, and a
@@ -35,7 +35,9 @@ pub enum Format {
 }
 
 impl Format {
-    /// The normalized content type and body. `None` if the body has another format.
+    /// The normalized content type and body. `None` if the body has another format, or cannot be
+    /// normalized safely. `coding` is its `Content-Encoding`, and `excluded` are the form fields to
+    /// leave out.
     pub(super) fn normalize(
         self,
         content_type: &[u8],

@@ -1,4 +1,8 @@
 //! Builds a fingerprint's hash input: a version byte, and each compared part with its length.
+//!
+//! A *fingerprint* is the digest by which a retry is recognised as the same request, and a *recipe*
+//! has its settings. The host is added last, so that one input can be hashed with several spellings
+//! of the host.
 
 use std::borrow::Cow;
 
@@ -126,6 +130,8 @@ impl Recipe {
         Some(HashedBody { version, content_type, bytes })
     }
 
+    /// The body's bytes, after the first of the rule's normalizations that applies. A large body is
+    /// replaced by its digest.
     fn raw_body<'a>(&self, request: &Parts<'a>) -> HashedBody<'a> {
         let Parts { content_type, content_encoding, body, .. } = *request;
         let normalized = self.normalize.iter().find_map(|format| {
@@ -143,6 +149,7 @@ impl Recipe {
         HashedBody { version: VERSION_LARGE, content_type, bytes: digest.into() }
     }
 
+    /// Joins the compared parts of `request`. `body` is `None` if the settings compare nothing.
     fn frame(&self, request: &Parts<'_>, body: Option<&HashedBody<'_>>) -> Framed {
         let host = self.host;
         let Some(body) = body else {

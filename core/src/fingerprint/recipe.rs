@@ -1,4 +1,8 @@
 //! A fingerprint's settings (its *recipe*), their checksum, and their variants for older keys.
+//!
+//! A *fingerprint* is a digest of the parts of a request that a retry must repeat. Each key stores
+//! its recipe's checksum. If a retry's fingerprint differs, that tells a different request from a
+//! changed rule.
 
 use std::borrow::Cow;
 
@@ -119,6 +123,8 @@ impl Recipe {
         Cow::Owned(Self { dotted_names, ..self.clone() })
     }
 
+    /// These settings, and under `normalize: ["multipart"]` also those that compare part by part.
+    /// The one that a new key should use comes first.
     fn multipart_variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
         if !self.normalize.contains(&Format::Multipart) || self.body == BodyMode::Ignore {
             return vec![Cow::Borrowed(self)];

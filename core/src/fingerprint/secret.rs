@@ -1,4 +1,5 @@
-//! The deployment's secret, and what it keys: fingerprints, upstream keys, masks and signatures.
+//! The deployment's secret, and the digests that are keyed with it: requests' fingerprints, the
+//! idempotency keys that the upstream gets, stand-ins for credentials, and signatures.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};

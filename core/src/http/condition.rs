@@ -146,8 +146,9 @@ impl Condition {
         self.parts.iter().filter_map(|(part, _)| part.path())
     }
 
-    /// Whether the condition's parts outside the body, such as headers, all match. If a part has
-    /// several `values`, one match is enough.
+    /// Whether the condition's parts outside the body, such as headers, all match. `values` gives
+    /// the message's values for a part, and `fits` compares one of them with the part's choices. If
+    /// a part has several values, one match is enough.
     pub(crate) fn fits_head<'a, V>(
         &'a self,
         values: impl Fn(&'a Part) -> Vec<V>,

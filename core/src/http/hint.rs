@@ -38,6 +38,7 @@ impl Hint {
         // A pending result has 202 in `key.status`, whatever status the service has sent.
         let is_pending = status == PENDING_STATUS && sent_status != status;
 
+        // Whether a client that sees only the status would conclude what is true of its key.
         let status_is_clear = match key.standing {
             Standing::Succeeded => is_success(status) && !is_pending,
             Standing::Declined => !is_success(status) && !libraries_retry(status),

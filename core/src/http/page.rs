@@ -56,6 +56,7 @@ fn for_customers(problem: &Problem) -> CustomerText {
     const CHECK_ORDERS: &str = "Look at your orders first, in your account or your email. Pay \
                                 again only if your order is not there.";
 
+    // `problem.key` is set if the key exists, so the form has been sent before.
     let (heading, advice) = if problem.kind == Kind::RequestInProgress {
         ("Your form is still being processed", if problem.retryable { RELOAD } else { WAIT })
     } else if problem.kind == Kind::MayHavePaid {

@@ -85,8 +85,8 @@ pub fn is_credential_header(name: &str) -> bool {
         || (ends_with_any(name, &CREDENTIAL_HEADERS) && !name.contains("idempoten"))
 }
 
-/// Whether the header `name` is a credential that stays the same between two clicks. Tokens against
-/// forgery and bots can change.
+/// Whether the header `name` is a credential that identifies the caller, and so is the same in both
+/// requests of a double click. Tokens against forgery and bots can change.
 #[must_use]
 pub fn names_caller(name: &[u8]) -> bool {
     // This runs for each header of a request, so compare only the last two letters first.

@@ -99,8 +99,8 @@ fn is_unfilled(inner: &str) -> bool {
     NAME_ENDS.iter().any(|end| name.ends_with(end)) || (has_one_case && !name.contains('-'))
 }
 
-/// How many equal header lines were joined with commas into `value` (RFC 9110 §5.3). If a retry
-/// adds its header again, `k, k` must not run as a new key.
+/// How many equal header lines were joined with commas into `value` (RFC 9110 §5.3). `None` if it
+/// is no such list. If a retry adds its header again, `k, k` must not run as a new key.
 pub(super) fn joined_lines(value: &str) -> Option<usize> {
     let (first, rest) = value.split_once(',')?;
     // Proxies join lines with `, ` or with `,`.

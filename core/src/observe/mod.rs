@@ -45,8 +45,9 @@ pub fn origin(response: &UpstreamResponse<'_>) -> Origin {
 /// either, the service was most likely down for all of them.
 #[must_use]
 pub fn is_resent(response: &UpstreamResponse<'_>) -> bool {
-    // The function `origin` never returns `NeverSent` after a retry, since an earlier attempt may
-    // have been sent. To learn whether the last attempt was sent, pass it as if it were the first.
+    // The function `origin` takes a failed connection for "never sent" only on a first attempt,
+    // since an earlier one may have been sent. To learn whether the last attempt was sent, pass it
+    // as if it were the first.
     response.was_retried()
         && origin(&UpstreamResponse { attempts: Some(b"1"), ..*response }) != Origin::NeverSent
 }

@@ -15,8 +15,9 @@ use crate::time::StoreTime;
 /// completed it. Such an attempt has no entry in the list, because the record's state describes it.
 pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
     let attempts = &record.attempts;
-    // Without a stored list, the decoder derives one from the history and from `latest_attempt`. So
-    // omit the list only if both give nothing.
+    // A record without a list looks like an older server's. The decoder then derives a list from
+    // the record's past executions (`history`) and its state (`latest_attempt`). So omit the list
+    // only if that gives an empty one too.
     let is_usual = *attempts == Attempts::default()
         && record.history.iter().len() == 0
         && latest_attempt(record).is_none();

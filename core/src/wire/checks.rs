@@ -1,4 +1,5 @@
-//! Parses a protobuf message, and checks its single fields.
+//! Parses a protobuf message, and checks its single fields. Each check returns the field's value,
+//! or an error with the name in `field`.
 
 use prost::Message;
 
@@ -35,7 +36,8 @@ pub(super) fn text(text: String, field: &'static str) -> Decoded<String> {
     if text.len() > TEXT_BYTES_MAX { Err(WireError::OutOfRange(field)) } else { Ok(text) }
 }
 
-/// Checks a text that is made of a rule's settings.
+/// Checks a text that is made of a rule's settings, such as its `outcomes`, and so may be longer
+/// than a key.
 pub(super) fn long_text(text: Option<String>, field: &'static str) -> Decoded<Option<Box<str>>> {
     match text {
         Some(text) if text.len() > OUTCOMES_BYTES_MAX => Err(WireError::OutOfRange(field)),

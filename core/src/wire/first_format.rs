@@ -1,4 +1,5 @@
-//! Records of Latchkey's first version, which did not encrypt outcomes.
+//! Records of Latchkey's first version, which did not encrypt outcomes. A migration decodes each
+//! one here, and then encrypts (*seals*) its outcome.
 
 use prost::Message;
 
@@ -76,7 +77,8 @@ impl FirstRecord {
     /// The record with its outcome encrypted, as a gateway would have stored it.
     ///
     /// # Errors
-    /// The id of the gateway's secret, if its value is not among `secrets`.
+    /// Fails if none of the values in `secrets` is the secret that the record was made with. The
+    /// error is that secret's id.
     pub fn seal(self, secrets: &[String]) -> Result<Record, String> {
         let identity = &self.identity();
         let Self { mut record, outcome } = self;

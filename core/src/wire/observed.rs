@@ -38,6 +38,7 @@ impl wire::CannotTell {
 /// Encodes a request that passed in observe mode as a protobuf message.
 #[must_use]
 pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
+    // Send `is_resent` only if it differs from the default that the decoder derives.
     let is_resent = (run.is_resent != seems_resent(&run)).then_some(run.is_resent);
     let (outcome, fail) = match run.result {
         Ok(outcome) => (Some(encode_sealed(outcome)), None),

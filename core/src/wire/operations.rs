@@ -32,7 +32,8 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
 
     // 0 is the protocol of 0.6.0.
     let needs_protocol = if event.subject().has_cooldown() { PROTOCOL_OF_COOLDOWNS } else { 0 };
-    // A server before 0.6.0 would misread these operations, so they get a form that it refuses.
+    // A server before 0.6.0 would misread these operations. So they are nested in a field that it
+    // does not know, and it refuses the message as empty.
     let needs_newer_server = event.subject().needs_newer_server()
         || event.subject().order.is_some()
         || matches!(event, FilterEvent::Fail(_));
@@ -207,7 +208,8 @@ pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
         Timing::InTime | Timing::HungUp | Timing::Late => 0,
     };
 
-    // `send_again_status` is only needed if the status alone does not give the failure's kind.
+    // `send_again_status` repeats the status, and so marks that the service asks for the request
+    // again. It is only set if the status alone does not give the failure's kind.
     let status = fail.status.map_or(0, u32::from);
     let follows_from_status = fail.status.map(FailKind::of_retryable) == Some(fail.kind);
     let asks_again = matches!(fail.kind, FailKind::SendAgain | FailKind::NeedsHeader);

@@ -63,7 +63,8 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
     })
 }
 
-/// Splits the two digests of a redirect, which are stored one after the other.
+/// Splits the two digests of a redirect, which are stored one after the other: of the redirected
+/// request, and of the request that may follow. `None` if there are none.
 fn decode_redirect(digests: &[u8]) -> Decoded<Option<Box<Redirect>>> {
     let Some((from, to)) = digests.split_first_chunk() else { return Ok(None) };
     Ok(Some(Box::new(Redirect { from: *from, to: fixed(to, "redirect")? })))

@@ -97,6 +97,7 @@ pub(super) fn decode_terms_in_bounds(terms: Option<wire::Terms>) -> Decoded<Term
     Ok(terms)
 }
 
+/// Decodes a rule's settings from a record or a reply, without checking their upper limits.
 pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
     let terms = terms.ok_or(WireError::Missing("terms"))?;
     let on_ambiguous = match terms.on_ambiguous() {

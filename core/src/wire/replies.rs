@@ -1,4 +1,8 @@
 //! Encodes and decodes the server's replies to a filter's operations.
+//!
+//! A *claim* asks for the right to run a request. A *verdict* is what its client gets if it may not
+//! run, and a *detour* tells the filter how to change the claim and send it again. Several messages
+//! have other names than our types: `Refused` is `NotClaimed`, and `Settled` is `Reported`.
 
 use super::budgets::{decode_over_budget, encode_over_budget};
 use super::checks::{Decoded, fence, micros, optional_status, status, text};
@@ -119,6 +123,7 @@ fn encode_claimed(claimed: Claimed) -> wire::Claimed {
         lease_left_us: claimed.lease_left_us,
         candidate: Some(encode_candidate(claimed.candidate)),
         terms: Some(encode_terms(claimed.terms)),
+        // A first attempt has no earlier one, so the field is left out.
         earlier_may_have_succeeded: (claimed.attempt > 1)
             .then_some(claimed.earlier_may_have_succeeded),
         earlier_may_have_acted: claimed.earlier_may_have_acted,

@@ -1,7 +1,8 @@
 //! Encodes and decodes the cooldowns, cookies and earlier requests of sessions.
 //!
 //! Under `one_at_a_time`, a customer's session runs one request at a time. Its record keeps each
-//! earlier request that may have paid, as an `Ended`.
+//! earlier request that may have paid, as an `Ended`. A *cooldown* is the time after such a request
+//! in which the next one is refused. `guest` tells customers apart who share one session value.
 
 use prost::Message as _;
 
@@ -48,6 +49,7 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>
     Ok(Some(Box::new(SessionRequest {
         cooldown_us: message.cooldown_us,
         guest: message.guest,
+        // A request's cookies come once for each secret, and `CANDIDATES_MAX` limits the secrets.
         cookies: decode_cookies(&message.cookies, COOKIES_MAX * CANDIDATES_MAX),
         set_cookies: decode_cookies(&message.set_cookies, COOKIES_MAX),
         unstored,

@@ -24,8 +24,9 @@ const ORDER_FORMAT: u8 = 2;
 /// payment.
 const NEWER_FORMAT: u8 = 3;
 
-/// The first byte of a session with a cooldown, or with the lock of an earlier guest. A 0.6.0
-/// server refuses this format, instead of dropping these.
+/// The first byte of a session that can block requests in a way that its state does not show: by a
+/// cooldown after a possible payment, or by the lock of an earlier request that got no response. A
+/// 0.6.0 server refuses this format, instead of dropping these.
 const COOLDOWN_FORMAT: u8 = 4;
 
 /// The first byte of a placeholder that reserves one of a key's storage names, such as a pointer to

@@ -1,5 +1,5 @@
-//! The stream from a worker to the server. It carries the bodies of HTTP calls as gRPC messages
-//! over HTTP/1.1, one call at a time.
+//! The long-lived stream from the filter in one of Envoy's workers to the server. It carries the
+//! bodies of HTTP calls as gRPC messages over HTTP/1.1, one call at a time.
 //!
 //! A request is one byte for its kind, then the body. A reply is an HTTP status in two bytes,
 //! big-endian, then the body. The server's first message is an empty reply, which shows that no

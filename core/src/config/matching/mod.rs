@@ -115,7 +115,8 @@ impl Match {
         None
     }
 
-    /// Whether one of the rule's patterns may fit the path, which is too long to try it.
+    /// Whether the path is too long to run a pattern on, and begins like one of the rule's
+    /// patterns.
     #[must_use]
     pub fn is_path_too_long(&self, target: &Target<'_>) -> bool {
         if !target.is_too_long_for_patterns() {
@@ -171,7 +172,10 @@ impl Match {
             PathMatch::Exact(exact) => {
                 bare.eq_ignore_ascii_case(exact.trim_end_matches('/').as_bytes())
             }
-            PathMatch::Prefix(_) => listed.matches(path, true),
+            PathMatch::Prefix(_) => {
+                let ignore_case = true;
+                listed.matches(path, ignore_case)
+            }
         })
     }
 }
@@ -228,7 +232,8 @@ impl PathMatch {
                 path.get(..prefix.len()).is_some_and(|start| is_equal(start, prefix, ignore_case))
             }
             Self::Exact(exact) => is_equal(path, exact, ignore_case),
-            // A pattern's work grows with the path, and the worker's payments would wait for it.
+            // A pattern's work grows with the path, and the worker's payments would wait for it. So
+            // a very long path matches if its start does.
             Self::Regex(pattern) if path.len() > PATH_BYTES_MAX => pattern.has_start_of(path),
             // Envoy only accepts ASCII paths.
             Self::Regex(pattern) => pattern.regex.is_match(&String::from_utf8_lossy(path)),

@@ -69,7 +69,7 @@ pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
     }
 
     // `normalize_path` decodes and resolves dots. Then `merge_slashes` drops empty segments.
-    let decoded = decode_if(path, is_unreserved, true);
+    let decoded = decode_unreserved(path);
     let normal = resolve(&resolve(&decoded, Removes::Nothing), Removes::EmptySegments);
     (normal != path).then_some(normal)
 }
@@ -78,11 +78,17 @@ pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
 /// a segment.
 pub(super) fn normal_readings(path: &[u8]) -> [Vec<u8>; 3] {
     [
-        decode_if(path, is_unreserved, true),
+        decode_unreserved(path),
         decode(path, Slashes { encoded: false, backslash: true }),
         decode(path, Slashes { encoded: true, backslash: true }),
     ]
     .map(|decoded| resolved(&decoded))
+}
+
+/// Decodes only unreserved characters, and turns `\` into `/`, as Envoy's `normalize_path` does.
+fn decode_unreserved(path: &[u8]) -> Vec<u8> {
+    let is_backslash_slash = true;
+    decode_if(path, is_unreserved, is_backslash_slash)
 }
 
 /// Whether `byte` is an unreserved URI character (RFC 3986 §2.3).

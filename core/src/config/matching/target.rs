@@ -1,4 +1,5 @@
-//! A request's method, host and path, as servers can read them.
+//! A request's method, host and path, in every way that a service can read them. A rule guards the
+//! request if one of these ways matches it.
 
 use std::borrow::Cow;
 

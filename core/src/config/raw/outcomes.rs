@@ -37,6 +37,7 @@ pub(in crate::config) struct Outcomes {
 }
 
 impl Outcomes {
+    /// The statuses and conditions that the rule lists under `word`, such as `declined`.
     pub(in crate::config) fn list(&self, word: Word) -> &[Value] {
         match word {
             Word::Succeeded => &self.succeeded,

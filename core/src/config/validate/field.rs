@@ -50,6 +50,7 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// Notes the error `reason` unless `is_valid`, which it returns.
     fn require(&self, is_valid: bool, reason: impl FnOnce() -> String) -> bool {
         if !is_valid {
             self.error(reason());

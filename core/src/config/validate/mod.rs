@@ -83,7 +83,7 @@ fn build_noting_errors(root: &Field<'_>, raw: raw::Config) -> Config {
 /// Fills in `other_realms` for each client without a realm. A realm is a prefix of clients' names,
 /// as in `partners:acme`, and a caller of another rule must not get to use such a name.
 fn keep_realms_apart(rules: &mut [Rule]) {
-    // `collect` would add a copy of the standard sort to the filter.
+    // `collect` into a `BTreeSet` sorts first, and that code would make the filter's binary larger.
     let mut realms = BTreeSet::new();
     realms.extend(rules.iter().flat_map(Rule::clients).filter_map(|client| client.realm.clone()));
 
@@ -157,6 +157,7 @@ fn limits(field: &Field<'_>, raw: &raw::Limits) -> Limits {
     Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max }
 }
 
+/// Checks that the lease, for which a gateway owns a key, outlasts several timeouts of its renewal.
 fn check_lease(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
     let lease_ms = rule.terms.lease_us / 1_000;
     let least_ms = u64::from(state.timeout_ms) * LEASE_MIN_STATE_TIMEOUTS;
@@ -172,7 +173,8 @@ fn check_lease(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
 /// Limits the number of fingerprints in a claim, which has one for each pair of fingerprint
 /// settings and secret.
 fn check_fingerprint_count(field: &Field<'_>, rule: &Rule, secrets: usize) {
-    // `recipes` leaves out duplicates, but the rule's own list counts as it is written.
+    // A recipe is one set of fingerprint settings. `recipes` leaves out duplicates, but the rule's
+    // own list counts as it is written.
     let recipes = rule.recipes().len().max(rule.fingerprints.len());
     if recipes * secrets > CANDIDATES_MAX {
         field.at("fingerprint.previous").error(format!(

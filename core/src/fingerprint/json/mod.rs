@@ -1,4 +1,5 @@
-//! Compares JSON by its value: the order of members, white space and escapes do not count.
+//! Writes a JSON body in a canonical form for its fingerprint, so that requests are compared by
+//! value: the order of members, white space and escapes do not count.
 //!
 //! Numbers count as they are written, since `1`, `1.0` and `1e0` can differ for an upstream. A rule
 //! can compare their exact values instead. They are never compared as doubles: 2^53 and 2^53+1
@@ -48,8 +49,8 @@ pub(super) fn canonical(request: &Parts<'_>, numbers: Numbers, recipe: &Recipe) 
 
     let mut out = Vec::with_capacity(request.body.len() + 1);
     let mut value = Reader::read(request.body)?;
-    // With one step, `meta.ts` excludes only `{"meta": {"ts": 1}}`. With more, it also excludes
-    // `{"meta.ts": 1}`.
+    // `steps_max` is how many segments of a path one member's name may match. With 1, `meta.ts`
+    // excludes only `{"meta": {"ts": 1}}`. With more, it also excludes `{"meta.ts": 1}`.
     let steps_max = if recipe.dotted_names.are_excluded { usize::MAX } else { 1 };
     for path in &recipe.body_exclude {
         value.remove(&path.split('.').collect::<Vec<_>>(), steps_max);
@@ -58,7 +59,8 @@ pub(super) fn canonical(request: &Parts<'_>, numbers: Numbers, recipe: &Recipe) 
     Some(out)
 }
 
-/// How many leading segments of `path` the member `name` matches: two for `com.example`.
+/// How many leading segments of `path` the member `name` matches: two for the name `com.example`
+/// and the path `com.example.id`. `None` if it does not match.
 pub(crate) fn steps_in(name: &[u8], path: &[impl AsRef<str>]) -> Option<usize> {
     let mut rest = name;
     for (taken, step) in (1..).zip(path) {

@@ -1,4 +1,5 @@
-//! Compares multipart bodies by their parts.
+//! Hashes a multipart body by its parts, so that a retry with a new boundary counts as the same
+//! request.
 //!
 //! In every subtype of `multipart`, an encoder chooses the boundary freely, and receivers ignore
 //! the text before the first part and after the last (RFC 2046 §5.1.1). That also holds for a
@@ -34,6 +35,7 @@ pub(super) fn is_flat(content_type: &[u8], body: &[u8], excluded: &[String]) -> 
     parts.iter().all(|part| !is_nested(part) && !is_excluded(part, &excluded))
 }
 
+/// [`digest`] for a body that is nested `depth` levels deep.
 fn digest_at(
     depth: usize,
     content_type: &HeaderValue,

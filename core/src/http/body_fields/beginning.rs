@@ -1,5 +1,7 @@
-//! Reads the fields in the beginning of a body. A field that has not arrived whole is open, and
-//! never missing.
+//! Prepares the beginning of a large body, so that a rule's condition can read its fields before
+//! the rest has arrived.
+//!
+//! A field that has not arrived whole is *open*: it must not count as missing.
 
 use memchr::memmem;
 

@@ -1,5 +1,8 @@
 //! Reads the body fields that a rule's conditions test: in a JSON response, and in each request of
 //! a batch.
+//!
+//! A *batch* is a JSON array of requests, as in JSON-RPC. A *path* names a field by its steps:
+//! `["order", "id"]` for `order.id`. Results have one value for each path.
 
 use serde_json::value::RawValue;
 
@@ -96,7 +99,8 @@ fn values_of(member: &[u8], paths: &[&[String]]) -> Vec<Field> {
     json::read(member, paths).merge().values
 }
 
-/// A path such as `0.id` expects an array, so for such a rule an array is no batch.
+/// Whether `text` begins like an array with items. A path such as `0.id` expects an array, so for
+/// such a rule an array is no batch.
 fn is_batch(text: &[u8], paths: &[&[String]]) -> bool {
     let starts_with_index =
         |path: &&[String]| path.first().is_some_and(|step| step.parse::<usize>().is_ok());

@@ -1,4 +1,5 @@
-//! Undoes a body's compression and its character encoding.
+//! Undoes a body's compression and its character encoding, so that the filter can read its fields.
+//! A *coding* is one entry of `Content-Encoding`, such as `gzip`.
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -23,9 +24,10 @@ pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [
     decompress_with(codings, body, &inflate_whole)
 }
 
-/// Reads one coding's decoder.
+/// Reads the output of one coding's decoder, either whole or only its beginning.
 type Inflate<'a> = &'a dyn Fn(&mut dyn Read) -> Result<Vec<u8>, FieldError>;
 
+/// Undoes the `codings`, last one first. The result is borrowed if nothing was decompressed.
 fn decompress_with<'a>(
     codings: &[u8],
     body: &'a [u8],
@@ -95,6 +97,7 @@ fn inflate_whole(decoder: &mut dyn Read) -> Result<Vec<u8>, FieldError> {
     })
 }
 
+/// What `decoder` gives before it fails or reaches `bytes_max`. Fails only if that is nothing.
 fn inflate_up_to(decoder: &mut dyn Read, bytes_max: u64) -> Result<Vec<u8>, FieldError> {
     let mut content = Vec::new();
     // The decoder fails where the beginning ends.

@@ -1,4 +1,7 @@
 //! Reads fields of forms, whether they are URL-encoded or multipart.
+//!
+//! A rule names a field by its *path*, such as `["data", "id"]` for `data.id`. Functions return one
+//! value for each path.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -34,7 +37,8 @@ pub(super) fn url_encoded(form: &[u8], paths: &[&[String]]) -> Result<Vec<Field>
     Ok(search.fields)
 }
 
-/// The fields of a multipart body. `None` if its parts have no names, as in a batch.
+/// The fields of a multipart body: its named parts, and the JSON in its [`root`]. `None` if it has
+/// neither and is not `multipart/form-data`, as in a batch.
 pub(super) fn multipart(
     content_type: &HeaderValue,
     body: &[u8],
@@ -90,8 +94,8 @@ pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -
     pairs(body).filter(|(name, _)| is_wanted(name)).map(|(_, value)| decoded(value)).collect()
 }
 
-/// In `multipart/related`, one part is the document, and the others are attached to it (RFC 2387
-/// §3.2).
+/// The main part of a `multipart/related` body. There, one part is the document, and the others are
+/// attached to it (RFC 2387 §3.2).
 fn root<'p, 'b>(content_type: &HeaderValue, parts: &'p [BodyPart<'b>]) -> Option<&'p BodyPart<'b>> {
     if content_type.kind != b"multipart/related" {
         return None;
@@ -174,6 +178,7 @@ impl<'a> Search<'a> {
         self.candidates.iter().any(|candidate| candidate.name.as_bytes() == name)
     }
 
+    /// Takes the `value` of the form field `name` for each path that it is a candidate for.
     fn add(&mut self, name: &[u8], value: &str) -> Result<(), FieldError> {
         for candidate in
             self.candidates.iter().filter(|candidate| candidate.name.as_bytes() == name)

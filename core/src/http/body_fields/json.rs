@@ -1,4 +1,7 @@
 //! Reads fields of JSON, all of them in one pass.
+//!
+//! A *path* names a field by its segments, such as `["order", "id"]`. The document is never built
+//! in memory: a visitor descends only where a path leads.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -53,6 +56,7 @@ impl Parsed {
     }
 }
 
+/// Looks up all `paths` in strict JSON.
 pub(super) fn read(json: &[u8], paths: &[&[String]]) -> Parsed {
     let missing = vec![Field::Missing; paths.len()];
     let mut parsed = Parsed {
@@ -144,8 +148,9 @@ impl PathVisitor<'_> {
         self.child(|rest| (array_index(rest.first()?) == index).then_some(1))
     }
 
-    /// Records `value` for all wanted paths: in `nested`, or for a path that went through a dotted
-    /// name, in `dotted_objects` or `dotted`.
+    /// Records `value` for all wanted paths. It goes into `nested`, unless the path went through a
+    /// dotted name. Then an object or an array goes into `dotted_objects`, a dead end (`INVALID`)
+    /// is dropped, and any other value goes into `dotted`.
     fn set(&mut self, value: &Field) {
         for path in &self.wanted {
             if !path.is_dotted

@@ -1,4 +1,5 @@
-//! Rewrites what lenient parsers accept as strict JSON, in one pass.
+//! Turns JSON that only lenient parsers accept into strict JSON, in one pass. The filter can then
+//! find each field that a service with such a parser finds.
 //!
 //! Python writes and reads `NaN` and `Infinity`. Templates leave line breaks in strings and commas
 //! after the last member. JSON5 also has comments, single quotes and bare names. Only the filter
@@ -46,7 +47,7 @@ const fn is_in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | b'+' | b'-' | b'.')
 }
 
-/// `text` without the white space and the comments at its start.
+/// `text` without the white space and the comments at its start. `None` if a comment has no end.
 fn skip_blanks(mut text: &[u8]) -> Option<&[u8]> {
     loop {
         text = match text.trim_ascii_start() {
@@ -59,6 +60,7 @@ fn skip_blanks(mut text: &[u8]) -> Option<&[u8]> {
     }
 }
 
+/// Appends text without quotes, such as `12` or `true`. `is_name` says that a `:` follows it.
 fn copy_word(word: &[u8], is_name: bool, strict: &mut Vec<u8>) {
     if is_name {
         strict.push(b'"');

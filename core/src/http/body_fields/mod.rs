@@ -1,4 +1,5 @@
-//! Reads fields of a body.
+//! Reads fields of a body, such as the idempotency key or an order's id. A *path* names a field by
+//! its steps: `["order", "id"]` for `order.id`.
 //!
 //! If a service can find a field, so must the filter. Otherwise a request with an optional key
 //! would pass unguarded, and its retry would run again. So the filter undoes what frameworks undo:
@@ -55,6 +56,7 @@ pub(crate) struct Fields<'a> {
 /// Whether the filter could parse a body to look up the requested fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reading {
+    /// The body was read. A field that was not found is really missing.
     Complete,
     /// The body has a format, such as XML, from which rules cannot read fields.
     OtherFormat,
@@ -104,6 +106,7 @@ impl<'a> Body<'a> {
         Fields { values, reading, ..fields }
     }
 
+    /// Tries the body as multipart, as a declared form, as strict JSON, and then as anything else.
     fn read_uncompressed(self, paths: &[&[String]]) -> Fields<'a> {
         let content_type = HeaderValue::parse(self.content_type);
 

@@ -17,6 +17,8 @@
 //! done: a 200 with `WWW-Authenticate` is stored as a success, and a 500 with it leaves the outcome
 //! unknown. The same holds if it has a receipt, or if its status is a result of the work, such as
 //! 409.
+//!
+//! A *receipt* is a response header which says that a payment was processed.
 
 use std::borrow::Cow;
 
@@ -132,6 +134,7 @@ fn has_header(headers: &[(String, Vec<u8>)], wanted: &str) -> bool {
     headers.iter().any(|(name, _)| name == wanted)
 }
 
+/// Whether this response header asks for credentials.
 fn is_authentication_challenge(name: &str, value: &[u8]) -> bool {
     if !matches!(name, "www-authenticate" | "proxy-authenticate") {
         return false;

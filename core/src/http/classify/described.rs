@@ -3,6 +3,9 @@
 //! In `"declined": [{ "body:result": "Refused" }]`, the object is a *condition*, and `declined` is
 //! its *word*: the classification of a response that fits. A condition's *head* is what it says
 //! about status and headers.
+//!
+//! A response *frees* an order if it lets another key pay that order. A request's *own hosts* are
+//! those on which a path in `Location` counts: a provider's `/checkout` is not the shop's.
 
 use super::location::{self, ANY_HOST, is_location, is_path};
 use super::{Statuses, UpstreamResponse, Word};
@@ -172,8 +175,9 @@ impl Statuses {
         }
 
         let word = fitting.or_else(|| self.word(status));
-        // The other host may be the shop under a name that the gateway does not know. So the order
-        // is not freed unless the rule names this address.
+        // A condition would fit but for the host in `Location`. That host may be the shop under a
+        // name that the gateway does not know. So the response is unclear, unless another condition
+        // fits this `Location`, or the response does not free the order anyway.
         if let Some(index) = at_other_host
             && !is_location_named
             && !word.is_some_and(Word::stops_order)
@@ -219,6 +223,7 @@ fn reads_body(condition: &Condition) -> bool {
     condition.fields().next().is_some()
 }
 
+/// Whether the response's status and headers fit `condition`, whose classification is `word`.
 fn fits_head(
     word: Word,
     condition: &Condition,

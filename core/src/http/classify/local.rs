@@ -1,4 +1,5 @@
-//! Who has answered a request that Envoy's router has not sent.
+//! Whether a request may have had an effect if it was answered inside Envoy, before the router sent
+//! it to the service.
 //!
 //! Envoy's own rejections do no work. But a filter that runs your code, such as Lua, Wasm or
 //! `ext_proc`, can call the service itself and then respond. Such filters choose their own
@@ -96,7 +97,7 @@ pub fn is_ended_by_client(details: &[u8]) -> bool {
 }
 
 /// Whether Envoy itself or a filter sent a local reply, judged by its `status` and response code
-/// `details`.
+/// `details`. Envoy's rejection is `NeverSent`, and its interruption is `Unknown`.
 pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
     let is_in = |list: &[&str]| list.iter().any(|name| details.starts_with(name.as_bytes()));
     // A 2xx from `ext_authz` may have done the work: that service runs your code, and Envoy reports

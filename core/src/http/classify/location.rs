@@ -1,5 +1,8 @@
-//! Conditions on `Location`. A path in a condition means that path on one of the request's own
-//! hosts: a provider's `/checkout/7f3a` is not the shop's `/checkout`.
+//! Compares a response's `Location` with a condition in a rule's `outcomes`. A *choice* is one
+//! value that the condition accepts.
+//!
+//! A path in a condition means that path on one of the request's own hosts: a provider's
+//! `/checkout/7f3a` is not the shop's `/checkout`.
 
 use serde_json::Value;
 
@@ -21,7 +24,8 @@ struct Absolute<'a> {
 }
 
 impl<'a> Absolute<'a> {
-    /// Browsers read a backslash as a slash (WHATWG URL, "special authority slashes state").
+    /// `None` if `url` has no host, as `/checkout`. Browsers read a backslash as a slash (WHATWG
+    /// URL, "special authority slashes state").
     fn parse(url: &'a [u8]) -> Option<Self> {
         let first_delimiter = url.iter().position(|byte| b":/\\?#".contains(byte))?;
         let after_scheme = match url.split_at_checked(first_delimiter)? {
@@ -61,6 +65,7 @@ pub(super) fn is_location(part: &Part) -> bool {
     matches!(part, Part::Header(name) if name == "location" || name == "content-location")
 }
 
+/// Whether `choice` is a path without a host, such as `/thanks`.
 pub(super) fn is_path(choice: &Choice) -> bool {
     choice.text().is_some_and(|text| text.starts_with('/') && !text.starts_with("//"))
 }

@@ -4,6 +4,11 @@
 //! [`meaning`] classifies a response that a gateway has got: in time, after the timeout, or in
 //! observe mode. A result that the service reports when asked, or that an operator enters, is
 //! always final, so it needs only the last step, [`FinalKind::of`].
+//!
+//! A *word* is an explicit classification, such as `declined`. `response.described` says which of
+//! the rule's conditions fit. A *challenge* asks the client to authenticate or pay first.
+//! `response.redirected` says that Envoy has followed a redirect, so that the response is from a
+//! later *hop*.
 
 use super::status::{self, may_follow_work, may_hide_success, only_redirects};
 use super::{
@@ -69,6 +74,7 @@ pub fn meaning(
         // have done the work.
         Some(Word::Declined) if response.redirected => Meaning::Final(FinalKind::Unclear),
         Some(word) => word.meaning(status),
+        // The rule's conditions disagree, or cannot be checked.
         None if response.described.is_unclear() => {
             let by_status = match statuses.word(status) {
                 Some(word) => word.meaning(status),
@@ -76,6 +82,8 @@ pub fn meaning(
             };
             when_unclear(by_status, status, response.described)
         }
+        // Nothing classifies the response. If the rule lists its successes, no other response is
+        // one.
         None => match without_word(origin, status, response, on_ambiguous) {
             Meaning::Final(kind) if statuses.leaves_unclear(response.described, kind) => {
                 Meaning::Final(FinalKind::Unclear)
@@ -101,6 +109,8 @@ pub fn meaning(
         {
             Meaning::Failed(FailKind::Ambiguous)
         }
+        // "Nothing was done" holds only for the last hop or try. So a retry may run, but only of
+        // the same request.
         Meaning::Failed(FailKind::NotDone | FailKind::NeedsHeader)
             if response.redirected || response.was_retried() || response.payment.has_receipt =>
         {

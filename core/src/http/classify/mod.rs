@@ -3,8 +3,10 @@
 //! Envoy sends responses of its own if it cannot reach the upstream, and they look much the same.
 //! So the first question is who sent it. Everything that is not understood is an unknown outcome.
 //!
-//! An internal listener adds `x-latchkey-` headers, which tell an upstream's 503 from Envoy's, and
-//! whether the request arrived. In attached mode, Envoy's attributes say the same.
+//! The filter's call can go through an *internal listener*, which only Envoy itself can reach. That
+//! listener adds `x-latchkey-` headers, which tell an upstream's 503 from Envoy's, and whether the
+//! request arrived. In *attached* mode, Envoy's router sends the client's own request, and Envoy's
+//! attributes say the same.
 
 mod advice;
 pub mod challenge;

@@ -1,4 +1,7 @@
 //! A rule's `outcomes`, which classify a response by its status or by a condition.
+//!
+//! In `"declined": [402, { "body:result": "Refused" }]`, `declined` is the *word*, 402 is a status,
+//! and the object is a *condition*.
 
 use latchkey_basics::sort::sort;
 use serde_json::Value;

@@ -2,8 +2,8 @@
 //!
 //! The table follows what services, and the proxies and CDNs in front of them, mean by a status.
 //!
-//! Only a standard status can free a key, because any service can give another number its own
-//! meaning.
+//! Only a standard status can count as "not done", and so let another request use the key, because
+//! any service can give another number its own meaning.
 //!
 //! | statuses of | source |
 //! |---|---|
@@ -36,6 +36,7 @@ pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
     }
 }
 
+/// How an attempt with `status` has failed. `None` if the response is final.
 fn failure(status: u16, on_ambiguous: OnAmbiguous) -> Option<FailKind> {
     match status {
         // HTTP: not authenticated, forbidden, misdirected, too early or rate-limited.

@@ -1,5 +1,8 @@
 //! Applies a rule's `outcomes` to a response that no gateway has seen: one that the service reports
 //! when asked about a key, or that an operator enters.
+//!
+//! `outcomes` is the setting that classifies responses, with a *word* such as `declined`. A server
+//! does not know the rules, so the key's `Subject` carries that setting as JSON.
 
 use super::{OUTCOME_HEADER, Statuses, Word};
 use crate::record::{FinalKind, Outcome, Response, Subject};
@@ -24,8 +27,8 @@ impl Subject {
         statuses.word_for(status, described).or(is_unclear.then_some(Word::Ambiguous))
     }
 
-    /// Classifies an `outcome` that an operator has entered. `None` if the rule does not confirm
-    /// what its status says.
+    /// Classifies an `outcome` that an operator has entered. `None` if the rule contradicts what
+    /// its status says, so that the outcome must not be stored.
     ///
     /// The operator may not know the rule. Whoever records a bare 200 means "paid", also if the
     /// shop declines with 200.

@@ -1,4 +1,7 @@
 //! Finds the gRPC status code with which a gRPC-Web, Connect or transcoded call has ended.
+//!
+//! Such a call can fail although its HTTP status is 200. A *framed* body is a sequence of messages,
+//! and its last frame has the code.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -134,10 +137,12 @@ pub fn depends_on_body(status: u16, headers: &Headers) -> bool {
     status == Code::RESOURCE_EXHAUSTED.status || (status == 200 && framing(headers).is_some())
 }
 
+/// The response's RPC protocol, if its content type has frames.
 fn framing(headers: &Headers) -> Option<Protocol> {
     Protocol::of_media_type(header_value(headers, "content-type")?)
 }
 
+/// The code in the last frame of a gRPC-Web body. `None` if it is missing or unreadable.
 fn in_trailers(body: &[u8], headers: &Headers) -> Option<Code> {
     let encoding = header_value(headers, "grpc-encoding").unwrap_or_default();
     let trailers = frames::last(body, TRAILERS, encoding)?;
@@ -153,6 +158,7 @@ fn in_trailers(body: &[u8], headers: &Headers) -> Option<Code> {
     None
 }
 
+/// The code in the last frame of a Connect stream. `None` if that frame is missing or unreadable.
 fn in_end_of_stream(body: &[u8], headers: &Headers) -> Option<Code> {
     let encoding = header_value(headers, "connect-content-encoding").unwrap_or_default();
     let json = frames::last(body, END_OF_STREAM, encoding)?;
@@ -160,6 +166,7 @@ fn in_end_of_stream(body: &[u8], headers: &Headers) -> Option<Code> {
     Some(end.error.map_or(Code::OK, |error| Code::of_error(&error.code)))
 }
 
+/// Whether a 429 is gRPC's `RESOURCE_EXHAUSTED`, by its `grpc-status` or else by its JSON body.
 fn is_exhausted(headers: &Headers, body: Option<&[u8]>) -> bool {
     let exhausted = Code::RESOURCE_EXHAUSTED;
     if let Some(value) = header_value(headers, GRPC_STATUS) {

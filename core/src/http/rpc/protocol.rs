@@ -1,4 +1,5 @@
-//! Which protocol a client speaks, and the gateway's own errors in that protocol.
+//! Which RPC protocol a client speaks, gRPC-Web or Connect, and the gateway's own errors in that
+//! protocol.
 //!
 //! These clients cannot read problem details. Their libraries decide by the code alone, so an error
 //! is `UNAVAILABLE` exactly if the same request can succeed later.

@@ -3,7 +3,8 @@
 //!
 //! An attempt's *fate* is what it has done at the service, and its *fence* is also the time of its
 //! claim. An attempt is *cleared* if an operator or the service has declared that it had no effect.
-//! The older fields lack the numbers of earlier attempts, so these get 0 for "unknown".
+//! A past execution is *suspected* if a retry ran while its outcome was unknown. The older fields
+//! lack the numbers of earlier attempts, so these get 0 for "unknown".
 
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
@@ -24,6 +25,7 @@ pub(crate) struct OlderFields {
 }
 
 impl OlderFields {
+    /// The older fields to store with `record`, derived from its attempts.
     pub(crate) fn of(record: &Record) -> Self {
         let mut fields = Self { is_said_done: record.is_said_done(), ..Self::default() };
         if !record.unresolved() {
@@ -62,9 +64,9 @@ impl OlderFields {
             &record.state,
             State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
         );
-        // If the service confirmed that an attempt took effect after an operator had recorded a
-        // failure, the attempt was flagged as a suspected duplicate. The operator's decision does
-        // not mark that attempt as without effect.
+        // An operator's release or "failed" clears all attempts, unless the service said "done"
+        // only afterwards. The older fields show that order in one way: a "done" after a recorded
+        // failure flags its attempt as a suspected duplicate.
         let is_done_later = self.is_said_done
             && is_resolved_as_failed
             && record.history.iter().any(|past| past.suspected);
@@ -85,6 +87,7 @@ impl OlderFields {
         attempts
     }
 
+    /// Marks the attempts that have timed out as possibly still running.
     fn add_timeouts(&self, record: &Record, attempts: &mut Attempts) {
         let at = StoreTime(self.timed_out_at_us);
         let mut timeouts: Vec<_> = self
@@ -156,7 +159,7 @@ pub(crate) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
 }
 
 /// Derives the latest attempt from the state of a record that was stored without a list of
-/// attempts.
+/// attempts. `None` if it is running or has completed the key, since it then needs no entry.
 pub(crate) fn latest_attempt(record: &Record) -> Option<Attempt> {
     let unreported = Attempt::unreported(record.fence, record.attempt, record.changed_at);
     let ended = |fate, status| Attempt { fate, status, call: Call::Ended, ..unreported };

@@ -8,6 +8,8 @@
 use crate::record::order::OrderDigest;
 use crate::wire::state_v1 as wire;
 
+/// Wraps `verdict` in `Unreadable`. `order` is set if the key belongs to that order, which a newer
+/// filter then claims.
 pub(crate) fn refusal_for_any_filter(
     verdict: wire::Verdict,
     order: Option<OrderDigest>,

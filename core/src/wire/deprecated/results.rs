@@ -4,9 +4,10 @@ use crate::record::{CompletedBy, FinalKind, Subject};
 use crate::wire::final_kind::decode_kind;
 use crate::wire::state_v1 as wire;
 
-/// Classifies a result from a version up to 0.5.0 as declined or unclear, where its HTTP status is
-/// not enough: if an operator recorded it, or if the service rejected an order's request after
-/// possibly doing part of the work.
+/// Sets the kind of such a result in the two cases where its HTTP status alone would mislead.
+///
+/// An unclear error that an operator has recorded means "declined". An order's refusal is unclear
+/// if the service may have done a part of the work first.
 pub(crate) fn give_older_result_its_kind(
     sealed: &mut wire::Sealed,
     by: CompletedBy,

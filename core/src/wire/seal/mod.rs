@@ -57,6 +57,8 @@ impl Lock<'_> {
         })
     }
 
+    /// The keyed digest of a redirect's `Location`, by which a server can select stored redirects
+    /// without decrypting them. `None` for any other outcome.
     fn location_digest(
         self,
         secrets: &[Secret],
@@ -80,6 +82,8 @@ impl Lock<'_> {
         decode_outcome(state_v1::Outcome::decode(text.as_slice()).ok()?).ok()
     }
 
+    /// The cipher for one outcome. `None` if the fingerprint's secret is not in `secrets`.
+    ///
     /// Each outcome has an encryption key of its own, so the nonce can always be zero.
     fn cipher(self, secrets: &[Secret], salt: &[u8; 16], status: u16) -> Option<ChaCha20Poly1305> {
         let Fingerprint { version, secret, digest } = self.fingerprint;

@@ -1,4 +1,5 @@
-//! Checks a rule's fingerprint settings.
+//! Checks a rule's `fingerprint`: which parts of a request a retry must repeat. One set of such
+//! settings is a *recipe*.
 
 use latchkey_basics::sort::sort;
 
@@ -7,6 +8,7 @@ use crate::bounds::HEADERS_MAX;
 use crate::config::{KeyRule, KeyScope, raw};
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
 
+/// The current recipe, and then those in `fingerprint.previous`, which stored keys may still have.
 pub(super) fn fingerprints(field: &Field<'_>, raw: raw::Fingerprint, key: &KeyRule) -> Vec<Recipe> {
     let raw::Fingerprint { body, headers, query_exclude, host, body_exclude, normalize, previous } =
         raw;

@@ -1,4 +1,7 @@
 //! Builds a rule from its fields, and checks the fields that have no file of their own here.
+//!
+//! `raw` has the fields as the user wrote them. A check notes its error at a `Field`, which is a
+//! place in the configuration, and goes on. A rule with errors is built too, and then discarded.
 
 mod client;
 mod execute;
@@ -31,6 +34,8 @@ use orders::once_per;
 use retry::retry;
 use terms::{check_time_to_ask, terms};
 
+/// Checks and builds one rule. `mode` and `namespace` are the configuration's, and serve as
+/// defaults.
 pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace: &str) -> Rule {
     let name = name(field, &raw);
     let terms = terms(field, &raw);
@@ -137,6 +142,7 @@ fn has_credential_in_label(rule: &Rule) -> bool {
     orders.flat_map(|once_per| &once_per.parts).any(Part::is_credential)
 }
 
+/// The rule's checked name. Without one, that of its webhook `source`, or else the default name.
 fn name(rule: &Field<'_>, raw: &raw::Rule) -> String {
     let Some(name) = &raw.name else {
         // A rule with neither a name nor a path is almost certainly a mistake.
@@ -173,6 +179,8 @@ fn check_on_state_failure(rule: &Field<'_>, raw: &raw::Rule) {
     }
 }
 
+/// Checks `previous`: the rule's earlier settings, by which the keys from before a change are
+/// found.
 fn previous(list: &Field<'_>, raw: Vec<raw::Previous>, namespace: &str) -> Vec<Previous> {
     let mut entries = Vec::new();
     for (field, raw) in list.items(raw, PREVIOUS_MAX) {
@@ -209,6 +217,8 @@ fn on_conflict(field: &Field<'_>, raw: &raw::OnConflict) -> OnConflict {
     OnConflict { wait_ms, retry_after_s }
 }
 
+/// Checks `outcomes`, which has a list of statuses and conditions for each *word*, such as
+/// `declined`.
 fn statuses(field: &Field<'_>, raw: &raw::Outcomes) -> Statuses {
     let mut statuses = Statuses::default();
     let mut lists = serde_json::Map::new();

@@ -71,6 +71,7 @@ pub(super) fn apply(rule: &mut Rule, part: Part) {
     };
     // The default `Budget` has no limits, so a session's requests need no retry tokens.
     rule.retry.budget = Budget::default();
+    // A session's record is needed only briefly after its request, for the requests that wait.
     rule.terms.ttl_us = KEPT_US.max(rule.terms.lease_us);
     rule.terms.held_ttl_us = rule.terms.ttl_us;
     rule.terms.derives_key = Some(false);

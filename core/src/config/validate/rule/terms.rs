@@ -1,4 +1,7 @@
 //! Checks the settings that are stored with each key: its lease, its retention and its attempts.
+//!
+//! A *lease* is how long a gateway owns a key without renewing its claim. A *held* key has an
+//! unknown outcome and blocks its retries, and `held_ttl_s` is its retention.
 
 use super::Field;
 use crate::bounds::{ATTEMPTS_MAX, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS, LEASE_MIN_MS, TTL_MAX_S};
@@ -24,6 +27,7 @@ pub(super) fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
         ));
     }
 
+    // A lease from `LEASE_ACCEPTED_MIN_MS` on is no error, but is raised to `LEASE_MIN_MS`.
     let lease_us = lease_ms.clamp(LEASE_MIN_MS, LEASE_MAX_MS) * 1_000;
     Terms {
         on_ambiguous: raw.on_ambiguous,
