@@ -36,7 +36,7 @@ use crate::{Addition, Name, StoreError, Version};
 pub struct Bookkeeping {
     /// The keys that have been used with each label.
     pub labels: Arc<Labels>,
-    /// Detects that two keys with the same label have both paid.
+    /// Detects that two keys with the same label, such as an order number, have both paid.
     pub orders: LabelGroups,
     /// The keys that have expired with an unknown outcome, for the audit log.
     pub expiries: ExpiryNotes,
@@ -84,8 +84,9 @@ impl Bookkeeping {
         self.expiries.write(expiries).await
     }
 
-    /// Called just before `record` is sent to the store with this `version`. The write may still
-    /// fail.
+    /// Queues an unauthenticated sender's `record` for eviction, and takes its search terms out of
+    /// `updates` if such senders have used up their quota. Call it just before the record is sent
+    /// to the store with this `version`. The write may still fail.
     pub(crate) fn before_record_is_written(
         &self,
         name: Name,
@@ -134,17 +135,18 @@ impl Bookkeeping {
         self.labels.write_later(note);
     }
 
-    /// Updates the search index after the store has written or confirmed the key's record, at
-    /// `store_time`.
+    /// Updates the search index after the store has written or confirmed the key's record.
+    /// `store_time` is the clock in the store's answer. If it is unknown, a replayed key is not
+    /// indexed, because those have an hourly limit.
     pub(crate) fn after_replies_are_final(
         &self,
         updates: SideUpdates,
         store_time: Option<StoreTime>,
     ) {
-        if let Some(names) = updates.completed {
-            self.search.add(names);
-        } else if let (Some(names), Some(now)) = (updates.replayed, store_time) {
-            self.search.add_replayed(names, now);
+        if let Some(terms) = updates.completed {
+            self.search.add(terms);
+        } else if let (Some(terms), Some(now)) = (updates.replayed, store_time) {
+            self.search.add_replayed(terms, now);
         }
     }
 
@@ -168,8 +170,8 @@ impl Bookkeeping {
             self.duplicates.flush()
         );
         // This comes last, because the flush of the labels finds the keys that it compares.
-        let orders = self.orders.flush(&self.duplicates).await;
-        search.and(labels).and(strangers).and(duplicates).and(orders)
+        let double_payments = self.orders.flush(&self.duplicates).await;
+        search.and(labels).and(strangers).and(duplicates).and(double_payments)
     }
 
     /// How many updates each write buffer has dropped.

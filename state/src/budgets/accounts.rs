@@ -1,5 +1,8 @@
 //! The accounts of retry budgets. First executions make deposits, and each re-execution withdraws a
 //! retry token. A *posting* is one deposit, withdrawal or refund.
+//!
+//! A retry budget limits how many retries reach the upstream in a window of time. Each budget's
+//! account is one store entry, which all servers change by compare-and-swap.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -32,6 +35,7 @@ pub struct Accounts {
     cache: tokio::sync::Mutex<HashMap<Name, Value>>,
 }
 
+/// A posting that is not written yet, and the channel on which its caller gets the result.
 #[derive(Debug)]
 struct WaitingPosting {
     account: AccountId,

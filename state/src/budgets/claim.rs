@@ -1,5 +1,9 @@
 //! A copy of a gateway's claim (its request to run), kept to apply it again once the retry budget
 //! allows that.
+//!
+//! A retry budget limits how many retries reach the upstream. The server first applies a claim with
+//! its budget. If the claim turns out to be a retry, the server withdraws a *retry token* from the
+//! budget's account, and applies the claim again without the budget, so that it can be granted.
 
 use latchkey_core::budget::{AccountId, Budget, Limits, Scope};
 use latchkey_core::key::identity::Identity;

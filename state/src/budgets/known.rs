@@ -27,7 +27,9 @@ const CHUNK: usize = 200;
 /// The limits of each retry budget in use, and when this server wrote them to the store.
 #[derive(Debug, Default)]
 pub(super) struct KnownBudgets {
+    /// The limits that were written or queued in the last day, so that they are not queued again.
     written: Mutex<BTreeMap<AccountId, WrittenLimits>>,
+    /// The limits that wait for the next flush.
     unwritten: Mutex<BTreeMap<AccountId, Limits>>,
     /// Counts the uses of retry budgets that were not recorded, because the list of budgets was
     /// full.
@@ -80,6 +82,7 @@ impl KnownBudgets {
         let now = driver.moment().now;
         self.written.lock().retain(|_, written| now.since(written.at) < STATISTICS_KEPT_US);
 
+        // Take the first `CHUNK` entries out of the queue. The others stay in it.
         let due: Vec<_> = self.unwritten.lock().extract_if(.., |_, _| true).take(CHUNK).collect();
         let names: Vec<_> = due.iter().map(|(id, _)| Name(id.digest())).collect();
         let put = |index: usize, _, moment: Moment| {

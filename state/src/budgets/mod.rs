@@ -12,6 +12,9 @@
 //!   get lost. That makes budgets smaller, never larger.
 //! * If a batch has several claims for one key, only one takes a retry token, since only one can be
 //!   granted.
+//!
+//! A *claim* is a gateway's request to run a key, and the *driver* applies it to the store. Each
+//! budget has an *account*: first executions make deposits, and each retry withdraws a token.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,6 +101,7 @@ impl Budgets {
             .collect();
         let mut applied = self.driver.apply(operations).await?;
 
+        // `claims` has `None` for each operation that is not a claim with a budget.
         let mut retries = Vec::new();
         for (claim, result) in claims.into_iter().zip(&applied.results) {
             let Some(claim) = claim else { continue };

@@ -1,4 +1,7 @@
 //! Retry budgets that operators have raised for a while.
+//!
+//! A retry budget limits how many retries of a rule reach the upstream. A *raise* allows more
+//! retries per second until it ends. One store entry has all raises, and each server caches it.
 
 use std::collections::BTreeMap;
 
@@ -86,6 +89,8 @@ fn key(namespace: &str, rule: &str) -> String {
 }
 
 impl RaiseCache {
+    /// `limits` plus any active raise in the cache. Marks the cache as used, so that it is
+    /// refreshed.
     pub(super) fn applied(&self, id: &AccountId, limits: Limits, now: StoreTime) -> Limits {
         let mut cached = self.0.lock();
         cached.was_used = true;
@@ -106,6 +111,7 @@ impl RaiseCache {
         cached.was_used && driver.moment().now.0.abs_diff(cached.read_at_us) >= FRESH_US
     }
 
+    /// Reads the raises from the store, and caches them.
     pub(super) async fn read(&self, driver: &Driver) -> Result<Raises, StoreError> {
         let raises = table(driver).get(NAME).await?.unwrap_or_default();
         let read_at_us = driver.moment().now.0;
@@ -113,6 +119,7 @@ impl RaiseCache {
         Ok(raises)
     }
 
+    /// Stores `raise` in place of the rule's previous one, and reloads this server's cache.
     pub(super) async fn set(
         &self,
         driver: &Driver,

@@ -3,6 +3,9 @@
 //!
 //! A retry needs one token from each of its budgets' *accounts*: its client's and its rule's. A
 //! *posting* is one update of an account.
+//!
+//! This runs in the server, after it has applied a batch once. The reply to a retry's *claim* (its
+//! request to run) was then `NeedsRetryToken`, and the functions here replace that reply.
 
 use std::collections::{BTreeMap, btree_map};
 

@@ -1,5 +1,9 @@
 //! Lets `core` compute one key's new record and replies from a batch's operations on it. Nothing
 //! here asks the store.
+//!
+//! The server calls this for each try to write the key. `core` is the crate with the state machine
+//! of a key. A *label* is the user's own name for an operation, such as an order number. Under a
+//! rule with `once_per`, one record stands for an *order*, which several keys may try to pay.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
@@ -68,14 +72,18 @@ pub(super) struct DecisionInput<'a> {
 pub(super) struct Decision {
     /// The record after all operations. `None` if the key has none.
     pub(super) record: Option<Record>,
+    /// Whether `record` differs from the stored one, and so must be written.
     pub(super) has_changed: bool,
+    /// What to add to the store's event counters together with the write.
     pub(super) counts: Counts,
     /// One reply for each operation.
     pub(super) replies: Vec<Reply>,
     /// For each rejected or replayed operation: where its key stands, such as running, succeeded or
     /// declined.
     pub(super) standings: Vec<Option<KeyStanding>>,
+    /// The unknown outcomes and suspected duplicates that the operations have revealed.
     pub(super) incidents: Vec<Incident>,
+    /// What to write besides the record, such as search terms.
     pub(super) updates: SideUpdates,
 }
 
@@ -106,7 +114,8 @@ impl DecisionInput<'_> {
     }
 
     /// Adds to `decision` the updates of the search index, and of the list of keys that share this
-    /// key's label (such as an order number).
+    /// key's label. `progress_before` and `stored_key`, the client's key, come from the record as
+    /// it was before the operations.
     fn plan_bookkeeping(
         &self,
         decision: &mut Decision,
@@ -213,6 +222,8 @@ impl Decision {
         };
 
         self.incidents.extend(Incident::all_in_step(operation, &step));
+        // Add to the operators' list of duplicates. A `Finding` is a reason to list this key's
+        // attempt, and an `Entry` is a session's request with an unknown outcome.
         let duplicates = &mut self.updates.duplicates;
         if let Some(finding) = Finding::in_step(event, release, &step, env.now)
             && let Some(record) = &step.record

@@ -12,7 +12,8 @@
 //! request to the store also serves [`order::names`], which points an idempotency key to the order
 //! that it claims.
 //!
-//! The types call such a pointer a `Placeholder`, or `Stored::Mark`.
+//! This runs in the server, before it applies a batch. The types call such a pointer a
+//! `Placeholder`, or `Stored::Mark`. A *detour* tells the gateway how to change its claim.
 
 use std::collections::BTreeMap;
 
@@ -88,6 +89,7 @@ enum NameUse<'a> {
     KeyOfOrder { claim: &'a Claim, namespace: &'a str },
 }
 
+/// For each storage name: what the store had under it, and the pointer that was written, if any.
 type KeyUpdates = BTreeMap<Identity, Result<KeyUpdate, StoreError>>;
 
 impl Driver {
@@ -192,6 +194,8 @@ impl Driver {
             }
         }
 
+        // An *obstacle* keeps a claim for an order from running as it was sent. Without one,
+        // `locate` chooses between the current name and the previous ones.
         let obstacle = order::names::obstacle(claim, &keys, &records);
         Ok(match (obstacle, locate(&records)) {
             (Some(Obstacle::Detour(detour)), _) => NextStep::reply(Reply::ClaimAgain(detour)),
@@ -216,6 +220,8 @@ impl Driver {
         })
     }
 
+    /// What the store now has under `name`, as far as it counts for `subject`. Fails if the lookup
+    /// of that name has failed.
     fn name_in_store<'m>(
         &self,
         name: Identity,
@@ -241,6 +247,7 @@ impl Driver {
     }
 }
 
+/// The claims among `operations` whose key has several storage names.
 fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
     let mut claims = Vec::new();
     for (index, operation) in operations.iter().enumerate() {

@@ -4,6 +4,9 @@
 //! The stamp is written at 10:00:00. The key `order-1` is claimed half a second later, and then the
 //! store fails over to a replica that has the stamp, but not the claim. Only the missing record
 //! shows that loss.
+//!
+//! So each server reads its own latest writes back. It does that for each *part* of the store: each
+//! shard of a Redis cluster is one, and any other store has only the part 0.
 
 use latchkey_core::data_loss::Trace;
 use latchkey_core::time::StoreTime;
@@ -49,6 +52,7 @@ impl Driver {
         for (PendingCheck { part_index, at, write }, answer) in pending.into_iter().zip(answers) {
             match answer.map(|answer| is_lost(&write, answer)) {
                 Ok(true) => lost[part_index] = Ok(Some(at)),
+                // An unreadable entry proves no loss.
                 Ok(false) | Err(StoreError::Unreadable(_)) => {}
                 Err(error) => lost[part_index] = Err(error),
             }
@@ -66,6 +70,7 @@ fn is_lost(write: &TrackedWrite, answer: SwapResult) -> bool {
 
     let result = write.check_result(answer);
     match result.trace {
+        // The record is gone, or belongs to another execution and has no trace of this one.
         Trace::Missing | Trace::Repeated => true,
         // The record can have the execution's claim, and still lack its outcome.
         Trace::Kept => {

@@ -22,6 +22,9 @@
 //! | `sweep`, `waiting` | Deletes expired records, and moves those that wait for a retry to an index. |
 //! | `stamps`, `recent`, `lost_writes`, `repeated` | Finds losses of data, and the requests that ran again. |
 //! | `space` | Finds out whether the store is full. |
+//!
+//! The driver is the part of a server that reads and writes keys' records. A *lease* is how long a
+//! running request keeps its key without renewing it.
 
 mod apply;
 mod decision;
@@ -72,10 +75,14 @@ pub struct Driver {
     store: Arc<dyn Store>,
     clocks: Arc<Clocks>,
     side_data: SideData,
+    /// A cache of the records that were claimed through this server.
     owned: OwnedRecords,
+    /// This server's latest writes, which it reads back to detect a loss of data.
     recent: RecentWrites,
+    /// The store's id and last write time, as this server last saw them.
     stamps: Stamps,
     bookkeeping: Bookkeeping,
+    /// Whether the store is known to take new entries.
     space_proof: SpaceProof,
     /// The safeguard to turn off. `None`, except in a test that shows why the safeguard is needed.
     without: Option<Safeguard>,
@@ -108,9 +115,10 @@ impl Driver {
         Self { without: safeguard, ..self }
     }
 
-    /// Reads the clock of every part of the store. After [`SILENCE_US`](crate::clocks::SILENCE_US)
-    /// without an answer, a server treats all leases as live for a while, so it must ping more
-    /// often than that.
+    /// Reads the clock of every part of the store, and returns the earliest time.
+    ///
+    /// After [`SILENCE_US`](crate::clocks::SILENCE_US) without an answer, a server treats all
+    /// leases as live for a while, so it must ping more often than that.
     ///
     /// # Errors
     /// If no part of the store answers.

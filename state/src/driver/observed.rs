@@ -4,6 +4,10 @@
 //! A *run* is the claim and the result that an enforcing gateway would have sent for such a
 //! request. A *forecast* is what enforcing would have answered, and `News` is a new or changed
 //! forecast.
+//!
+//! This runs in the server, after the gateway has answered the client. A key's *storage name* (an
+//! `Identity`) is the digest under which the store keeps its record. After a change of the
+//! configuration, a key also has previous names.
 
 use std::collections::BTreeMap;
 
@@ -43,8 +47,11 @@ struct Pending {
 }
 
 impl Driver {
-    /// Stores requests that ran in observe mode. Each comes with the digest under which its gateway
-    /// would have claimed the key.
+    /// Stores requests that ran in observe mode. Each comes with the storage name under which its
+    /// gateway would have claimed the key.
+    ///
+    /// Returns the forecasts by the name that was used in the end. If a key's write fails, its
+    /// forecasts say that the report was lost.
     pub(crate) async fn observe(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
@@ -110,6 +117,7 @@ impl Driver {
         runs: Vec<(Identity, ObservedRun)>,
     ) -> BTreeMap<Identity, Pending> {
         let claims: Vec<_> = runs.iter().map(|(identity, run)| claim_of(*identity, run)).collect();
+        // `next_steps` says, by a claim's index, whether it proceeds or is answered at once.
         let mut next_steps = self.find_locations(&claims).await.next_steps;
 
         let mut pending = BTreeMap::<Identity, Pending>::new();
@@ -152,14 +160,16 @@ impl Driver {
         pending
     }
 
-    /// Applies the observe mode requests in `runs` to `stored`, the entry that is stored for their
-    /// key.
+    /// Computes a key's new record and forecasts from the requests in `runs` and from `stored`, the
+    /// key's entry in the store. Writes nothing. If the result has no record, the entry must stay
+    /// as it is.
     fn add_runs(&self, stored: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> AddedRuns {
         let Some(ObservedRun { claim, began_at, .. }) = runs.first() else {
             return AddedRuns::default();
         };
         let env = Env { now, without: self.without, ..self.moment().into() };
 
+        // Choose the record to add to. With `None`, the key counts as new.
         let mut record = match stored {
             None => None,
             Some(Stored::Mark(placeholder)) if now > placeholder.until => None,

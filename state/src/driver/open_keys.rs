@@ -1,5 +1,10 @@
 //! Scans the keys without a final result. Keys that wait for a retry have their own read limits, so
 //! they never crowd a stuck key out of the scan.
+//!
+//! The server scans for operators. A *stuck* key needs an operator's decision. The store lists all
+//! *open* records, those without a final result. If that list grows long, a background sweep takes
+//! the waiting keys off it, and keeps *pointers* to them in a separate index. So a scan reads the
+//! list first, and then the index.
 
 use std::collections::HashSet;
 
@@ -34,6 +39,7 @@ pub struct OpenRecords<'a> {
     /// How many more keys the scan may read, by their state.
     remaining: ReadLimits,
     source: Source,
+    /// The last name that was read from `source`. `None` at its beginning.
     after: Option<Name>,
     /// The keys that wait for a retry, and were found in the list of open records. The separate
     /// index of such keys may return them again.
@@ -114,12 +120,14 @@ impl OpenRecords<'_> {
         self.lacks_waiting_keys
     }
 
+    /// Reads a page of the list of open records, and returns the keys that are within the limits.
     async fn next_listed(&mut self) -> Result<Vec<(Identity, Record)>, StoreError> {
         let after = self.after.map(|Name(name)| Identity(name));
         let (records, next) = self.driver.open(after, PAGE_SIZE).await?;
 
         let mut page = Vec::new();
         for (identity, record) in records {
+            // `None` means that the key does not wait for a retry, so it is stuck or running.
             match record.waiting() {
                 None if self.remaining.stuck_or_running == 0 => self.lacks_stuck_keys = true,
                 None => {
@@ -144,6 +152,8 @@ impl OpenRecords<'_> {
         Ok(page)
     }
 
+    /// Reads a page of the index of waiting keys of `kind`. Leaves out the keys that the list has
+    /// returned already.
     async fn next_unlisted(
         &mut self,
         kind: Waiting,

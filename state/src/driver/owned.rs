@@ -1,5 +1,9 @@
 //! A cache of the records that were claimed through this server, so that renewals and outcomes need
 //! no read first. It also holds the records of retries that wait for a retry token.
+//!
+//! An *execution* is one request's run upstream. It *owns* its key's record from its claim until it
+//! reports a result. A retry token is the retry budget's permission to run a retry. A stale record
+//! does no harm, because the store compares its version before any write.
 
 use std::collections::HashMap;
 
@@ -32,7 +36,8 @@ impl OwnedRecords {
         younger.insert(name, record);
     }
 
-    /// Takes the record out of the cache, if it waits for a retry.
+    /// Takes the record out of the cache, if it waits for a retry. Such a record was cached a
+    /// moment ago, so this looks only in the younger generation.
     pub(super) fn take_retryable(&self, name: &Name) -> Option<VersionedRecord> {
         let younger = &mut self.0.lock().younger;
         let is_retryable = matches!(younger.get(name)?.record.state, State::Retryable { .. });

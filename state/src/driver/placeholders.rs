@@ -1,6 +1,9 @@
 //! A compare-and-swap loop for the writes that are not a gateway's claim or outcome. It stores the
 //! records of requests in observe mode, and *placeholders* (`Stored::Mark`): forwarding pointers
 //! from one of a key's storage names to another.
+//!
+//! The server sends a write together with the version that it expects. If the store has another
+//! version, it returns its value, and the server decides again.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +27,7 @@ use crate::{
 /// its place.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyUpdate {
+    /// What the key held before. `None` if it had no value.
     pub(crate) before: Option<Stored>,
     /// The record or pointer that was written for the key. `None` if the key's stored value is
     /// unchanged.
@@ -238,6 +242,7 @@ impl Driver {
         Box::pin(self.bookkeeping.before_expired_keys_go(&expiries)).await
     }
 
+    /// Interprets the store's `answer` to the `planned` write, and takes note of the store's clock.
     fn read_update_answer(
         &self,
         planned: PlannedUpdate,

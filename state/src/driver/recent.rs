@@ -1,6 +1,9 @@
 //! This server's most recent claims and outcomes. They reveal [a loss of data](super::lost_writes)
 //! since the last *stamp* (the time that servers store every second), and after any loss, [which
 //! requests ran again](super::repeated).
+//!
+//! A *claim* lets one *execution* of a key's request run upstream. Each *part* of the store has its
+//! own stamp: each shard of a Redis cluster is a part, and any other store has only the part 0.
 
 use std::collections::VecDeque;
 
@@ -55,6 +58,7 @@ pub(super) struct Unstamped {
 
 /// The result of checking whether the store has kept or lost a write that it had acknowledged.
 pub(super) struct CheckResult {
+    /// Whether the store has kept the execution, has lost it, or has let the key run again.
     pub(super) trace: Trace,
     /// The key's record, if it has changed since the write.
     pub(super) changed_record: Option<VersionedRecord>,
@@ -120,6 +124,7 @@ impl TrackedWrite {
         Write::read(self.name, Some(self.version))
     }
 
+    /// Whether a server may have evicted the key on purpose by `now`.
     pub(super) fn may_be_dropped(&self, now: StoreTime) -> bool {
         self.droppable_from.is_some_and(|from| from <= now)
     }
@@ -149,6 +154,7 @@ impl TrackedWrite {
 }
 
 impl RecentWrites {
+    /// Remembers a `write` that this `part` of the store has acknowledged at `now`.
     pub(super) fn add(&self, part: usize, write: TrackedWrite, now: StoreTime) {
         let mut lists = self.0.lock();
         if !write.is_final {
@@ -186,7 +192,8 @@ impl RecentWrites {
         self.0.lock().unstamped[part].iter().rev().take(limit).copied().collect()
     }
 
-    /// Takes up to `limit` of the claims that the store may have lost.
+    /// Takes up to `limit` of the claims that the store may have lost. Returns none once the search
+    /// has lasted for [`SEARCH_US`].
     pub(super) fn take_suspects(&self, limit: usize, now: StoreTime) -> Vec<TrackedWrite> {
         let mut lists = self.0.lock();
         if now > lists.search_until {
@@ -197,6 +204,7 @@ impl RecentWrites {
         lists.suspects.drain(..count).collect()
     }
 
+    /// Puts back `claims` that must be checked again.
     pub(super) fn requeue_suspects(&self, claims: Vec<TrackedWrite>) {
         self.0.lock().suspects.extend(claims);
     }

@@ -1,4 +1,7 @@
 //! Reads records for operators. Claims never depend on these reads.
+//!
+//! A *record* is what the store keeps about one key, and its `Identity` is the digest under which
+//! it is stored.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;

@@ -1,7 +1,8 @@
 //! After a loss of data, finds the requests that ran again because the store had lost their keys.
 //!
-//! The *suspects* are the claims that this server granted before the loss. If a suspect's key now
-//! has a record of another execution, and no trace of the suspect, the request has run twice.
+//! A *claim* lets one *execution* of a key's request run upstream. The *suspects* are the claims
+//! that this server granted before the loss. If a suspect's key now has a record of another
+//! execution, and no trace of the suspect, the request has run twice.
 
 use latchkey_core::data_loss::{Trace, suspect};
 use latchkey_core::key::identity::Identity;
@@ -73,8 +74,8 @@ impl Driver {
                     writes.push(self.flag_as_duplicate(&claim, &mut stored));
                     repetitions.push(Repetition { claim, record: stored.record });
                 }
-                // Check again later: the key's retry may still come, or the store may answer next
-                // time.
+                // The record is missing, or the read has failed. Check again later: the key's retry
+                // may still come, or the store may answer next time.
                 Ok(_) | Err(_) => for_later.push(claim),
             }
         }

@@ -1,5 +1,8 @@
 //! Whether the store takes new keys. A full one can still answer pings, and change the entries that
 //! it has.
+//!
+//! So the server *probes*: it adds a test entry, and deletes it again. A success is its *proof* of
+//! free space, which holds until something suggests that the store may be full.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -37,6 +40,7 @@ impl SpaceProof {
         self.has_space.store(false, Ordering::Relaxed);
     }
 
+    /// Counts a failed probe and withdraws the proof. A success resets the count.
     fn note_probe(&self, result: &Result<(), StoreError>) {
         let mut failed = self.failed_probes.lock();
         let Err(error) = result else {

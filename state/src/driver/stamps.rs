@@ -1,8 +1,16 @@
 //! Detects data loss by comparing the store's [*stamps*](latchkey_core::data_loss) with those seen
-//! before. A stamp is an entry with the store's id and last write time. Each *part* of the store
-//! has one: each shard of a Redis cluster is a part, and any other store has only the part 0.
+//! before.
 //!
-//! A gateway that may access only some namespaces can report a loss only for these namespaces.
+//! A stamp is an entry with the store's id and last write time, which servers advance every second.
+//! If a server saw 10:00:05 and now reads 10:00:00, the store has lost the writes in between. The
+//! server records that loss in the stamp, where all servers find it.
+//!
+//! Each *part* of the store has a stamp: each shard of a Redis cluster is a part, and any other
+//! store has only the part 0.
+//!
+//! Gateways also remember the last stamp, and *report* it to servers. So a server that has just
+//! started can find a loss too. A gateway that may access only some namespaces can report a loss
+//! only for these namespaces.
 
 use std::collections::BTreeMap;
 
@@ -50,6 +58,7 @@ struct GatewayReport {
 }
 
 impl GatewayReport {
+    /// The loss that this report shows, unless `stamp` records it already.
     fn unrecorded_loss(&self, stamp: &StoreStamp) -> Option<Loss> {
         stamp.unrecorded_loss(&self.seen, self.only_namespace.as_deref())
     }
@@ -98,6 +107,7 @@ struct Known {
 }
 
 impl Stamps {
+    /// Whether the last background check has found every part of the store unavailable.
     pub(super) fn is_failing(&self) -> bool {
         self.known().is_failing
     }
@@ -260,6 +270,7 @@ impl Driver {
             });
         let (compared, lost_writes) = tokio::join!(comparing, self.lost_writes(parts, writes_max));
 
+        // Each `compared` has two layers of errors: the store's, and a refusal to use this store.
         let mut stamps = Vec::new();
         for (index, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
             let compared = match lost_write {
@@ -287,6 +298,7 @@ impl Driver {
         stamps
     }
 
+    /// For each of `parts`: what its stamp must be compared with.
     fn comparisons<'a>(
         &self,
         parts: &[usize],
@@ -312,8 +324,11 @@ impl Driver {
         comparisons
     }
 
-    /// Adds the data losses that `comparison` shows to the [`StoreStamp`] in `text`.
-    /// Returns what to write, and the updated entry.
+    /// Adds the data losses that `comparison` shows to the [`StoreStamp`] in `text`. A background
+    /// check also advances the write time.
+    ///
+    /// Returns the write, or `None` if nothing has changed, and the updated stamp. Returns an error
+    /// in place of the stamp if this store must not be used.
     fn compare_stamp(
         &self,
         text: Option<&str>,
@@ -396,6 +411,7 @@ impl Comparison<'_> {
         for loss in seen_by_server {
             stamp.record(loss, now);
         }
+        // These losses are *unwitnessed*: only a gateway has seen the stamp that is gone.
         for loss in seen_by_gateways {
             stamp.record_unwitnessed(loss, now);
         }

@@ -1,4 +1,11 @@
 //! Deletes expired store entries to free their space. Reads already treat them as absent.
+//!
+//! A server's background task calls these functions step by step. The store can delete finished
+//! keys by their expiry time. Unfinished keys have none: they are on a list, which the sweep reads.
+//!
+//! That list must stay short, so the sweep also *unlists* records. A key that waits for a retry
+//! gets a *pointer* in a separate index instead. A *session*, the record of a rule with
+//! `one_at_a_time`, is unlisted once it has ended.
 
 use latchkey_core::retention::Waiting;
 use latchkey_core::transition;
@@ -110,6 +117,7 @@ impl Driver {
         let mut expiries = Vec::new();
         for decoded in std::mem::take(records) {
             let moment = self.clocks.estimate(&decoded.name);
+            // `Some` if the record has expired, with the event counters that its deletion raises.
             match transition::expired(&decoded.record, &moment.into()) {
                 Some(counts) => {
                     expiries.extend(Expiry::of(decoded.name, &decoded.record, moment));
@@ -136,6 +144,7 @@ impl Driver {
         Write::decided_at(now, name, Some(value.version), Change::Delete)
     }
 
+    /// Sends `deletions`, and returns how many took effect. An entry that has changed stays.
     async fn delete_all(
         &self,
         collection: Collection,

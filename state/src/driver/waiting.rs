@@ -1,13 +1,16 @@
-//! Moves keys that wait for a retry out of the list of open records, so that stuck keys are quick
-//! to find.
+//! Moves keys that wait for a retry out of the list of open records, so that stuck keys, which need
+//! an operator, are quick to find.
 //!
-//! Every version of Latchkey writes unfinished records into that list. If the list is long, the
-//! sweep adds a pointer to each waiting record to a separate index, and then takes the record off
-//! the list (*unlists* it). So claims write nothing extra, and a waiting key is always in the list
-//! or in the index.
+//! Every version of Latchkey writes unfinished (*open*) records into that list in the store. If the
+//! list is long, the server's background sweep adds a pointer to each waiting record to a separate
+//! index, and then takes the record off the list (*unlists* it). So claims write nothing extra, and
+//! a waiting key is always in the list or in the index.
 //!
 //! A pointer is only the key's storage name. When the key is retried, its record returns to the
 //! list or is completed. Readers skip such a stale pointer, and the sweep deletes it.
+//!
+//! The sweep also unlists ended *sessions*: the records by which a rule with `one_at_a_time` lets a
+//! customer run only one request at a time.
 
 use std::collections::HashMap;
 
@@ -78,8 +81,8 @@ impl Driver {
                 continue;
             }
 
-            // Rewrite a key's index entry with a new version even if it exists, since another
-            // server may be about to delete it.
+            // Write the pointers first. Rewrite a pointer with a new version even if it exists,
+            // since another server may be about to delete it.
             let names: Vec<_> = waiting.iter().map(|decoded| decoded.name).collect();
             let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
             for written in self.side_data().update_all(collection_of(kind), &names, put).await {

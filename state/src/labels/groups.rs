@@ -1,7 +1,9 @@
 //! Finds double payments by comparing the keys that one client has used with the same label, such
 //! as an order number.
 //!
-//! The label's history lists these keys, and their records give each key's current state.
+//! The label's *history*, an entry in the store, has a short *note* about each of these keys. A
+//! note can lag behind, so the server also reads each key's record. `seen` caches the histories
+//! that the current batch of operations has read.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,6 +35,7 @@ pub struct LabelGroups {
 
 /// Another key with the same label.
 struct OtherKey {
+    /// The note about the key, and whether the key still lacks a final result.
     peer: LabelPeer,
     /// `None` if the record is gone, or has another label by now.
     record: Option<Record>,
@@ -61,6 +64,8 @@ impl LabelGroups {
         Ok(keys.into_iter().map(|key| key.peer).collect())
     }
 
+    /// The keys other than `own` that the client of `subject` has used with its label, each with
+    /// its record if that still exists.
     async fn keys_with_records(
         &self,
         own: Identity,
@@ -129,7 +134,8 @@ impl LabelGroups {
         Ok(live_records)
     }
 
-    /// Adds to the list of duplicates the double payments that were found since the last call.
+    /// Compares each key that has succeeded since the last call with the other keys of its label,
+    /// and adds the double payments to the list of duplicates.
     pub(crate) async fn flush(&self, duplicates: &Duplicates) -> Result<(), StoreError> {
         let mut result = Ok(());
         for identity in self.labels.take_successes_to_compare() {

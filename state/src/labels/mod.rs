@@ -1,5 +1,8 @@
-//! Keeps the [history of each label](latchkey_core::label): the keys that were used with it, as
-//! with one order number.
+//! Keeps the [history of each label](latchkey_core::label): the keys that were used with it. A
+//! *label* is the user's own name for an operation, such as an order number.
+//!
+//! The server uses a history to find two keys that have paid for the same thing. A *note* is an
+//! update about one key for that history.
 //!
 //! A labelled request runs only after the store has its key in the label's history, so a history
 //! has no gaps. How the request ended is written in the background. If a crash loses that note, the
@@ -7,8 +10,8 @@
 //!
 //! Usually both the key and the label are new. The history then goes to the store as an
 //! [`Addition`] to the key's record, and costs no round trip. If the label has a history already,
-//! or the store skips the addition, the claim waits for a separate write. If the label's shared
-//! history is full, a second write goes to a per-client history.
+//! or the store skips the addition, the claim waits for a separate write. All clients share a
+//! label's history. If it is full, a second write goes to a per-client history.
 //!
 //! [`Addition`]: crate::Addition
 
@@ -181,6 +184,7 @@ impl Labels {
         Ok(())
     }
 
+    /// Takes the cached histories with these `names` out of the cache.
     fn take_created(&self, names: &[Name]) -> HashMap<Name, Value> {
         let mut created = self.created();
         names.iter().filter_map(|name| created.remove_entry(name)).collect()

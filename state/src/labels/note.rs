@@ -13,9 +13,11 @@ use crate::{Addition, Collection, Name};
 /// An update about one key, for the list of keys that share its label.
 #[derive(Clone, Debug)]
 pub(crate) struct LabelNote {
+    /// The name under which the store keeps the label's history.
     pub(super) history: Name,
-    /// The same label's histories under the gateways' other secrets. The key goes into these too,
-    /// so that the keys from before a change of the secret find it.
+    /// A history's name depends on the gateways' secret, so these are the label's histories under
+    /// their other secrets. The key goes into these too, so that the keys from before a change of
+    /// the secret find it.
     aliases: BTreeSet<Name>,
     pub(super) key: LabelledKey,
     /// Whether different operations have this label on purpose, as instalments do.
@@ -39,8 +41,8 @@ impl LabelNote {
         [&self.history].into_iter().chain(&self.aliases)
     }
 
-    /// The key, if its request has succeeded and its label, such as an order number, is unique to
-    /// one payment.
+    /// The key, if the server must check whether another key with its label has paid too. `None` if
+    /// its request has not succeeded, or if the label repeats on purpose.
     pub(crate) fn success_to_compare(&self) -> Option<Identity> {
         if self.key.standing != Standing::Succeeded || self.label_repeats {
             return None;

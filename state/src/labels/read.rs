@@ -3,6 +3,9 @@
 //!
 //! All clients share one history of a label. If that is full, each client gets its own. A label can
 //! also have a history under each of the gateways' other secrets: its *aliases*.
+//!
+//! A `Subject` describes a request, with its client and label. A `LabelGroup` is the merged list of
+//! keys for one subject.
 
 use std::collections::BTreeMap;
 

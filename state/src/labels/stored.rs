@@ -19,6 +19,7 @@ fn parse(text: Option<&str>) -> Result<LabelHistory, StoreError> {
     serde_json::from_str(text).map_err(|error| StoreError::Unreadable(error.to_string()))
 }
 
+/// The name of the history that `client` gets once the label's `shared` history is full.
 pub(super) fn client_history_name(shared: Name, client: &str) -> Name {
     Name(label::client_history_name(&shared.0, client))
 }
@@ -30,8 +31,12 @@ pub(super) fn new_history(key: &LabelledKey) -> Option<(Value, StoreTime)> {
     Some((side_data::value(&text), end))
 }
 
-/// The change that adds `keys` to the label's history in `text`, and the updated history. The
-/// change is `None` if the history is already up to date. Both are `None` if `text` is unreadable.
+/// Adds `keys` to the label's history in `text` with the function `add`, which returns whether it
+/// has changed anything. Returns what to write, and the updated history:
+///
+/// * `(Some, Some)` if the history has changed.
+/// * `(None, Some)` if it was already up to date.
+/// * `(None, None)` if `text` is unreadable.
 pub(super) fn with_keys<'a>(
     text: Option<&str>,
     keys: impl Iterator<Item = &'a LabelledKey>,
@@ -48,8 +53,8 @@ pub(super) fn with_keys<'a>(
     (change, Some(history))
 }
 
-/// The label's history in `text` without `keys`. `None` if it has none of them, or if `text` is
-/// unreadable.
+/// The write that takes the evicted `keys` out of the history in `text`, or deletes the history if
+/// no key is left. `None` if it has none of them, or if `text` is unreadable.
 pub(super) fn without_keys(text: Option<&str>, keys: &[&DroppedKey]) -> Option<Text> {
     let mut history = parse(text).ok()?;
 

@@ -1,6 +1,9 @@
 //! Writes updates about keys (*notes*) to the stored histories of their labels. A *label* is the
 //! user's own name for an operation, such as an order number, and its *history* lists the keys that
 //! have had it.
+//!
+//! All clients share one history of a label. Once that is full, the server also writes a history
+//! for each client.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -39,6 +42,7 @@ impl<'a> NotesByClient<'a> {
     /// Adds `note` to the history of its client, if the label's `shared` history is full. A client
     /// can have further names under the gateways' other secrets, and each name has a history.
     fn add(&mut self, shared_name: Name, shared: &LabelHistory, note: &'a LabelNote) {
+        // Empty unless the client needs a history of its own.
         let keys = shared.for_client(&note.key);
         if keys.is_empty() {
             return;
@@ -112,6 +116,7 @@ impl Labels {
                     known.insert(name, existing);
                     continue;
                 }
+                // There was no history, so the store has created ours.
                 Ok(None) => self.remember_created(name, history),
                 Err(_) => {}
             }
@@ -142,6 +147,7 @@ impl Labels {
 
         let mut by_client = NotesByClient::default();
         for (name, answer) in names.into_iter().zip(answers) {
+            // `Ok(None)` means that the stored history is unreadable, and was left as it is.
             if let Ok(Some(history)) = &answer {
                 let notes = &pending[&name];
                 self.look_for_second_success(history, notes);

@@ -1,9 +1,9 @@
-//! Detects runs (bursts) of one stored error among a rule's results, before any retry gets that
-//! error replayed.
+//! Detects *runs* (bursts) of one error status among the results that a server stores for a rule.
+//! So operators hear of these errors before any retry gets them replayed.
 //!
-//! Each error adds two points, and each other result takes one away. So ten errors in a row make a
-//! run, and so do twenty among forty results. A status that fewer than a third of the results have
-//! does not.
+//! Each error adds two points, and each other result takes one away. With 20 points, the errors are
+//! a run. So ten errors in a row make a run, and so do twenty among forty results. A status that
+//! fewer than a third of the results have does not.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +22,7 @@ pub(super) const GAP_MAX_US: u64 = HOUR_US;
 /// The most pairs of a rule and a status that are watched for error bursts at once.
 const WATCHED_MAX: usize = 256;
 
+/// The score of one error status under one rule. It is dropped when its points reach 0.
 #[derive(Debug, Default)]
 struct Watched {
     points: u32,

@@ -1,5 +1,8 @@
 //! The webhook events that gateways have refused for good. They have no record, so the store keeps
 //! a list of them.
+//!
+//! A gateway reports each refused delivery to a server as an `Observation`. The server adds it to
+//! the one store entry of the gateway's namespace.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,6 +127,8 @@ impl Refusals {
         table(driver).update(name(namespace), add).await
     }
 
+    /// Counts one refused delivery, and puts its event first in the list, in place of any earlier
+    /// entry for that event.
     fn add(&mut self, report: &Observation, now: StoreTime) {
         self.count(&report.rule, &report.rejected, 1);
 
@@ -143,6 +148,8 @@ impl Refusals {
         self.events.insert(0, event);
     }
 
+    /// Adds `count` deliveries. Ignores a new pair of rule and reason if [`COUNTS_MAX`] are
+    /// counted.
     fn count(&mut self, rule: &str, reason: &str, count: u64) {
         if let Some(known) = self.counts.get_mut(rule).and_then(|reasons| reasons.get_mut(reason)) {
             *known += count;

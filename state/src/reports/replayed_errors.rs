@@ -3,6 +3,10 @@
 //!
 //! These numbers only show operators where to look. Which keys may run again is decided from their
 //! records.
+//!
+//! Each server counts in memory, and merges its counts into one list in the store. A *group* is one
+//! rule and status. In the fields' names, a *run* is a burst of errors, and a *rerun* is an
+//! operator's decision to let the keys with that error run again.
 
 use latchkey_core::time::{SECOND_US, StoreTime};
 use latchkey_core::transition::stored_error::is_error_or_redirect;
@@ -62,6 +66,7 @@ impl Replays {
         StoreTime(self.last_at_us.max(self.rerun_at_us).max(self.run_at_us))
     }
 
+    /// Merges `later`, a newer update of the same group, into these counts.
     fn add(&mut self, later: &Self) {
         // `first_at_us` is only set in a value that has counted replays.
         if self.count == 0 || (later.count > 0 && later.first_at_us < self.first_at_us) {
@@ -86,6 +91,8 @@ impl Replays {
 struct Groups(Vec<Replays>);
 
 impl Groups {
+    /// Merges `later` into its group. If that is new and the list is full, evicts the group that
+    /// changed longest ago.
     fn add(&mut self, later: &Replays) {
         if let Some(group) = self.0.iter_mut().find(|group| group.is_same_group(later)) {
             group.add(later);
@@ -128,6 +135,8 @@ pub struct ReplayedErrors {
 }
 
 impl ReplayedErrors {
+    /// Counts the replayed errors and redirects, and the bursts of errors, among `notes`: the
+    /// operations that this server has just answered.
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
         self.note_runs(now, notes);
 
@@ -176,6 +185,7 @@ impl ReplayedErrors {
         self.groups.dropped("replayed_errors")
     }
 
+    /// Writes the buffered counts if they are due. The server's last flush (`is_last`) always does.
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
         self.groups.flush(driver.side_data(), is_last).await
     }

@@ -3,6 +3,10 @@
 //! An entry's name consists of its partition, the time at which its last key expires, and a random
 //! number. So a range scan returns one partition's entries in the order of their expiry. An entry's
 //! value is [`FORMAT`], followed by pairs of a hashed search term and a key's identity.
+//!
+//! A *partition* is a group of entries. A server first writes new terms to the unsorted one, and
+//! later moves each term to one of 256 sorted partitions, by the first byte of its hash (its
+//! *tag*).
 
 use std::collections::BTreeMap;
 
@@ -194,6 +198,8 @@ impl Entries {
         self.change(&changes).await
     }
 
+    /// Sends `changes` to the store. A change whose entry has another version is skipped without an
+    /// error, as when another server has deleted the entry first.
     async fn change(&self, changes: &[EntryChange]) -> Result<(), StoreError> {
         for chunk in changes.chunks(CHUNK) {
             let mut writes = Vec::new();

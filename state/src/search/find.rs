@@ -1,4 +1,8 @@
 //! Looks up search terms in the index of completed keys.
+//!
+//! The server searches for operators. An index *item* pairs a term's hash (its *tag*) with a key's
+//! identity. New items wait in memory, then go to an unsorted partition in the store, and finally
+//! to the partition of their tag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,8 +33,8 @@ pub struct Indexed {
 struct Matches(BTreeSet<(StoreTime, Identity)>);
 
 impl Matches {
-    /// Adds a search result. Keeps up to `most + 1` keys: the extra key shows that the results are
-    /// truncated.
+    /// Adds a search result. Keeps up to `most + 1` keys, those that expire last: the extra key
+    /// shows that the results are truncated.
     fn add(&mut self, item: &Item, most: usize) {
         self.0.insert((item.until, Identity(item.identity())));
         if self.0.len() > most + 1 {
@@ -38,6 +42,7 @@ impl Matches {
         }
     }
 
+    /// The search's result. `is_truncated` says that it stopped before it had read all entries.
     fn indexed(&self, most: usize, is_truncated: bool) -> Indexed {
         let identities = self.0.iter().map(|(_, identity)| *identity).collect();
         Indexed { identities, more: is_truncated || self.0.len() > most }

@@ -80,16 +80,18 @@ impl SearchIndex {
         }
     }
 
+    /// Buffers a key's search terms for the next flush. A full buffer drops them.
     pub(crate) fn add(&self, SearchTerms(items): SearchTerms) {
         if let Some(unwritten) = self.unwritten.lock().admit() {
             unwritten.extend(items);
         }
     }
 
-    /// Indexes a replayed key that a version without the search index may have completed, once for
-    /// all its replays.
-    pub(crate) fn add_replayed(&self, names: SearchTerms, now: StoreTime) {
-        let Some(first_term) = names.0.first() else { return };
+    /// Indexes a replayed key, because the index may lack it, as when an older version has
+    /// completed the key. Skips a key that this server has just indexed so, and all keys beyond
+    /// [`REPLAYED_MAX`].
+    pub(crate) fn add_replayed(&self, terms: SearchTerms, now: StoreTime) {
+        let Some(first_term) = terms.0.first() else { return };
 
         let mut replayed = self.replayed.lock();
         if replayed.keys.len() >= REPLAYED_MAX {
@@ -103,7 +105,7 @@ impl SearchIndex {
         }
 
         if replayed.keys.insert(*first_term) {
-            self.add(names);
+            self.add(terms);
         }
     }
 

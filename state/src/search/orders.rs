@@ -1,4 +1,8 @@
 //! Finds the order that a client's key has tried to pay, given the key's name in the store.
+//!
+//! Under a rule with `once_per`, one record stands for an *order*, which several keys may try to
+//! pay. Each such key's own name holds only a pointer to that record: a `Placeholder`, or
+//! `Stored::Mark`.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;

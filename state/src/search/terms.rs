@@ -1,4 +1,7 @@
 //! Chooses the search terms under which a completed key is indexed.
+//!
+//! Operators search by the client's key, the label (such as an order number), the request id, or
+//! the key that the upstream got (`derived_key`). An `Item` maps one term to the key's identity.
 
 use latchkey_core::record::{Record, Subject};
 

@@ -1,4 +1,7 @@
 //! The request counts of one rule and client, as readers get them from a stored minute or hour.
+//!
+//! A server stores one entry for each minute, divided into six buckets of ten seconds. An hour's
+//! entry has only totals.
 
 use latchkey_statistics::Statistic;
 use serde::{Deserialize, Serialize};

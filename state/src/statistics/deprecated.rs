@@ -1,5 +1,8 @@
 //! Filters up to 0.5.0 do not report their clients' results. So the server infers the results from
 //! its replies.
+//!
+//! A *result* is what a client got for one request, such as a replay or an error. Each `Note`
+//! describes one operation that this server has answered.
 
 use latchkey_core::time::StoreTime;
 

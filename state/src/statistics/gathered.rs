@@ -1,4 +1,5 @@
-//! One server's request statistics of the last minutes.
+//! One server's request statistics of the last minutes. A *span* has the counters of one minute,
+//! and a *note* says how one operation on a key counts.
 //!
 //! The store has one entry for each server and minute, with this server's totals. So writes are
 //! idempotent, and servers never compete for an entry. Cardinality is bounded: clients over the
@@ -35,9 +36,13 @@ pub struct Statistics {
     /// Locked by the flush that is writing. Otherwise a slow flush could overwrite the newer totals
     /// of the next one.
     flushing: tokio::sync::Mutex<()>,
+    /// The additions to the hourly totals that are not written yet.
     hours: Buffered<Hour>,
+    /// The granted claims, unknown outcomes and suspected duplicates since the start, for metrics.
     incidents: Incidents,
+    /// What gateways have reported about each rule since the start, for metrics.
     pub(super) totals: Mutex<BTreeMap<String, super::RuleTotals>>,
+    /// Counts the minutes that were evicted before their last changes were written.
     dropped_minutes: DropCounter,
     /// An id that separates this server's stored statistics from other servers', and from its own
     /// before a restart.
@@ -79,7 +84,7 @@ impl Statistics {
         Ok(())
     }
 
-    /// Whether the store has none of the requests that this server has counted.
+    /// Whether this server has counted requests, but no flush has taken any of them yet.
     pub fn awaits_first_flush(&self) -> bool {
         let spans = self.lock();
         spans.values().any(Span::has_clients)

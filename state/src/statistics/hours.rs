@@ -63,6 +63,8 @@ impl Hour {
     /// Merges surplus clients into overflow rows. The clients with the most errors keep their own
     /// rows, and then the busiest ones. No sum changes.
     pub(super) fn trim(&mut self) {
+        // Take out the rows of single clients, and add them again: the first ones under their own
+        // names, and the rest under `OTHERS`.
         let mut named: Vec<_> = self.rows.extract_if(.., |row| row.client() != OTHERS).collect();
         named.sort_by_cached_key(|row| Reverse(row.weight()));
         for (rank, row) in named.into_iter().enumerate() {
@@ -89,7 +91,8 @@ impl Row {
         &self.names[2]
     }
 
-    /// The sort key for [`Hour::trim`]: the sum of the rejections, and then the sum of all counts.
+    /// The sort key for [`Hour::trim`]. It is the sum of the counts for which operators want to
+    /// know the client, such as rejections, and then the sum of all counts.
     fn weight(&self) -> (u64, u64) {
         let mut rejections = 0_u64;
         let mut all = 0_u64;

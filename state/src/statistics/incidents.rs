@@ -36,6 +36,8 @@ impl Incidents {
         self.count(rule, |counts| counts.claims += u64::from(is_granted));
     }
 
+    /// Applies `change` to the counts of `rule`. Rules beyond [`RULES_MAX`] share one set of
+    /// counts.
     fn count(&self, rule: &str, change: impl FnOnce(&mut IncidentCounts)) {
         let mut rules = self.0.lock();
         if let Some(counts) = rules.get_mut(rule) {

@@ -1,4 +1,9 @@
 //! Statistics as the store keeps them: an entry for each server and minute.
+//!
+//! An entry is a JSON list of rows. Each namespace has a *heading*, followed by one *pair* for each
+//! rule and client. The heading has the namespace's *sources*: the gateways' workers that reported,
+//! and the paths that no rule guarded. A `Count` names its statistic by a numeric id, the
+//! `position`.
 
 use std::collections::BTreeMap;
 

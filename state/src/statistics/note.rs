@@ -1,5 +1,9 @@
 //! Decides which statistics to increment for an operation on a key and its reply. A [`Note`] holds
 //! the answer until the server counts it.
+//!
+//! A gateway sends a *claim* to ask whether a request may run. If the claim is granted, the gateway
+//! later sends `Complete` with a final outcome, or `Fail` without one. The server extracts a
+//! [`CountedOperation`] before it applies the operation, and makes the note from the reply.
 
 use latchkey_core::budget::Scope;
 use latchkey_core::http::classify::Meaning;
@@ -51,7 +55,9 @@ pub(crate) struct Who {
     pub(crate) label: String,
     pub(crate) request: String,
     pub(crate) request_id: String,
+    /// How long the rule keeps a key.
     pub(crate) ttl_us: u64,
+    /// How long the rule keeps a key that is held for an unknown outcome.
     pub(crate) held_ttl_us: u64,
     /// The rule's limits, if the sender may be unauthenticated.
     pub(crate) unauthenticated: Option<Strangers>,
@@ -159,6 +165,7 @@ impl CountedOperation {
             (Self::Claim(_), Reply::NotClaimed(verdict)) => refused(verdict),
             (Self::Complete { .. }, Reply::Reported) => Some(Statistic::Completions),
             (Self::Fail { .. }, Reply::Reported) => Some(Statistic::Failures),
+            // The report came from an execution that no longer owns the key.
             (Self::Complete { .. } | Self::Fail { .. }, Reply::Fenced(_)) => {
                 Some(Statistic::Fenced)
             }
@@ -341,7 +348,8 @@ impl Note {
     }
 }
 
-/// Whether a gateway's `report` counts under [`Statistic::NotDoneWithoutError`].
+/// Whether the upstream's response looks like a success, such as a 200, but means that nothing was
+/// done. `report` is `Ok` for a final outcome, and `Err` for an execution without one.
 pub(crate) fn is_not_done_without_error(report: Result<&Sealed, &Fail>) -> bool {
     let (meaning, status) = match report {
         Ok(outcome) => (Meaning::Final(outcome.kind), Some(outcome.status)),
@@ -373,6 +381,7 @@ fn upstream_error(status: Option<u16>) -> Option<Statistic> {
     matches!(status, None | Some(429 | 500..)).then_some(Statistic::UpstreamErrors)
 }
 
+/// The statistic that says how the upstream failed. `None` if `fail` is no failure of the upstream.
 fn upstream_failure(fail: &Fail) -> Option<Statistic> {
     match fail.kind {
         // Count an unsent request only if its claim was granted, which gave it a fencing token.
@@ -397,6 +406,7 @@ fn granted(claimed: &Claimed) -> Option<Statistic> {
     Some(if is_first { Statistic::FirstExecutions } else { Statistic::ReExecutions })
 }
 
+/// The statistic for a claim that was not granted. `None` if it does not count.
 fn refused(verdict: &Verdict) -> Option<Statistic> {
     Some(match verdict {
         Verdict::InProgress { .. } => Statistic::Conflicts,

@@ -1,6 +1,10 @@
 //! Reads the stored minutes of statistics within a time range, page by page.
 //!
 //! The store has one entry for each server and minute, and lists them by minute.
+//!
+//! An entry's name is its minute's start in s, followed by the server's id. A page continues after
+//! the name in its *cursor*. A reader knows neither the number of servers nor the size of their
+//! entries, so it estimates both, and adjusts its page size as it goes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

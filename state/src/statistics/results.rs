@@ -1,5 +1,8 @@
 //! Counts what a gateway reports: what its clients got, such as a replay, and *misses*, requests
 //! that no rule guarded.
+//!
+//! Each Envoy worker sends its counts to a server. The server adds them to the stored statistics of
+//! their minute, and to its own totals for metrics.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +18,7 @@ pub(crate) struct Report {
     /// When the reported requests got their results, by the store's clock, in s.
     pub(crate) at_s: u64,
     pub(crate) counts: Vec<ResultCount>,
-    /// By their kind, and by their method and path.
+    /// How many requests no rule guarded, by the kind of miss, and by method and path.
     pub(crate) misses: Vec<((MissKind, String), u64)>,
 }
 
@@ -84,6 +87,8 @@ impl Statistics {
         }
     }
 
+    /// Counts unguarded `requests` of one kind and path. The minute's *sources* keep the path, and
+    /// the rule's totals keep only the reason.
     fn note_miss(&self, report: &Report, miss: &(MissKind, String), requests: u64, began_s: u64) {
         let (kind, _path) = miss;
         self.with_sources(report.at_s, &report.namespace, |sources| {
@@ -111,6 +116,8 @@ impl Statistics {
         self.with_totals(rule, |totals| totals.sums.add(what, requests));
     }
 
+    /// Applies `change` to the totals of `rule`. Rules beyond [`RULES_MAX`] share one set of
+    /// totals.
     fn with_totals(&self, rule: &str, change: impl FnOnce(&mut RuleTotals)) {
         let mut totals = self.totals.lock();
         let has_room = totals.len() < RULES_MAX || totals.contains_key(rule);

@@ -1,5 +1,8 @@
 //! Per-minute statistics on the paths of requests that no rule guarded (*misses*), and on the
 //! workers that reported.
+//!
+//! A server keeps these *sources* of requests to show operators which requests pass unguarded, and
+//! which gateways have fallen silent. A *worker* is a thread of Envoy, and reports on its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +27,8 @@ pub struct MissKind {
     pub rule: String,
     /// The [reason](latchkey_core::request::misses::Reason)'s name.
     pub reason: String,
-    /// See [`may_pay`](latchkey_core::request::misses::Missed::may_pay).
+    /// Whether these requests may have made a payment. See
+    /// [`may_pay`](latchkey_core::request::misses::Missed::may_pay).
     pub may_pay: bool,
 }
 
@@ -46,6 +50,7 @@ pub struct WorkerActivity {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Sources {
+    /// For each kind of miss, with its method and path: the requests in each ten seconds.
     #[serde(with = "as_list")]
     misses: MissCounts<MissKind, PARTS>,
     /// By gateway, and by the beginning of the worker's id.
@@ -56,6 +61,7 @@ pub struct Sources {
     /// before this minute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub passed_since_s: Option<u64>,
+    /// How many workers this server has added to `workers`, over all gateways.
     #[serde(skip)]
     worker_count: usize,
 }
@@ -86,6 +92,8 @@ impl Sources {
         self.misses.entry(miss).or_default()[part as usize] += requests;
     }
 
+    /// Notes a call from `worker` of the gateway `node`, which has reported this many guarded
+    /// `requests`. Ignores a new worker if the minute has too many.
     pub(crate) fn add_call(&mut self, at_s: u64, node: &str, worker: u32, requests: u64) {
         let last_request_s = if requests > 0 { at_s } else { 0 };
         let call = WorkerActivity { first_s: at_s, last_s: at_s, last_request_s, requests };
@@ -99,6 +107,7 @@ impl Sources {
         }
     }
 
+    /// Notes that `rule` gives one client name to all of its callers.
     pub(crate) fn add_fixed_client(&mut self, rule: &str) {
         if self.rules_with_fixed_client.len() < ENTRIES_MAX {
             self.rules_with_fixed_client.insert(rule.to_owned());

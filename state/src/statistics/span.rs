@@ -31,6 +31,7 @@ type Numbers = [u64; Statistic::COUNT];
 /// The request statistics of one rule and client in one minute.
 #[derive(Debug)]
 struct Tally {
+    /// The counts of each ten seconds.
     parts: [Numbers; PARTS],
     /// The counts that have already been added to the hourly totals.
     added_to_hour: Numbers,
@@ -42,6 +43,7 @@ type ByName<T> = HashMap<Arc<str>, T>;
 #[derive(Debug, Default)]
 pub(super) struct Span {
     namespaces: ByName<ByName<ByName<Box<Tally>>>>,
+    /// For each namespace: the gateways' workers that reported, and the paths that no rule guarded.
     sources: ByName<Sources>,
     /// How many pairs of rule and client use the regular quota of rows.
     pairs: usize,
@@ -61,13 +63,16 @@ impl Span {
         self.pairs > 0
     }
 
+    /// Counts `what` another `n` times for the namespace, rule and client in `names`, or in an
+    /// overflow row if there is no room for them.
     pub(super) fn add(&mut self, at_s: u64, names: Names<'_>, what: Statistic, n: u64) {
         if n == 0 {
             return;
         }
 
-        // A statistic `needs_client` if operators look for the client behind it, as for a
-        // rejection.
+        // Once the regular rows for single clients are used up, a client still gets its own row for
+        // a statistic that `needs_client`: one for which operators want to know the client, such as
+        // a rejection.
         let uses_extra_quota =
             self.pairs >= NAMED_MAX && self.rejected_pairs < PAIRS_MAX && what.needs_client();
         let row = if uses_extra_quota { names } else { self.row_for(names) };

@@ -4,6 +4,9 @@
 //! A queue tracks these events, but still lists those that an operator has since resolved or
 //! released. So when the queue reaches the limit, the events' records are read to count those that
 //! are still blocked.
+//!
+//! The server limits what such senders can store, but never evicts a held event, because its next
+//! delivery would run again. So a rule that is *full* of them refuses new events instead.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,9 @@
 //! Deletes the keys of unauthenticated senders that leave an eviction queue, so that forged
 //! webhooks cannot fill the store. Also takes them out of the index of keys by label.
+//!
+//! The server queues each such key with the version of its record. A key leaves its queue when the
+//! queue is too long, or when the key expires. A *label* is the user's own name for an operation,
+//! such as an order number, and its *history* is its entry in that index.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
@@ -84,6 +88,7 @@ impl Strangers {
         result
     }
 
+    /// Counts an evicted key for the metrics, and logs a warning if its outcome was unknown.
     fn report_dropped(&self, record: &Record) {
         let subject = &record.subject;
         if let Some(leftover) = record.leftover() {

@@ -11,10 +11,10 @@
 //! Webhook events that are blocked by an unknown outcome are never evicted. While their queue is
 //! `full`, the server refuses the rule's new events.
 //!
-//! An evicted key also leaves the index of keys by label.
+//! An evicted key also leaves the index of keys by label (such as an order number).
 //!
-//! A claim can also write pointers to its key, as from an old namespace. They have a queue of
-//! their own, and are deleted once their key is gone.
+//! A claim can also write *placeholders*: pointers to its key, as from an old namespace. They have
+//! a queue of their own, and are deleted once their key is gone.
 
 mod full;
 mod keys;
@@ -126,6 +126,7 @@ impl Strangers {
             history: history.to_vec(),
             fence: record.fence.0,
             revision: record.revision,
+            // Only a refused request surely had no effect, so its label need not remember it.
             outlives_key: leftover != Leftover::Refused,
         });
         let item = Item {
@@ -255,6 +256,7 @@ impl Strangers {
         all
     }
 
+    /// How many queue items the full buffer has dropped. These are not evicted keys.
     pub(crate) fn overflow(&self) -> Dropped {
         self.lock().unwritten.dropped("stranger_queues")
     }
@@ -265,6 +267,7 @@ impl Strangers {
 }
 
 impl EvictionState {
+    /// Buffers `item` for the queue `id`, whose limit is `items_max`. A full buffer drops the item.
     fn add(&mut self, id: QueueId, items_max: u32, item: Item) {
         if let Some(Batches(batches)) = self.unwritten.admit() {
             let batch = batches.entry(id).or_default();
@@ -293,6 +296,8 @@ impl EvictionState {
         self.set_refusing(id, batch.refuses_when_full);
     }
 
+    /// Sets whether the queue `id` refuses new keys at its limit, instead of evicting old ones. The
+    /// flag is stored with the queue's buffered items, so this does nothing if there are none.
     fn set_refusing(&mut self, id: QueueId, refuses_when_full: bool) {
         if let Some(batch) = self.unwritten.items_mut().0.get_mut(&id) {
             batch.refuses_when_full = refuses_when_full;

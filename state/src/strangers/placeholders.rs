@@ -1,5 +1,9 @@
 //! Requests of unauthenticated senders can store *placeholders*: pointers to a key's record. This
 //! file deletes those that leave their eviction queue, unless their keys still need them.
+//!
+//! The server queues each such pointer, so that these senders cannot fill the store. A queue's item
+//! has the pointer's name and version, and the `keys` that need it. A pointer that is still needed
+//! goes back into the queue.
 
 use std::collections::BTreeMap;
 
@@ -77,6 +81,7 @@ impl Strangers {
                         Item { droppable_from_us, due_at_us: due_at.0, ..placeholder.item.clone() };
                     needed.push(DequeuedItem { item, ..*placeholder });
                 }
+                // The pointer is deleted now, or the store no longer has the queued version.
                 (Swapped::Done | Swapped::Changed(_), _) => {}
             }
         }

@@ -1,6 +1,9 @@
 //! Eviction queues for unauthenticated senders' keys that the upstream has not confirmed as
 //! genuine.
 //!
+//! Anyone can post a forged webhook. So servers queue these keys, and delete the oldest ones when a
+//! rule's queue is over its limit. All servers share the queues, which are in the store.
+//!
 //! A store entry holds a batch of items. Its storage name is the queue's id, the time and a random
 //! number, so the store lists one queue's entries in the order in which they were written.
 //!
@@ -88,8 +91,10 @@ pub(super) struct Item {
 /// queue, because the expiry sweep may delete the key's record first.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ItemLabel {
+    /// The name of the store entry that lists the keys with this key's label.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) history: Vec<u8>,
+    /// With `revision`, says which state of the key's record was queued.
     #[prost(uint64, tag = "2")]
     pub(super) fence: u64,
     #[prost(uint64, tag = "3")]
@@ -119,6 +124,7 @@ impl QueueId {
         Self::of_entry(Name(framed_digest(parts.map(str::as_bytes))))
     }
 
+    /// The queue that a store entry belongs to: the first bytes of the entry's name.
     fn of_entry(Name(name): Name) -> Self {
         Self(name.first_chunk().copied().unwrap_or_default())
     }
@@ -137,7 +143,9 @@ impl Item {
         self.keys.is_empty()
     }
 
-    /// Whether the record with this `version` is still the one that was queued for eviction.
+    /// Whether the record with this `version` is still the one that was queued for eviction. The
+    /// sweep may since have taken it off the list of open records (*unlisted* it), which changes
+    /// only its version, in a predictable way.
     pub(super) fn matches_version(&self, version: Version) -> bool {
         let queued = Version(self.version);
         version == queued || version == unlisted_version(queued)

@@ -45,8 +45,9 @@ struct Plan {
 }
 
 impl Plan {
-    /// Plans which items leave an eviction queue: the expired or `outdated`, and the oldest beyond
-    /// `items_max`.
+    /// Plans which items leave an eviction queue: the expired, the oldest beyond `items_max`, and
+    /// the `outdated`, whose records have changed or expired. No item leaves before its
+    /// `droppable_from_us`.
     fn new(entries: Vec<StoredBatch>, items_max: u32, outdated: &Outdated, now: StoreTime) -> Self {
         let item_count: usize = entries.iter().map(|entry| entry.batch.items.len()).sum();
         let mut excess = item_count.saturating_sub(items_max as usize);
@@ -88,8 +89,11 @@ impl Plan {
 }
 
 impl Strangers {
+    /// Evicts the records and pointers that must leave the queue `id`, and then takes their items
+    /// out of it. Returns whether the queue is now within its limit.
     pub(super) async fn trim_queue(&self, id: QueueId) -> Result<Length, StoreError> {
         let now = self.side_data.moment().now;
+        // Counting a full queue reads all of its records, so do not repeat a recent count.
         if self.was_just_full(id, now) {
             return Ok(Length::TooLong);
         }

@@ -65,11 +65,14 @@ type BySubject<T> = BTreeMap<Vec<u8>, Unwritten<T>>;
 /// The buffered updates to one store entry since its last flush.
 #[derive(Debug)]
 struct Unwritten<T> {
+    /// When the first of these updates was buffered.
     since: StoreTime,
     value: T,
 }
 
 impl<T: Mergeable> Buffered<T> {
+    /// Applies `change` to the buffered value of `subject`, which starts as the default value. A
+    /// full buffer drops the update of a new subject.
     pub(crate) fn add(&self, subject: &[u8], now: StoreTime, change: impl FnOnce(&mut T)) {
         let mut unwritten = self.unwritten.lock();
         if let Some(known) = unwritten.items_mut().get_mut(subject) {
@@ -135,6 +138,8 @@ impl<T: Mergeable> Buffered<T> {
         buffer.items().get(subject).map(|unwritten| unwritten.value.clone())
     }
 
+    /// Merges the `due` updates into their stored values. An update returns to the buffer after a
+    /// temporary error, and is dropped after any other.
     async fn write(
         &self,
         side_data: &SideData,

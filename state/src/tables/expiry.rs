@@ -38,6 +38,8 @@ impl EntryEnd {
     }
 }
 
+/// When the JSON row in `text` expires. Each of `ends` names a time field and a duration after it,
+/// and the earliest sum counts. `None` if the row is no JSON object, or lacks one of the fields.
 fn earliest_end(ends: &[End], text: &str) -> Option<StoreTime> {
     // Parse only the first JSON object, because a signature may follow it.
     let mut objects = serde_json::Deserializer::from_str(text).into_iter::<Map<String, Value>>();
@@ -51,6 +53,7 @@ fn earliest_end(ends: &[End], text: &str) -> Option<StoreTime> {
     Some(earliest)
 }
 
+/// The time that the first eight bytes of a name give, in seconds.
 pub(super) fn time_in_name(Name(name): Name) -> StoreTime {
     let seconds = name.first_chunk().map_or(0, |seconds| u64::from_be_bytes(*seconds));
     StoreTime(seconds.saturating_mul(SECOND_US))

@@ -1,5 +1,10 @@
 //! Reads and writes store entries as plain strings. Typed tables, write buffers, logs and
 //! collections with a custom layout are built on this layer.
+//!
+//! *Side data* is everything that a server stores besides keys' records. Each write names the
+//! version that it expects. The store answers `Done`, or `Changed` with its current value, or
+//! `Void` if the write has missed its deadline. A read is a write without a change that expects no
+//! entry, so an existing entry comes back as `Changed`.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -40,6 +40,7 @@ pub struct Sweep {
     position: tokio::sync::Mutex<Position>,
 }
 
+/// Where the next run of the sweep continues. `round` counts the runs.
 #[derive(Default)]
 struct Position {
     round: u64,
@@ -117,6 +118,8 @@ impl Sweep {
         }
     }
 
+    /// Deletes the expired entries that follow `cursor`, and advances it. Goes on to another page
+    /// only if more than half of this one was deleted.
     async fn sweep_pages(
         &self,
         collection: Collection,
@@ -191,6 +194,8 @@ impl Sweep {
     }
 }
 
+/// Whether the entry has expired. An entry without a readable expiry time also goes, if its
+/// collection deletes damaged entries.
 fn should_delete(collection: Collection, name: Name, text: &str, moment: Moment) -> bool {
     if must_wait(collection, moment) {
         return false;

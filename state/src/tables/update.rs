@@ -1,5 +1,9 @@
 //! The state of one entry's compare-and-swap loop in [`SideData::update_all`].
 //!
+//! The server reads the entry, and the caller's `decide` returns an optional change and a result.
+//! The store applies the change only if the entry still has the version that was read. Otherwise
+//! it returns the newer value, and `decide` runs again.
+//!
 //! [`SideData::update_all`]: super::SideData::update_all
 
 use std::collections::HashMap;
@@ -66,6 +70,7 @@ impl<T> EntryUpdate<T> {
         }
     }
 
+    /// Does the work of [`Self::on_answer`]. An error ends the update.
     fn advance(
         &mut self,
         answer: Result<SwapResult, StoreError>,

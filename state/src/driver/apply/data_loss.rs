@@ -1,4 +1,9 @@
 //! Before a claim under `on_store_loss: reject`, makes sure that the store has not lost data.
+//!
+//! A *claim* is a gateway's request to run a key. If the store has lost the key's record, the
+//! server would take a retry for a new request. A *part* of the store can lose data alone: each
+//! shard of a Redis cluster is one, and any other store has only the part 0. A *transaction* is the
+//! server's work on one key of a batch.
 
 use crate::Driver;
 use crate::driver::stamps::Inspection;
@@ -11,6 +16,9 @@ impl Driver {
     /// The check reads the *stamps*: the id and last write time of each part of the store. They
     /// also say whether an operator has moved the data to another store. So if this server may have
     /// missed such a move, all claims wait for the check.
+    ///
+    /// Sets `has_loss` on each transaction whose claims must heed a loss in their namespace. Fails
+    /// each transaction whose part could not be checked.
     pub(super) async fn check_for_data_loss(&self, transactions: &mut [Transaction<'_>]) {
         let may_have_moved = self.stamps.may_have_moved(self.clocks.local.now());
         let mut parts = Vec::new();
@@ -23,8 +31,8 @@ impl Driver {
             return;
         }
 
-        // Always check partition 0 of the store: the write times that gateways remember come from
-        // it. The keys are sorted, so their partitions are too.
+        // Always check part 0: the write times that gateways remember come from it. The keys are
+        // sorted, so their parts are too.
         parts.insert(0, 0);
         parts.dedup();
         let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
@@ -36,6 +44,7 @@ impl Driver {
             }
 
             let own_part = self.part(&transaction.name);
+            // `stamps` has one result for each of `parts`.
             let index = parts.partition_point(|part| *part < own_part);
             if let Err(error) = &stamps[index] {
                 transaction.fail(error.clone());

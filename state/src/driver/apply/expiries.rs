@@ -5,9 +5,11 @@ use crate::driver::transaction::Transaction;
 use crate::{Driver, Write};
 
 impl Driver {
-    /// A record that has expired with an unknown outcome must not be replaced before its expiry is
-    /// saved for the audit log. If that write fails, the operations on these keys fail. The batch's
-    /// other keys go on.
+    /// Saves for the audit log each record that has expired with an unknown outcome, and that one
+    /// of `writes` is about to replace. `active` has the server's work on the key of each write.
+    ///
+    /// Such a record must not be replaced before it is saved. So if saving fails, these keys leave
+    /// `active` and `writes`, and their operations fail. The batch's other keys go on.
     pub(super) async fn note_expired_keys(
         &self,
         active: &mut Vec<&mut Transaction<'_>>,

@@ -1,5 +1,9 @@
 //! Keeps each label's history up to date during a batch. A label is the user's own name for an
 //! operation, and its history lists the keys that have had it.
+//!
+//! An order number is a typical label. A *transaction* is the server's work on one key of the
+//! batch, and a *note* is that key's update for the history. `seen` caches the histories that the
+//! batch has read.
 
 use futures_util::future::join_all;
 use latchkey_core::label::history_name;
@@ -18,7 +22,8 @@ impl Driver {
         }
     }
 
-    /// Reads the other keys with the same label, for each released key that is about to run again.
+    /// Reads the other keys with the same label, for each key that was released after an unknown
+    /// outcome and is about to run again. One of the others may have paid meanwhile.
     pub(super) async fn read_other_keys(
         &self,
         transactions: &mut [Transaction<'_>],

@@ -4,6 +4,9 @@
 //! To *swap* is to write a record only if the store still has the expected version. A *label* is
 //! the user's own name for an operation, such as an order number, and its *history* lists the keys
 //! that have had it.
+//!
+//! This runs in the server. A gateway *claims* a key before it sends the request upstream. The
+//! crate `core` decides each reply without I/O, and a `Transaction` holds the work on one key.
 
 mod data_loss;
 mod expiries;
@@ -175,6 +178,8 @@ impl Driver {
             histories.extend(transaction.new_history(index));
         }
 
+        // `results` has an answer for each write, and `added` says for each history whether the
+        // store has created it. `history.write` is the index of the write that it belongs to.
         let Answers { results, added } =
             self.store.swap_and_add(Collection::Records, writes, &histories).await;
 

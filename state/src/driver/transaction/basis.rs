@@ -1,4 +1,8 @@
 //! The stored value on which a key's next decision is based: a guess, or what the store returned.
+//!
+//! The server writes a record by compare-and-swap: the store applies the write only if it has the
+//! expected version. So the server can decide from a guess without reading first. After a wrong
+//! guess, the store returns its value, and the server decides again.
 
 use latchkey_core::budget::Budget;
 use latchkey_core::operation::{Event, FilterEvent};
@@ -37,14 +41,15 @@ impl Basis {
         std::mem::replace(self, Self::Unknown)
     }
 
-    /// Guesses the stored record from the event and the cache. A correct guess saves a round trip.
+    /// Guesses the stored record from the event, and from `owned`, this server's cache of the
+    /// records that it has granted. A correct guess saves a round trip.
     pub(super) fn guess(name: Name, event: &Event, owned: &OwnedRecords) -> Self {
         let Event::Filter { event, .. } = event else { return Self::Unknown };
         let execution = match event {
             FilterEvent::Claim(claim) => {
-                // Most claims are for new keys. But a claim without a budget may be a retry that
-                // has just been granted a retry token. This server cached the record of such a
-                // retry a moment ago.
+                // Most claims are for new keys. But once a retry budget has allowed a retry
+                // (granted it a *retry token*), the server applies the claim again, now without its
+                // budget. It has cached the record of such a retry a moment ago.
                 let no_budget = Budget::default();
                 let may_have_retry_token = claim.budget == no_budget;
                 let retried = if may_have_retry_token { owned.take_retryable(&name) } else { None };

@@ -1,5 +1,9 @@
 //! What one key's transaction (its compare-and-swap loop) reads and writes about the keys that
 //! share its label, such as an order number. A label is the user's own name for the operation.
+//!
+//! The label's *history* is the stored list of these keys, and a *note* is an update for that list.
+//! A key is *released* if it may run again after an unknown outcome. Before it does, the server
+//! checks that no other key with its label has paid meanwhile.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::recheck::{self, LabelPeer};
@@ -25,6 +29,8 @@ pub(super) enum OtherKeys {
 }
 
 impl OtherKeys {
+    /// Whether the other keys have not been asked for yet, although a new attempt of `record` would
+    /// need them.
     pub(super) fn may_be_needed_for(&self, record: Option<&Record>) -> bool {
         matches!(self, Self::NotNeeded) && record.is_some_and(Record::looks_at_other_keys)
     }

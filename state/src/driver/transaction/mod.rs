@@ -6,6 +6,12 @@
 //! * The key `order-2` is completed. The loop guesses and sends the same. The store writes nothing,
 //!   and returns the record that it has. The loop decides again with that record, and now the reply
 //!   is a replay. A replay changes nothing, so the loop needs no second round.
+//!
+//! The server calls [`Transaction::next_write`] and [`Transaction::take_answer`] in turn, until the
+//! transaction is finished. Then [`Transaction::deliver_results`] hands out the replies.
+//!
+//! A *label* is the user's own name for an operation, such as an order number. A key that had an
+//! unknown outcome runs again only after a look at the *other keys* with its label.
 
 mod basis;
 mod labels;
@@ -41,6 +47,7 @@ pub(super) struct Transaction<'o> {
     operations: &'o [BatchOperation],
     /// Whether the store has lost data, and the key's claims must take that into account.
     pub(super) has_loss: bool,
+    /// Whether the label's other keys are needed, and these keys once they are read.
     other_keys: OtherKeys,
     /// The key's stored value, guessed or confirmed, to which the operations are applied next.
     basis: Basis,
@@ -159,8 +166,8 @@ impl<'o> Transaction<'o> {
 
         match swap::next(has_changed, certainty, &moment.into()) {
             Next::Write => {
-                let change =
-                    self.prepare_change(record, expected.is_none(), expiry, &driver.bookkeeping);
+                let is_new_key = expected.is_none();
+                let change = self.prepare_change(record, is_new_key, expiry, &driver.bookkeeping);
                 let void_after = self.void_after(moment);
                 Some(Write { name: self.name, expected, change, void_after, counts })
             }
@@ -169,6 +176,7 @@ impl<'o> Transaction<'o> {
                 self.basis = Basis::Assumed(Content::of_record(expected, record));
                 Some(Write::check(self.name, expected))
             }
+            // Nothing changes, and the store has confirmed the record, so the replies are final.
             Next::Reply => {
                 if self.needs_retry_token()
                     && let Content::Record(unchanged) = Content::of_record(expected, record)
@@ -183,6 +191,7 @@ impl<'o> Transaction<'o> {
         }
     }
 
+    /// Computes the key's new record and the replies, supposing that the store has `content`.
     fn decide(&self, content: Content, moment: Moment, driver: &Driver) -> Decision {
         let env = Env {
             // A pointer to ignore, if the key's storage names point to each other in a cycle.
@@ -208,7 +217,8 @@ impl<'o> Transaction<'o> {
         }
     }
 
-    /// The change that stores `record`, or deletes the key if there is none.
+    /// Returns the change that stores `record`, or deletes the key if there is none. Keeps in
+    /// `sent` what is needed once the store answers, and tells `bookkeeping` of the write.
     fn prepare_change(
         &mut self,
         record: Option<Record>,

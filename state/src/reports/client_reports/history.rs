@@ -1,4 +1,8 @@
-//! One client's request outcomes, by day, with examples of its rejected requests.
+//! One client's request outcomes, by day, with examples of its rejected requests. Operators share
+//! them with that client's developers.
+//!
+//! Each server collects new counts in memory, and regularly merges them into the stored history. A
+//! key's *identity* is the digest under which the store keeps it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -71,6 +75,8 @@ pub struct Example {
 pub(super) struct Histories(BTreeMap<String, History>);
 
 impl Histories {
+    /// Counts what a client got for the operation in `note`. Ignores an operation that no client
+    /// sees, such as the renewal of a lease.
     pub(super) fn add(&mut self, now: StoreTime, note: &Note) {
         let Some((who, what)) = note.seen_by_client() else { return };
         let Some(history) = self.history_mut(&who.namespace) else { return };
@@ -83,6 +89,7 @@ impl Histories {
         }
     }
 
+    /// Counts the `errors` that a gateway has reported for this client.
     pub(super) fn add_errors(&mut self, now: StoreTime, namespace: &str, errors: &ResultCount) {
         if let Some(history) = self.history_mut(namespace) {
             history.count(now, Statistic::Result(errors.result), errors.requests);
@@ -104,6 +111,8 @@ impl Histories {
         self.0.into_keys().collect()
     }
 
+    /// The history in `namespace`, which is created if needed. `None` if there is no room for
+    /// another namespace.
     fn history_mut(&mut self, namespace: &str) -> Option<&mut History> {
         if !self.0.contains_key(namespace) && self.0.len() < NAMESPACES_MAX {
             self.0.insert(namespace.to_owned(), History::default());
@@ -184,6 +193,7 @@ impl History {
         self.insert_example(reason.position(), example);
     }
 
+    /// Makes the key with this `identity` the last of the client's latest keys.
     fn add_latest(&mut self, identity: String) {
         self.latest.retain(|known| *known != identity);
         self.latest.push(identity);
@@ -192,6 +202,8 @@ impl History {
         }
     }
 
+    /// Adds `example` under the statistic with the position `reason`. It replaces an earlier
+    /// example of the same key, and takes over that example's count and request ids.
     fn insert_example(&mut self, reason: usize, mut example: Example) {
         let examples = self.examples.entry(reason).or_default();
         for earlier in examples.extract_if(.., |known| known.identity == example.identity) {

@@ -1,5 +1,8 @@
 //! Each client's request outcomes in the last months, for the report that operators share with that
 //! client.
+//!
+//! Each server counts in memory, and regularly merges its counts into one store entry for each
+//! client name. It learns the outcomes from its own replies, and from gateways' reports of errors.
 
 mod history;
 
@@ -22,6 +25,7 @@ const HISTORY_US: u64 = HISTORY_DAYS * DAY_US;
 #[derive(Debug, Default)]
 pub struct ClientReports {
     clients: Buffered<Histories>,
+    /// Limits how many distinct clients of unauthenticated senders are tracked.
     unauthenticated_clients: Allowances,
     /// Limits how many distinct clients are tracked from gateways' error reports. A request that is
     /// rejected without a claim can carry any client name.
@@ -29,6 +33,8 @@ pub struct ClientReports {
 }
 
 impl ClientReports {
+    /// Adds to each client's history what it got for the operations in `notes`, each of which this
+    /// server has just answered.
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
         for note in notes {
             if let Some((who, _)) = note.seen_by_client()
@@ -64,6 +70,7 @@ impl ClientReports {
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: HISTORY_US };
         let client = who.client.as_bytes();
         match who.unauthenticated {
+            // The sender may be unauthenticated.
             Some(_) => self.unauthenticated_clients.admit(share, client, KEYS_MAX_DEFAULT, now),
             // Only claims say whether the sender is authenticated. So skip any other operation if
             // the quota for unauthenticated clients has no room for its client.
@@ -75,6 +82,7 @@ impl ClientReports {
         self.clients.dropped("client_reports")
     }
 
+    /// Writes the counts that are due to the store. The server's last flush (`is_last`) writes all.
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
         self.clients.flush(driver.side_data(), is_last).await
     }

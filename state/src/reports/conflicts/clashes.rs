@@ -1,8 +1,9 @@
-//! Keys that were rejected because another request has them, or whose request may have run twice.
+//! The server's list of *clashes*: keys that were rejected because another request has them, or
+//! whose request may have run twice.
 //!
-//! This shows which key a client sends again and again, or with another body. The list has
-//! identities and labels, not the keys of clients. A full list evicts the key that was rejected
-//! longest ago.
+//! This shows operators which key a client sends again and again, or with another body. The list
+//! does not have the clients' keys, only their digests (*identities*) and their labels, such as an
+//! order number. A full list evicts the key that was rejected longest ago.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -53,6 +54,7 @@ impl Clashes {
         self.put(identity.to_hex(), clash);
     }
 
+    /// Lists `clash`, and adds to it the counts that its key has so far.
     fn put(&mut self, identity: String, mut clash: Clash) {
         if let Some(earlier) = self.0.get(&identity) {
             clash.conflicts += earlier.conflicts;

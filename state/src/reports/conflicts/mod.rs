@@ -1,5 +1,9 @@
 //! Which keys had their requests rejected: the latest conflicts and reused keys, and each key's
 //! count of rejections.
+//!
+//! The server keeps both for operators. A *conflict* is a request whose key is still running, and a
+//! *mismatch* reuses the key of a different request. A *clash* is a key that has had either, or
+//! whose request may have run twice.
 
 mod blocked;
 mod clashes;
@@ -28,10 +32,12 @@ pub struct Conflicts {
     clashes: Buffered<Clashes>,
     /// Each key's count of rejected requests, by its identity.
     keys: Buffered<Blocked>,
+    /// Limits how many keys of unauthenticated senders get a count of rejections.
     unauthenticated_quota: Allowances,
 }
 
 impl Conflicts {
+    /// Counts the rejections among `notes`, the operations that this server has just answered.
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
         for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
             // Also count a retry while the server asks the service for the outcome. It is no
@@ -42,6 +48,7 @@ impl Conflicts {
         }
     }
 
+    /// Adds the suspected duplicates among `incidents` to the list of clashes.
     pub(crate) fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
         for incident in incidents {
             if incident.kind == IncidentKind::SuspectedDuplicate {
@@ -72,8 +79,12 @@ impl Conflicts {
         self.unauthenticated_quota.admit(share, &who.identity.0, limits.keys_max, now)
     }
 
+    /// Counts the rejection `what` for the key of `who`. For a conflict or a mismatch, also lists
+    /// the key as a clash.
     fn note_key(&self, now: StoreTime, what: Statistic, who: &Who) {
         let is_mismatch = what == Statistic::Mismatches;
+        // Keep the count as long as the key. A key that is held for an unknown outcome has its own
+        // retention.
         let is_held = matches!(what, Statistic::Held | Statistic::Asking);
         let lifetime_us = if is_held { who.held_ttl_us } else { who.ttl_us };
 
@@ -121,6 +132,7 @@ impl Conflicts {
         self.keys.dropped("rejected_retries")
     }
 
+    /// Writes the counts that are due to the store. The server's last flush (`is_last`) writes all.
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
         self.clashes.flush(driver.side_data(), is_last).await?;
         self.keys.flush(driver.side_data(), is_last).await

@@ -1,5 +1,9 @@
 //! Lists for operators the latest requests that a rule in observe mode let pass, and what enforcing
 //! would have done.
+//!
+//! The server calls each such entry a *finding*. Gateways report requests in any order, so a later
+//! report can show that a finding was wrong. The server then adds a *withdrawal*, which cancels
+//! that finding's count.
 
 use latchkey_core::hex;
 use latchkey_core::key::identity::framed_digest;
@@ -68,6 +72,7 @@ pub struct Listed {
 }
 
 impl Listed {
+    /// The first occurrence of a finding about the request that `subject` describes.
     pub(super) fn new(what: What, subject: &Subject, now: StoreTime) -> Self {
         let Subject { namespace, rule, client, request, request_id, .. } = subject.clone();
         Self {
@@ -120,6 +125,7 @@ impl ListName {
 // === impl What ===
 
 impl What {
+    /// The statistic that counts the findings of this kind.
     pub(super) const fn statistic(self) -> Statistic {
         match self {
             Self::Prevented => Statistic::ObservedPrevented,
@@ -152,10 +158,10 @@ impl List {
         let Listed { what, namespace, rule, client, request, rejected, code, resent, .. } = &listed;
         // An entry with a reason in `rejected` covers all requests with its method and path.
         // Findings share an entry if everything that goes into this digest is equal.
-        let name = if rejected.is_empty() { name } else { request.as_bytes() };
+        let grouped_by = if rejected.is_empty() { name } else { request.as_bytes() };
         let texts = [namespace, rule, client, rejected, code].map(String::as_bytes);
         let kind = [what.statistic().position() as u8, u8::from(*resent)];
-        let key = framed_digest([&kind, name].into_iter().chain(texts));
+        let key = framed_digest([&kind, grouped_by].into_iter().chain(texts));
 
         self.put(hex::encode(&key[..12]), listed);
     }

@@ -1,8 +1,9 @@
 //! What the rules in observe mode would have done if they were enforced.
 //!
-//! Gateways report requests after their responses. The driver writes each into its record, so
-//! duplicates are found over all gateways and servers. This module counts what that shows, and
-//! lists the latest findings.
+//! Such a rule lets every request pass, and its gateway reports the request to a server after the
+//! response. The server writes each request into its key's record, so duplicates are found over all
+//! gateways and servers. This module counts what the records show, and lists the latest *findings*
+//! for operators, such as "would have been prevented".
 
 mod alike;
 pub mod deprecated;
@@ -101,6 +102,8 @@ impl Observations {
         self.0.findings.dropped("observations")
     }
 
+    /// Writes the buffered lists to the store if they are due. The server's last flush (`is_last`)
+    /// writes them in any case.
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
         let orders = self.0.orders.flush(driver.side_data(), is_last).await;
         let findings = self.0.findings.flush(driver.side_data(), is_last).await;
@@ -130,6 +133,7 @@ impl Observations {
                 runs_from_old_filter(&observation, namespace, now)
             };
 
+            // `None` if the request has no run, and so gets no record.
             let key = runs.last().map(|(identity, run)| (*identity, &run.claim.subject));
             tally.add_observation(&observation, key);
             all_runs.extend(runs);

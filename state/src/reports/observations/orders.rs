@@ -1,5 +1,8 @@
-//! The day's summary of the orders that were paid twice in observe mode. The list of duplicates has
-//! each payment.
+//! The server's summary of the orders that were paid twice in the last day, while their rule was in
+//! observe mode and let every request pass.
+//!
+//! Under a rule with `once_per`, one record stands for an *order*, which a client may try to pay
+//! with several keys. The separate list of duplicates has each payment.
 
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::journal::Journal;
@@ -38,7 +41,8 @@ const REQUEST_IDS_MAX: usize = 8;
 impl ListedOrder {
     /// The summary of the order that has this `record`.
     pub(super) fn of(record: &Record, now: StoreTime) -> Self {
-        // The journal has the latest observed requests, and the record as it was before them.
+        // Observed requests can be reported in any order. So the record keeps the latest ones in a
+        // *journal*, together with a copy of itself from before these requests.
         let Journal { base: earlier_record, runs: latest_requests } =
             record.journal.as_deref().cloned().unwrap_or_default();
 

@@ -45,18 +45,20 @@ pub(super) const ONLY_LIST: &[u8] = &[];
 pub(super) struct Lists {
     pub(super) findings: Buffered<List>,
     pub(super) orders: Buffered<OrderList>,
+    /// Limits how many requests of unauthenticated senders are stored to find their retries.
     pub(super) unauthenticated_quota: Allowances,
     /// The retries that this server has seen in the current window of each retry budget.
     retries: Allowances,
 }
 
-/// Collects the statistics, findings and duplicates from one gateway's report of requests in
-/// observe mode.
+/// Counts and lists what one call of a gateway reports about requests in observe mode. The server
+/// makes a new `Tally` for each call.
 pub(super) struct Tally<'a> {
     pub(super) lists: &'a Lists,
     statistics: &'a Statistics,
     pub(super) namespace: &'a str,
     pub(super) now: StoreTime,
+    /// The new entries for the list of duplicates. The caller writes them to the store.
     pub(super) duplicates: Vec<Duplicate>,
     /// The statistics already counted for each request. It counts once, even if its forecast
     /// changes.
@@ -104,7 +106,9 @@ impl<'a> Tally<'a> {
         }
     }
 
+    /// Lists and counts a request that enforcing would have rejected without asking the server.
     fn add_rejection(&self, observation: &Observation) {
+        // The gateway names the error as its access log does. Find the code that clients get.
         let kind = Kind::ALL.into_iter().find(|kind| kind.outcome() == observation.rejected);
         let listed = Listed {
             rejected: observation.rejected.clone(),
@@ -203,6 +207,8 @@ impl<'a> Tally<'a> {
         }
     }
 
+    /// Lists the order for operators if the new requests have added a payment to its `record`, and
+    /// that is not the order's first payment.
     fn add_order_if_paid_again(&self, identity: Identity, record: &Record, payments_before: usize) {
         let is_paid_again = record.is_order() && record.payments() > payments_before.max(1);
         if !is_paid_again {
@@ -230,6 +236,7 @@ impl<'a> Tally<'a> {
         self.add_to_list(ListName::Findings, name, listed);
     }
 
+    /// A new finding about `observation`, which is not listed yet.
     pub(super) fn entry(&self, what: What, observation: &Observation) -> Listed {
         Listed::new(what, &observation.subject(self.namespace), self.now)
     }
@@ -285,7 +292,8 @@ impl<'a> Tally<'a> {
         rule.is_some_and(|limits| !self.admit_retry(*execution, &subject.rule, limits))
     }
 
-    /// Counts a retry against `account`, and returns whether it is within the guaranteed minimum.
+    /// Counts a retry against the retry budget named `account`. Returns whether the retry is within
+    /// the number that this budget always allows.
     fn admit_retry(&self, execution: ExecutionId, account: &str, limits: Limits) -> bool {
         let lifetime_us = u64::from(limits.window_s) * SECOND_US;
         // A quota is identified by its `rule`, so the account's name goes there.
@@ -295,6 +303,8 @@ impl<'a> Tally<'a> {
         self.lists.retries.admit(share, &execution.0, guaranteed, self.now)
     }
 
+    /// Collects an entry for the list of duplicates. `created_at` is when the key was first used,
+    /// and `at` is when the request ran again.
     fn add_duplicate(
         &mut self,
         identity: Identity,
@@ -348,6 +358,7 @@ fn stop_code(forecast: &Forecast) -> Option<&'static str> {
     forecast.answer?.code()
 }
 
+/// The statistics under which a request with this `forecast` counts.
 fn statistics_of(forecast: &Forecast) -> impl Iterator<Item = Statistic> {
     let finding = forecast.finding.map(|finding| What::from(finding).statistic());
     let stopped = stop_code(forecast).is_some().then_some(Statistic::ObservedStopped);
@@ -355,6 +366,7 @@ fn statistics_of(forecast: &Forecast) -> impl Iterator<Item = Statistic> {
     [finding, stopped, cannot_tell].into_iter().flatten()
 }
 
+/// When the first key of `record` was first used. An order's record has a *try* for each key.
 fn first_try_at(record: &Record) -> Option<StoreTime> {
     record.tries().map(|tried| tried.created_at).min()
 }

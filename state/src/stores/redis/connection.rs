@@ -33,8 +33,9 @@ pub(super) struct Connection {
     address: Address,
     settings: Arc<Settings>,
     redis: MultiplexedConnection,
-    /// Dropping this sender stops the connection's I/O task.
-    task: oneshot::Sender<()>,
+    /// The link to the connection's I/O task. Nothing is sent: dropping the sender stops the task,
+    /// and the channel is closed once the task has ended.
+    io_task: oneshot::Sender<()>,
     failed: AtomicBool,
     /// When Redis last answered, or when the connection was opened.
     silent_since: Mutex<Instant>,
@@ -61,7 +62,7 @@ impl Connection {
         let connected = MultiplexedConnection::new_with_config(&info, stream, config).await;
         let (redis, driver) = connected.map_err(|error| explain(address, &error))?;
 
-        let (task, dropped) = oneshot::channel();
+        let (io_task, dropped) = oneshot::channel();
         tokio::spawn(async move {
             tokio::select! {
                 () = driver => {}
@@ -72,7 +73,7 @@ impl Connection {
             address: address.clone(),
             settings: Arc::clone(settings),
             redis,
-            task,
+            io_task,
             failed: AtomicBool::new(false),
             silent_since: Mutex::new(Instant::now()),
         };
@@ -111,7 +112,7 @@ impl Connection {
 
     /// Whether the connection can be used for another request.
     pub(super) fn works(&self) -> bool {
-        !self.failed.load(Ordering::Relaxed) && !self.task.is_closed()
+        !self.failed.load(Ordering::Relaxed) && !self.io_task.is_closed()
     }
 
     /// Marks the connection as failed, so later requests use a new one. Requests in flight still
@@ -145,6 +146,7 @@ impl Connection {
 fn login_commands(login: &Login, database: i64) -> Vec<Cmd> {
     let mut commands = Vec::new();
     if let Some(password) = &login.password {
+        // If the user is `None`, it adds no argument, and Redis logs in its default user.
         commands.push(redis::cmd("AUTH").arg(&login.user).arg(password).take());
     }
     if database != 0 {
@@ -169,8 +171,8 @@ pub(super) async fn stream(
     Ok(Box::new(tls.connect(server_name, tcp).await?))
 }
 
-/// Converts `error`: to `Unfit` if an operator must change the URL or Redis, and otherwise to the
-/// temporary `Down`.
+/// Converts `error`, and adds advice. A wrong login, database, scheme or ACL becomes `Unfit`, which
+/// no retry mends. Anything else becomes the temporary `Down`, also a missing client certificate.
 fn explain(address: &Address, error: &RedisError) -> StoreError {
     let unfit = |text| StoreError::Unfit(format!("Redis at {address} {text}"));
     match (error.kind(), error.code()) {

@@ -1,4 +1,4 @@
-//! Scans all entries that Latchkey has in Redis.
+//! Scans all entries that Latchkey has in Redis, page by page, as for a backup.
 
 use async_trait::async_trait;
 use latchkey_core::time::StoreTime;
@@ -8,7 +8,8 @@ use super::{RedisStore, keys, script};
 use crate::stores::KEPT_LONGER_US;
 use crate::{Collection, Cursor, Entry, Inventory, Kept, Page, Store as _, StoreError};
 
-/// Each key's value, and when it expires in ms, or 0. Redis 6.2 has no `PEXPIRETIME`.
+/// Returns each key's value, and when it expires in ms, or [`NEVER_EXPIRES`]. Redis 6.2 has no
+/// `PEXPIRETIME`.
 const READ: &str = "
     local time, found = redis.call('TIME'), {}
     local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -17,6 +18,9 @@ const READ: &str = "
         found[at] = {redis.call('GET', key), left < 0 and 0 or now + left}
     end
     return found";
+
+/// What [`READ`] returns as the expiry time of a key without one.
+const NEVER_EXPIRES: u64 = 0;
 
 #[async_trait]
 impl Inventory for RedisStore {
@@ -34,9 +38,12 @@ impl Inventory for RedisStore {
 
         let mut entries = Vec::new();
         for (key, (value, expires_ms)) in found.iter().zip(values) {
+            // Skip a key that was deleted or has expired since the scan.
             let Some(value) = script::decode_value(value)? else { continue };
+            // Skip a Redis key that does not end in an entry's name.
             let Some(name) = keys::name(key) else { continue };
-            // The key's collection is the one that gives this key for this name.
+            // A Redis key is built from a collection and a name. So build this name's key for each
+            // collection, until one matches.
             let collection =
                 Collection::find(|collection| keys::entry(*collection, &name) == *key)?;
             entries.push(Entry { collection, name, value, kept: kept(expires_ms) });
@@ -49,9 +56,10 @@ impl Inventory for RedisStore {
     }
 }
 
-/// How long an entry is kept whose Redis key expires at `expires_ms`, or never if that is 0.
+/// How long an entry is kept whose Redis key expires at `expires_ms`. `Listed` entries are kept
+/// until they are deleted.
 fn kept(expires_ms: u64) -> Kept {
-    if expires_ms == 0 {
+    if expires_ms == NEVER_EXPIRES {
         return Kept::Listed;
     }
     // Redis keeps an entry for a margin beyond its expiry time, so take that margin off again.
