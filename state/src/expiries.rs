@@ -4,6 +4,10 @@
 //! A server that finds such a record first queues an expiry event in the store, and only then
 //! deletes or replaces the record. That can happen during a retry, which must not wait for the
 //! audit log. So a background task writes the audit entry.
+//!
+//! Each event (a *note*) is one store entry, and goes through three steps. `write` queues it.
+//! `take` reserves it for one server, which then writes the audit entry. `finish` takes it out of
+//! the queue.
 
 use std::collections::BTreeMap;
 
@@ -174,6 +178,7 @@ impl ExpiryNotes {
         let listed = self.side_data.store.list(Collection::Expired, None, limit).await?;
         let names: Vec<_> = listed.into_iter().map(|(name, _)| name).collect();
 
+        // Returns what to write, and the expiry if this server has reserved it.
         let take = |_, text: Option<&str>, moment: Moment| {
             if let Some(mut expiry) = text.and_then(Expiry::parse)
                 && expiry.can_be_taken(age_us, moment.now)

@@ -3,6 +3,10 @@
 //! A gateway that cannot reach the store loses its leases although it is alive. So a server that
 //! had no answer for a while, or has just started, treats every lease as live for one whole lease.
 //! It does the same after the store's clock has jumped by more than [`SILENCE_US`].
+//!
+//! A *lease* is how long a running request keeps its key unless its gateway renews it. Leases are
+//! measured by the store's clock, which each answer of the store includes. Between answers, the
+//! server estimates that clock from its own (`local`).
 
 pub(crate) mod doubt;
 
@@ -39,6 +43,7 @@ pub(crate) struct Clocks {
     round_trip: Mutex<RoundTrip>,
     shards: Mutex<[Shard; Name::SHARDS]>,
     jumps: AtomicU64,
+    /// For how long the store's clock is distrusted after a large jump.
     pub(crate) doubt: ClockDoubt,
 }
 

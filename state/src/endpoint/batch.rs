@@ -1,5 +1,9 @@
 //! Decodes a gateway's call, a protobuf batch of operations on keys, and encodes their results as
 //! the reply.
+//!
+//! This runs in the server. [`Batch::split`] hands the valid operations to the store, and keeps the
+//! rest of what the reply needs in [`Pending`]. A key's *standing* tells a rejected client whether
+//! the key's request has taken effect.
 
 use axum::body::Bytes;
 use latchkey_core::data_loss::SeenStamp;
@@ -136,6 +140,7 @@ fn subjects(operation: &Operation) -> Option<impl Iterator<Item = &Subject>> {
     Some(previous.iter().chain([event.subject()]))
 }
 
+/// Whether this server resolves an unknown outcome of the operation's key by asking the service.
 fn is_rule_asked(operation: &Operation, asked_rules: &AskedRules) -> bool {
     let Event::Filter { event, .. } = &operation.event else { return false };
     let subject = event.subject();
@@ -171,6 +176,7 @@ impl Pending {
         let count = self.0.len();
         let bytes_max = if count > 1 { REPLY_BYTES_MAX } else { usize::MAX };
         let mut used_bytes = 0;
+        // Only the valid operations went to the store, so only they have a result and a standing.
         let mut applied_results = applied.results.into_iter();
         let mut standings = applied.standings.into_iter();
         let mut results = Vec::with_capacity(count);
@@ -255,6 +261,8 @@ impl EncodedResult {
         Self { kind, message, note: None }
     }
 
+    /// The result for an operation that could not be decoded. It has its own code if the reason is
+    /// that this server is too old.
     fn invalid(error: &WireError) -> Self {
         let WireError::OldServer(_) = error else {
             return Self::failed(format!("not an operation: {error}"));

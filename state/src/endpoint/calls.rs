@@ -1,6 +1,9 @@
 //! Serves one call from a gateway: a batch of operations on keys, or its reports.
 //!
 //! A call arrives as an HTTP request of its own, or as a message of a [stream](super::stream).
+//!
+//! A caller's `Access` says which namespaces its token may use. It is `None` if the server has no
+//! tokens, and so accepts every caller.
 
 use std::time::{Duration, Instant};
 
@@ -73,6 +76,7 @@ impl Endpoint {
         self.accept_reports(body, access).await
     }
 
+    /// Authenticates the caller, and then reads the body within the memory quota.
     async fn receive<'a>(
         &self,
         request: Request,

@@ -34,7 +34,9 @@ impl Endpoint {
         counted
     }
 
-    /// Takes a gateway's call. One with nothing but counts waits for the next flush.
+    /// Counts a gateway's call, unless a server has counted it already. A call with observed
+    /// requests or refused webhooks is stored before this returns. One with nothing but counts
+    /// waits in memory for the next flush.
     pub(super) async fn take_call(&self, call: Call) -> Result<(), StoreError> {
         // An old filter's call has no id, and an empty call has nothing to count twice. Neither
         // needs a receipt.
@@ -69,6 +71,8 @@ impl Endpoint {
         Ok(())
     }
 
+    /// Adds `call` to the statistics, and stores its observed requests and refused webhooks. The
+    /// caller has made sure that no other server counts it.
     async fn count_call(&self, mut call: Call) -> Result<(), StoreError> {
         let now = self.0.driver.moment().now;
         if self.0.stores_statistics {
@@ -109,12 +113,14 @@ impl Endpoint {
         refusals: &[Observation],
     ) -> Result<(), StoreError> {
         let Inner { driver, statistics, observations, .. } = &*self.0;
+        // `lost` counts the observed requests that the gateway could not report.
         if !reported.observations.is_empty() || !reported.lost.is_empty() {
             observations.note(driver, statistics, reported).await?;
         }
         Refusals::note(driver, namespace, refusals).await
     }
 
+    /// Adds the counts in `call` to this server's statistics and reports, without asking the store.
     fn count_in_memory(&self, call: &mut Call, now: StoreTime) {
         let statistics = &self.0.statistics;
         let namespace = &call.reported.namespace;
@@ -147,6 +153,8 @@ impl Endpoint {
         }
     }
 
+    /// Passes `notes`, each about one answered operation, to the reports that name keys and
+    /// clients.
     pub(super) fn note_for_reports(&self, now: StoreTime, notes: &[Note]) {
         self.0.conflicts.note(now, notes);
         self.0.client_reports.note(now, notes);

@@ -1,5 +1,5 @@
-//! Uses the result of the last ping to answer heartbeats, and to fail batches fast while the store
-//! is down.
+//! Uses the server's last *ping*, a regular read of the store's clock, to answer gateways'
+//! heartbeats, and to fail batches fast while the store is down.
 //!
 //! * **After a ping that was answered**, a heartbeat gets the time of that ping. So idle gateways
 //!   cost the store nothing, however many there are.
@@ -56,7 +56,8 @@ enum Ping {
 }
 
 impl Endpoint {
-    /// Takes the result of a ping: the store's time, or why it failed.
+    /// Takes the result of a ping: the store's time, or why it failed. The first failure in a row
+    /// also asks the filters to end their streams to this server.
     pub fn note_ping(&self, result: Result<StoreTime, String>) {
         let has_failed = result.is_err();
         let ping = match result {

@@ -124,10 +124,13 @@ struct Inner {
     gateways: Gateways,
     meters: Meters,
     statistics: Statistics,
+    /// The gateways' reports that wait until the store confirms that no other server has counted
+    /// them.
     receipts: Receipts,
     /// Whether statistics are stored. Metrics do not depend on it.
     stores_statistics: bool,
     bodies: BodyReader,
+    /// Whether the store has answered the server's last regular check.
     last_ping: LastPing,
     /// Each send on this channel ends the filters' open gRPC streams. `true` also ends streams that
     /// open later.
@@ -141,7 +144,8 @@ impl Endpoint {
     /// `tokens`.
     #[must_use]
     pub fn new(driver: Arc<Driver>, tokens: Tokens) -> Self {
-        Self::with(driver, tokens, true)
+        let stores_statistics = true;
+        Self::with(driver, tokens, stores_statistics)
     }
 
     /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of

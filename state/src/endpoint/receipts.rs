@@ -72,6 +72,7 @@ impl Receipts {
         Some(name)
     }
 
+    /// The names of the receipts of all waiting calls.
     pub(super) fn names(&self) -> Vec<Name> {
         self.waiting.lock().calls.keys().copied().collect()
     }
@@ -113,7 +114,8 @@ impl Receipts {
         Some(self.waiting.lock().calls.get(name)?.receipt.clone())
     }
 
-    /// `None` if another task has taken the call.
+    /// Takes the waiting call that has this `receipt` out of the queue. `None` if another task has
+    /// taken it.
     fn remove(&self, name: &Name, receipt: &str) -> Option<Call> {
         let mut waiting = self.waiting.lock();
         if waiting.calls.get(name)?.receipt != receipt {

@@ -1,5 +1,9 @@
 //! Decodes a gateway's reports: requests in observe mode, webhook events, requests that waited, and
 //! result counts.
+//!
+//! This runs in the server. A filter sends its reports apart from its operations on keys, and may
+//! repeat them. So a [`Call`] has an id, by which all servers together count it once. The type
+//! `Observation` describes both a request in observe mode and a webhook event.
 
 use std::collections::BTreeMap;
 
@@ -102,6 +106,7 @@ impl Call {
         !self.reported.observations.is_empty() || !self.reported.refusals.is_empty()
     }
 
+    /// Whether the call has nothing to count or store.
     pub(super) fn is_empty(&self) -> bool {
         !self.needs_store()
             && self.results.is_none()
@@ -204,6 +209,7 @@ fn decode_waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallE
     Ok(notes)
 }
 
+/// Decodes each report of results into a [`Call`] of its own, with that report's id.
 fn decode_result_reports(
     encoded: Vec<Bytes>,
     namespace: &str,
@@ -270,6 +276,7 @@ fn decode_miss_count(bytes: Bytes) -> Result<((MissKind, String), u64), CallErro
     Ok(((MissKind { rule, reason, may_pay }, request), requests))
 }
 
+/// Returns `requests`, capped. Fails if one of the `names` that it is counted under is too long.
 fn checked_count(requests: u64, names: &[&str]) -> Result<u64, CallError> {
     if names.iter().any(|name| name.len() > TEXT_BYTES_MAX) {
         return Err(invalid("a text is too long"));

@@ -65,6 +65,8 @@ struct Header {
     length: u32,
 }
 
+/// Accepts a filter's stream, and returns a response whose body has one reply for each call.
+/// Rejects the stream if the caller is unknown, or the server is crowded or has lost its store.
 pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     if let Err(error) = authenticate(&head, &endpoint.tokens(), GRPC) {
@@ -98,7 +100,8 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
 }
 
 impl CallStream {
-    /// The next message for the filter. `None` ends the stream.
+    /// Waits for the filter's next call, serves it, and returns the reply. Returns [`GO_AWAY`]
+    /// instead if the server wants the filter to leave. `None` ends the stream.
     async fn next(&mut self) -> Option<Bytes> {
         let ends_at = self.ends_at.unwrap_or_else(|| Instant::now() + IDLE);
         if Instant::now() >= ends_at {
@@ -146,6 +149,7 @@ impl CallStream {
         Some(Header { kind, length })
     }
 
+    /// Reads the `length` bytes of a call of this `kind`, and returns its encoded reply.
     async fn serve_call(
         &mut self,
         kind: u8,
@@ -171,6 +175,7 @@ impl CallStream {
         }
     }
 
+    /// Reads exactly `length` bytes of the stream.
     async fn read(&mut self, length: usize, deadline: Instant) -> Result<Bytes, CallError> {
         if length <= self.buffered.len() {
             return Ok(self.buffered.split_to(length));

@@ -41,6 +41,7 @@ pub(super) struct Access {
     bodies: Arc<Semaphore>,
 }
 
+/// What a caller must present to be accepted.
 #[derive(Clone)]
 enum Proof {
     /// The digest of a token.
@@ -127,6 +128,8 @@ impl Tokens {
     /// Authenticates a caller at `now` by its `Authorization` header or its certificate's `names`,
     /// and returns its access rights. A token takes precedence over a certificate.
     ///
+    /// `Ok(None)` also accepts the caller: the server has no tokens.
+    ///
     /// The token is compared with all tokens in constant time, so a wrong token takes as long as a
     /// right one.
     pub(super) fn admit(
@@ -181,6 +184,7 @@ impl Access {
         !self.is_limited() || self.namespaces.iter().any(|allowed| allowed == namespace)
     }
 
+    /// Whether the caller may use only some namespaces.
     pub(super) const fn is_limited(&self) -> bool {
         !self.namespaces.is_empty()
     }

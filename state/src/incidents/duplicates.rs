@@ -7,6 +7,8 @@
 //! A server writes an entry after the key's record, and before its reply. If that write fails, the
 //! task `flush_buffers` repeats it. The entries that unauthenticated senders can cause have a daily
 //! limit.
+//!
+//! Operators review these lists. An entry is *checked* once an operator has reviewed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,8 +53,11 @@ pub struct ListedDuplicate {
 #[derive(Debug)]
 pub struct Duplicates {
     side_data: SideData,
+    /// The entries that the store has not confirmed yet.
     unwritten: Mutex<WriteBuffer<BTreeMap<Name, Duplicate>, UNWRITTEN_MAX>>,
     unauthenticated_quota: Allowances,
+    /// The daily limit for the list of sessions. `unauthenticated_quota` serves the other two
+    /// lists.
     session_quota: Allowances,
 }
 
@@ -149,6 +154,7 @@ impl Duplicates {
                     added += 1;
                 }
                 match answer {
+                    // The store has an entry under this name now, so it need not be written again.
                     Ok(_) | Err(StoreError::Unreadable(_)) => {
                         self.unwritten.lock().items_mut().remove(&name);
                     }
@@ -223,6 +229,7 @@ impl Duplicates {
         Ok(())
     }
 
+    /// Deletes up to [`CHUNK`] entries of `list` from before `oldest_us`.
     async fn trim_list(&self, list: List, oldest_us: u64) -> Result<(), StoreError> {
         let store = &self.side_data.store;
         let old = store.list(Collection::Duplicates, Some(list.before(oldest_us)), CHUNK).await?;
@@ -282,6 +289,8 @@ impl Duplicates {
         None
     }
 
+    /// Keeps `duplicates` in memory until the store has them. If the buffer is full, logs them
+    /// instead.
     fn buffer(&self, duplicates: &[Duplicate]) {
         let mut unwritten = self.unwritten.lock();
         for duplicate in duplicates {

@@ -6,6 +6,9 @@
 //! | 1 to 8 | The time in µs, inverted, so that the latest entry sorts first. |
 //! | 9 to 15 | A part of the attempt's digest. |
 //! | 16 to 31 | Zeros. |
+//!
+//! A *session* is the record by which a rule with `one_at_a_time` lets a customer run only one
+//! request at a time. A *fence* is the number that tells a key's attempts apart.
 
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
@@ -120,6 +123,8 @@ impl Duplicate {
     /// have run twice.
     #[must_use]
     pub fn new(identity: Identity, record: &Record, finding: Finding) -> Self {
+        // An order's record has a *try* for each key that has tried to pay it. Describe the one
+        // that the finding is about.
         let record = record.try_with_fence(finding.fence);
         let subject = &record.subject;
         Self {
@@ -182,7 +187,8 @@ impl Duplicate {
             return None;
         }
 
-        // In a session, the fence is the time at which the earlier request began.
+        // Rebuild the entry that the earlier request got alone, to find its name. That entry has
+        // the time at which the request began, which a session uses as its fence.
         let single = Self { cause: Cause::SessionUnknown, at_us: self.fence, ..self.clone() };
         Some(single.name())
     }
@@ -196,6 +202,7 @@ impl Duplicate {
             digest.update(b"order");
         }
 
+        // The cursor has the right list and time. Replace its other bytes.
         let mut name = self.list().before(self.at_us);
         name.0[9..ID_BYTES].copy_from_slice(&digest.finalize()[9..ID_BYTES]);
         name.0[ID_BYTES..].fill(0);

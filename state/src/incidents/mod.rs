@@ -1,5 +1,8 @@
-//! *Incidents*, such as an unknown outcome or a suspected duplicate. The driver finds them, and
-//! statistics count them.
+//! *Incidents*: unknown outcomes and suspected duplicates. The server finds them while it applies
+//! operations to keys, and then logs and counts them.
+//!
+//! A *step* is the result of applying one operation to a key's record. A *lease* is how long a
+//! running request keeps its key unless its gateway renews it.
 
 pub mod duplicates;
 mod entry;

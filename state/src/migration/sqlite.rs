@@ -56,6 +56,8 @@ fn wait_until_unused(path: &Path) -> MigrationResult<()> {
     Err(IN_USE.into())
 }
 
+/// Checks the file, backs it up, and replaces its old tables. Does nothing if it is already
+/// migrated.
 fn in_one_transaction(path: &Path, secrets: &[String]) -> MigrationResult<()> {
     let path = &path.canonicalize()?;
     wait_until_unused(path)?;
@@ -94,6 +96,7 @@ fn in_one_transaction(path: &Path, secrets: &[String]) -> MigrationResult<()> {
     Ok(())
 }
 
+/// Copies the database to a file next to it, and returns that file's path.
 fn back_up(file: &Connection, path: &Path) -> MigrationResult<PathBuf> {
     let copy = path.with_added_extension("format-1");
     let partial = path.with_added_extension("partial");

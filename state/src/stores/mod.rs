@@ -187,7 +187,8 @@ pub trait Inventory: Store {
     /// # Errors
     /// [`StoreError::Damaged`] if there is some.
     async fn verify_to_serve(&self) -> Result<(), StoreError> {
-        self.verify(false).await
+        let thorough = false;
+        self.verify(thorough).await
     }
 }
 

@@ -31,7 +31,9 @@ pub(crate) const TIMEOUT_ADVICE: &str =
 /// How long a request to the store may take.
 #[derive(Debug)]
 pub struct TimeLimit {
+    /// The option `timeout_ms` of the store's URL.
     in_url_ms: Option<u64>,
+    /// How long gateways wait for the server. The limit follows from it, unless the URL has one.
     gateways_ms: AtomicU32,
 }
 

@@ -24,6 +24,7 @@ pub struct StoreUrl {
     user: Option<String>,
     password: Option<String>,
     options: BTreeMap<String, String>,
+    /// Whether opening fails, instead of creating the store, if its file or tables are missing.
     pub(super) must_exist: bool,
 }
 
@@ -95,6 +96,7 @@ impl StoreUrl {
         address.parse().ok().map(Self::only_address)
     }
 
+    /// This URL without the login, and with only the options that choose a store.
     fn only_address(mut self) -> Self {
         self.options.retain(|name, value| is_part_of_address(name, value));
         Self { user: None, password: None, ..self }

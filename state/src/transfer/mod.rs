@@ -143,7 +143,8 @@ impl<'a> Filling<'a> {
         Self::empty(store, &stamps).await.map(Some)
     }
 
-    /// Marks `store` as incomplete unless its `stamps` have changed, and deletes its entries.
+    /// Marks `store` as incomplete, and deletes its entries. Fails first if its `stamps` have
+    /// changed.
     async fn empty(store: &'a dyn Inventory, stamps: &[StoreStamp]) -> Result<Self, StoreError> {
         let mut mark = StoreStamp::new(fastrand::u64(..), wall_time());
         mark.incomplete = true;
@@ -224,7 +225,8 @@ pub async fn is_served(store: &dyn Store) -> Result<bool, StoreError> {
     Ok(stamps_of(store).await? != before)
 }
 
-/// Marks `store`, whose stamp is `whole`, so that servers and commands refuse it and name `place`.
+/// Marks `store` as moved to the address `place`, so that servers and commands refuse it and name
+/// that address. `whole` is the store's [stamp](whole_stamp).
 ///
 /// # Errors
 /// If the store cannot be written.
@@ -265,7 +267,8 @@ pub async fn find(store: &dyn Store) -> Result<Found, StoreError> {
         }
     }
 
-    // Older versions wrote no stamp. Tokens do not count, because they need no server.
+    // Older versions wrote no stamp, so also look for what only a server writes. Tokens do not
+    // count, because they need no server.
     let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
     let has_data = !listed.is_empty() || lists_any(store, &served).await?;
     Ok(Found { stamp: first, has_data })
@@ -431,6 +434,7 @@ async fn replace_stamps(
     new: &StoreStamp,
 ) -> Result<(), StoreError> {
     let entries = (0..store.parts()).map(|part| stamp_entry(part, new)).collect();
+    // Overwrite a stamp only if it is damaged, or is one that the caller has seen.
     let was_seen = |_: &mut Entry, present: &Value| {
         stamp_in(present).is_none_or(|stamp| seen.contains(&stamp))
     };

@@ -36,6 +36,8 @@ const IS_NEEDED: &str = "
 /// Locks out first-release servers by turning each `clock` key into a hash. Their scripts begin
 /// with `SET clock … GET`, which then fails. So they change nothing from now on, and their gateways
 /// return 503.
+///
+/// The hash's only field is the script's argument: `migrating`, or at the end `migrated`.
 const LOCK_OUT: &str = "for _, clock in ipairs(KEYS) do redis.call('DEL', clock) \
                      redis.call('HINCRBY', clock, ARGV[1], 1) end";
 
@@ -53,6 +55,7 @@ enum Pass {
     Write,
 }
 
+/// The first release's Redis key with the name `what`, once for each shard.
 fn in_each_shard(what: &str) -> Vec<String> {
     (0..Name::SHARDS).map(|shard| format!("lk:{{{shard}}}:{what}")).collect()
 }
@@ -69,6 +72,8 @@ impl RedisStore {
         Ok(!self.list(Collection::Namespaces, None, 1).await?.is_empty())
     }
 
+    /// Locks out the old servers, and stores their data in the current format. The gateways'
+    /// `secrets` encrypt the stored responses.
     pub(crate) async fn migrate(&self, secrets: &[String]) -> Result<(), StoreError> {
         tracing::info!("migrating the store from the first format");
 
@@ -211,7 +216,8 @@ impl RedisStore {
         Ok(())
     }
 
-    /// Runs a Lua script. Only a single server is migrated, so everything goes to shard 0.
+    /// Runs a Lua script with one `argument`, which is empty for scripts that need none. Only a
+    /// single server is migrated, so everything goes to shard 0.
     async fn script<T: FromRedisValue>(
         &self,
         script: &str,

@@ -1,5 +1,9 @@
 //! The arguments and results of the stored procedure `swap`, which runs a batch of
 //! compare-and-swaps.
+//!
+//! Each write applies only if its row has the expected version, and its deadline has not passed.
+//! The procedure takes one array for each field of the writes. A write's *end* is when its entry
+//! expires, and `None` means never.
 
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
@@ -55,8 +59,8 @@ impl Batch {
 
         for (position, (index, write)) in (1_i32..).zip(writes) {
             let expected_version = write.expected.map_or(NO_ROW, |version| version.0.cast_signed());
-            // The procedure tells the change from the new version: the expected one only compares,
-            // and `NO_ROW` deletes.
+            // The new version also tells the procedure what to do: `NO_ROW` deletes the row, the
+            // expected version changes nothing, and any other version writes the value.
             let (new_version, value, end) = match write.change {
                 Change::Nothing | Change::Read => (expected_version, Vec::new(), None),
                 Change::Delete => (NO_ROW, Vec::new(), None),

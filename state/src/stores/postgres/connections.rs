@@ -1,5 +1,8 @@
 //! Sends requests through the [pool](super::pool), and opens connections on demand. Connects and
 //! requests time out.
+//!
+//! A *slot* is a request's place on a connection, which can carry several requests at once. A
+//! request's [`Weight`] says what kind it is, such as a compare-and-swap or a slow scan.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -207,6 +210,8 @@ impl Inner {
         }
     }
 
+    /// Runs `request` on the connection of `slot`. After an error, takes that connection out of the
+    /// pool. After a timeout, takes out all connections that are older than the request.
     async fn run<R: Request>(
         &self,
         slot: &Slot,
@@ -277,6 +282,7 @@ impl Inner {
         Arc::clone(semaphore).acquire_owned().await.ok()
     }
 
+    /// Waits for this request's turn, and then for a free slot.
     async fn acquire_slot(self: &Arc<Self>, weight: Weight) -> Result<Slot, StoreError> {
         let _turn = self.queue.lock().await;
         loop {
@@ -324,6 +330,8 @@ impl Inner {
         self.pool_changed.notify_waiters();
     }
 
+    /// Opens a connection to the primary, and adds it to the pool. Fails if Postgres is still stuck
+    /// on requests that we have abandoned.
     async fn connect(&self) -> Result<(), StoreError> {
         let connect = async {
             let new = self.primary.connect(&self.settings).await.map_err(StoreError::while_open)?;
@@ -336,6 +344,8 @@ impl Inner {
         within(CONNECT_TIMEOUT, connect).await
     }
 
+    /// Adds `new` to the pool, after asking which Postgres instance it reaches. That query also
+    /// measures the round trip.
     async fn add(&self, new: Connection) -> Result<(), StoreError> {
         let began = Instant::now();
         // Identify the Postgres instance by its start time. A promoted standby has the same store

@@ -44,6 +44,7 @@ use crate::{
 #[derive(Debug)]
 pub struct PostgresStore {
     connections: Connections,
+    /// The problems that the regular reconnects have found.
     renewal_risks: Arc<Risks>,
     schema: String,
     scans: Scans,
@@ -68,6 +69,7 @@ impl PostgresStore {
         })
     }
 
+    /// Answers a batch of plain `reads` without the stored procedure, which would leave dead rows.
     async fn read(
         &self,
         collection: Collection,

@@ -4,6 +4,10 @@
 //! `deadpool-postgres` does not fit, because it lends each connection to one caller. This pool
 //! shares connections by load, and drops those on an old [timeline](super::primary) after a
 //! failover.
+//!
+//! A connection's *load* is the sum of the weights of its requests in flight. It takes another
+//! request while its load is below the pipeline's *depth*: 1 if a round trip takes less than 5 ms,
+//! and for example 5 if it takes 20 ms.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,6 +26,7 @@ const LIFETIME: Duration = Duration::from_secs(60);
 /// How much of a connection's pipeline a request occupies.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Weight {
+    /// A batch of compare-and-swaps, or of plain reads.
     Swap,
     /// A statement other than a compare-and-swap. It can take long, so compare-and-swaps prefer
     /// other connections.

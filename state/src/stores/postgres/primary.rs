@@ -47,7 +47,8 @@ struct Host {
 }
 
 impl Primary {
-    /// Tracks the primary by polling all Postgres hosts, until the returned value is dropped.
+    /// Tracks the primary by polling all Postgres hosts, until the returned value is dropped. A
+    /// single host needs no polls.
     pub(super) async fn follow(settings: &Arc<Settings>) -> Arc<Self> {
         let hosts = settings.url.hosts.iter().map(|_| Host::default()).collect();
         let this = Arc::new(Self { hosts, hides_timeline: AtomicBool::new(false) });

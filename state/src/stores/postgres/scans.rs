@@ -50,8 +50,9 @@ struct State {
 // === impl Scans ===
 
 impl Scans {
-    /// The expiry time, in µs, from which the expiry scan starts. A slow scan skips the range that
-    /// it has deleted.
+    /// The expiry time, in µs, from which the next scan for expired entries starts. It is usually
+    /// 0. While that scan is slow, it skips the range that it has deleted, which has only dead
+    /// rows.
     pub(super) fn expiry_start_us(&self) -> i64 {
         let is_slow = self.is_slow(Scan::Expiry);
         let mut state = self.state();

@@ -13,7 +13,8 @@ const NAME_IN_SCRIPT: &str = "latchkey";
 
 const VERSION: i32 = 1;
 
-/// Creates the schema if it is missing, and checks its version.
+/// Creates the schema if it is missing, and checks its version and the user's privileges. With
+/// `must_exist`, a missing schema is an error instead.
 pub(super) async fn prepare(
     client: &Client,
     schema: &str,

@@ -4,6 +4,9 @@
 //! The `sentinel` and `cluster` features of the crate `redis` are not used. Its Sentinel client
 //! does not compare [epochs](super::sentinels), so it can pick an old master. Its cluster client
 //! retries failed commands by default, and a store must send nothing twice.
+//!
+//! A *group* is the shards that one command can use together: a single shard in a cluster, and
+//! otherwise all of them. A *risk* is a setting of Redis that can lose keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,12 +34,14 @@ const SENTINEL_INTERVAL: Duration = Duration::from_millis(700);
 /// How often the eviction policy is read. Administrators can change it at any time.
 const POLICY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// A client with one connection to the master of each group. Clones share these connections.
 #[derive(Clone)]
 pub(super) struct Masters(Arc<Inner>);
 
 struct Inner {
     settings: Arc<Settings>,
     sentinels: Arc<Sentinels>,
+    /// The connection to each Redis server, by its address.
     servers: Connections<Address>,
     /// The master of each shard group. These connections are also in `servers`.
     masters: Connections<usize>,
@@ -94,6 +99,7 @@ impl Masters {
     pub(super) fn keep_renewing(clients: [&Self; 2]) -> Arc<Risks> {
         let hosts = clients[0].0.settings.hosts.clone();
         let weak = clients.map(|client| Arc::downgrade(&client.0));
+        // `has_moved` means that the hosts' names resolve to none of their old addresses.
         keep_renewing(hosts, move |has_moved| {
             let clients = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
             Some(Self::renew(clients, has_moved))
@@ -239,6 +245,7 @@ impl Masters {
     /// server takes the writes of `group`.
     async fn find_through(&self, host: Address, group: usize) -> Connected {
         let mut master = self.server(host).await?;
+        // Whether `host` refuses to say which nodes the cluster has.
         let mut hides_nodes = false;
         if self.0.settings.topology == Topology::Cluster {
             match master.until(self.deadline(), locate::in_cluster(&master, group)).await? {

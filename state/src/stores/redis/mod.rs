@@ -49,6 +49,7 @@ pub struct RedisStore {
     masters: Masters,
     /// Separate connections for large writes and reads, to avoid head-of-line blocking.
     bulk: Masters,
+    /// The problems that the regular reconnects have found.
     renewal_risks: Arc<Risks>,
 }
 

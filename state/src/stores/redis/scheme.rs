@@ -34,7 +34,8 @@ pub(super) async fn explain(settings: &Arc<Settings>, error: StoreError) -> Stor
     diagnoses.into_iter().flatten().next().unwrap_or(error)
 }
 
-/// Probes `host` for a mistake that explains the failure to connect.
+/// Probes `host` for a mistake that explains the failure to connect. `is_temporary` says whether
+/// that failure looked like an outage. `None` if the probes find no mistake.
 async fn diagnose(
     settings: &Arc<Settings>,
     host: &Address,
@@ -52,8 +53,8 @@ async fn diagnose(
     Some(StoreError::Unfit(format!("Redis at {host} {advice}")))
 }
 
-/// A protected Redis sends `-DENIED` unasked and hangs up, so the client often reports only a
-/// broken pipe.
+/// Advice if Redis is in protected mode. It then sends `-DENIED` unasked and hangs up, so the
+/// client often reports only a broken pipe.
 async fn protection_advice(settings: &Settings, host: &Address) -> Option<String> {
     let tls = settings.tls().ok()?;
     let reply = timeout(PROBE_TIMEOUT, ping(tls, host)).await.ok()?.ok()?;
@@ -62,6 +63,7 @@ async fn protection_advice(settings: &Settings, host: &Address) -> Option<String
     (&reply == b"-DENI").then(|| advice.to_owned())
 }
 
+/// Advice if the URL asks for TLS and the host has none, or the other way round.
 async fn tls_advice(settings: &Settings, host: &Address) -> Option<String> {
     // The probe reads five bytes. It sends no password, so the beginnings of the errors `-NOAUTH`
     // and `-NOPERM` also show that Redis answers without TLS.
@@ -103,6 +105,8 @@ async fn has_tls(host: &Address) -> bool {
     matches!(handshake, Ok(Err(error)) if tls_client::advice(&error).is_some())
 }
 
+/// Advice if the host is a Sentinel, a cluster node or a single server, and the URL's scheme says
+/// otherwise.
 async fn topology_advice(settings: &Arc<Settings>, host: &Address) -> Option<String> {
     let server = sentinels::connect(Arc::clone(settings), host.clone()).await.ok()?;
     let reply = server.send(&redis::cmd("INFO")).await.ok()?;

@@ -1,4 +1,8 @@
-//! A call of the Lua script that carries out writes in Redis.
+//! Encodes a call of the Lua script that carries out writes in Redis, and decodes its reply.
+//!
+//! The script applies each write only if its entry has the expected version, and its deadline
+//! (`void_after`) has not passed. An *addition* is a further entry, which the script creates only
+//! if a given write succeeds. Lua counts from 1, and so do the positions in the arguments.
 
 use std::sync::LazyLock;
 

@@ -58,8 +58,8 @@ impl Sentinels {
             return Err(no_master(replies.into_iter().filter_map(Result::err)));
         };
 
-        // Accept a lower epoch only if most Sentinels have answered. Epochs begin again if all
-        // Sentinels are replaced.
+        // An epoch below the known one usually comes from a Sentinel that is cut off. But epochs
+        // also begin again if all Sentinels are replaced. So accept it only if most have answered.
         let most_have_answered = 2 * votes.len() > replies.len();
         let mut latest = self.latest.lock();
         if let Some(known) = &*latest
@@ -122,6 +122,7 @@ fn no_master(errors: impl Iterator<Item = StoreError>) -> StoreError {
     error
 }
 
+/// Connects to the Sentinel at `address`.
 pub(super) async fn connect(settings: Arc<Settings>, address: Address) -> Connected {
     // Sentinels use the same credentials as the Redis servers, or need none.
     let connect = async {

@@ -36,6 +36,7 @@ pub(super) struct Settings {
     pub(super) states_policy: bool,
     /// The risks found in the configuration of each Redis server.
     pub(super) risks: Risks,
+    /// How many keys each Redis server has deleted to free memory.
     pub(super) evictions: Mutex<Evictions>,
 }
 
@@ -142,6 +143,7 @@ fn database(url: &StoreUrl, kind: &str) -> Result<u32, StoreError> {
     })
 }
 
+/// The topology and the hosts in `url`. `kind` is what follows the `+` in the scheme, or empty.
 fn topology(url: &StoreUrl, kind: &str) -> Result<(Topology, Vec<Address>), &'static str> {
     match (kind, &url.hosts[..], url.path.as_str()) {
         ("unix", [], path) => {

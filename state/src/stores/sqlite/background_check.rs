@@ -35,6 +35,7 @@ pub(super) struct StepLock(Arc<Mutex<()>>);
 
 /// How far the background integrity check has come.
 struct Position {
+    /// The id of the last row that was checked.
     checked_id: i64,
     /// The last row id that the integrity check reads. Later rows were added since the check began,
     /// perhaps faster than it can read them.

@@ -54,7 +54,10 @@ impl Damage {
         }
     }
 
-    /// Runs SQLite's integrity check over the whole file, and records any damage.
+    /// Runs SQLite's integrity check over the whole file, and records any damage. Only a `thorough`
+    /// check compares the indexes with the table.
+    ///
+    /// `Ok` means only that the check has run. [`Self::ensure_none`] says whether it found damage.
     pub(super) fn check_integrity(
         &self,
         connection: &Connection,
@@ -83,7 +86,8 @@ impl Damage {
         Trust::revoke(&self.path);
     }
 
-    /// Remembers that the SQLite file is damaged.
+    /// Remembers that the SQLite file is damaged, and makes the next start check it. Returns the
+    /// error for the first damage that was found.
     pub(super) fn record(&self, what: &str) -> StoreError {
         self.require_check_at_start();
         let path = self.path.display();

@@ -47,6 +47,7 @@ pub struct SqliteStore {
     /// Set if the file is known to have passed an integrity check.
     trust: OnceLock<Trust>,
     damage: Damage,
+    /// Makes the background check and the writer's checkpoints take turns.
     step_lock: StepLock,
     path: PathBuf,
 }

@@ -28,9 +28,11 @@ pub(super) struct OverwriteDetector {
     files: [WatchedFile; 2],
     /// The files' folder, held open to tell whether it was moved or deleted.
     folder: Option<File>,
+    /// The last seen value of a number that changes when another connection writes.
     data_version: Option<i64>,
     /// When we last noticed a write by another connection.
     other_write_at: Option<Instant>,
+    /// The thread of the latest integrity check.
     check: Option<JoinHandle<()>>,
 }
 
@@ -94,6 +96,7 @@ impl OverwriteDetector {
 
     /// Starts an integrity check in a new thread, and waits for it for up to [`CHECK_WAIT`].
     fn start_check(&mut self, damage: Damage) {
+        // Nothing is sent. The thread drops `running` when it is done, which ends the wait below.
         let (running, ended) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new().spawn(move || {
             if let Err(error) = quick_check(&damage) {
@@ -122,7 +125,8 @@ impl OverwriteDetector {
 
 fn quick_check(damage: &Damage) -> rusqlite::Result<()> {
     let connection = Connection::open_with_flags(damage.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-    damage.check_integrity(&connection, false)
+    let thorough = false;
+    damage.check_integrity(&connection, thorough)
 }
 
 /// A number that changes when another connection has written to the SQLite file.

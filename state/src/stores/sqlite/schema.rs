@@ -82,7 +82,9 @@ impl OpenFileError {
     }
 }
 
-/// A connection to the file at `path`.
+/// A connection that can write to the file at `path`, with a write-ahead log (WAL). `synchronous`
+/// is the value for SQLite's setting of that name. Fails if the file is not a store of this
+/// version, unless it is empty.
 pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFileError> {
     let store_error = |error| explain(path, &error);
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
@@ -95,6 +97,7 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFil
     if connection.is_readonly("main").map_err(store_error)? {
         return Err(StoreError::Unfit(format!("it is read-only. {PERMISSIONS_ADVICE}")).into());
     }
+    // No checkpoint on close, unless the writer thread later finds the file undamaged.
     keep_log(&connection, true).map_err(store_error)?;
     connection.busy_timeout(BUSY_TIMEOUT).map_err(store_error)?;
 
@@ -173,13 +176,13 @@ pub(super) fn keep_log(connection: &Connection, keep: bool) -> rusqlite::Result<
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep).map(drop)
 }
 
-/// Truncates the write-ahead log, which still holds deleted values. Returns whether a reader
-/// prevented that.
+/// Truncates the write-ahead log, which still holds deleted values. Returns `true` if a reader has
+/// prevented that, and `false` if the log is empty now.
 pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
     connection.busy_timeout(Duration::ZERO)?;
-    let emptied = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
+    let is_blocked = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
     connection.busy_timeout(BUSY_TIMEOUT)?;
-    emptied
+    is_blocked
 }
 
 /// Creates the schema in a new file, or says why the file cannot be used.

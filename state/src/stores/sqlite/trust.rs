@@ -54,7 +54,8 @@ enum Holders {
 
 impl Trust {
     /// Takes over the proof of a passed integrity check from the process that closed the SQLite
-    /// file, or that still has it open. Call this before SQLite opens the file.
+    /// file, or that still has it open. `None` if there is no valid proof. Call this before SQLite
+    /// opens the file.
     pub(super) fn inherit(store: &Path) -> Option<Self> {
         let path = next_to(store, MARKER_SUFFIX);
         let marker = OpenOptions::new().read(true).write(true).open(path).ok()?;
@@ -152,6 +153,7 @@ fn lock(marker: &File) -> io::Result<Holders> {
     Err(io::Error::other("another process has locked it"))
 }
 
+/// The marker's text while a process has the SQLite file at `store` open.
 fn open_text(store: &Path) -> io::Result<String> {
     Ok(format!("open: inode {}\n", metadata(store)?.ino()))
 }

@@ -1,4 +1,8 @@
-//! The single writer thread. Queued jobs share one transaction (group commit).
+//! The single thread that writes to the SQLite file. Queued jobs share one transaction (group
+//! commit).
+//!
+//! A *swap* is a compare-and-swap of one entry. An *addition* is a further entry, which is created
+//! only if a given swap succeeds. The *log* is SQLite's write-ahead log (WAL).
 
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -66,6 +70,7 @@ struct WriterThread {
     connection: Connection,
     has_small_pages: bool,
     damage: Damage,
+    /// Notices if another program, such as `cp`, writes over the file.
     overwrites: OverwriteDetector,
     step_lock: StepLock,
     /// When to warn if a reader still blocks the WAL checkpoint.
@@ -202,6 +207,7 @@ impl WriterThread {
     fn empty_log(&mut self) {
         let now = Instant::now();
         let is_blocked = {
+            // Pause the background check for damage, whose reads would block the checkpoint.
             let _check_waits = self.step_lock.lock();
             empty_log(&self.connection)
         };
@@ -285,6 +291,8 @@ impl Job {
     }
 }
 
+/// Applies `write` if it is in time, and its entry has the expected version. Then also adds its
+/// counter increments to `counts`.
 fn swap(
     rows: &Rows<'_>,
     collection: Collection,
