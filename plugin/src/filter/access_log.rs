@@ -1,4 +1,7 @@
-//! Filter state for the access log: `%FILTER_STATE(wasm.latchkey_outcome:PLAIN)%`.
+//! Tells Envoy's access log how the filter has handled the current request.
+//!
+//! The values are *filter state*, which Envoy keeps for each request. A log format reads one as
+//! `%FILTER_STATE(wasm.latchkey_outcome:PLAIN)%`.
 
 use super::host::Host;
 use crate::responses::REPLAYED;

@@ -3,6 +3,10 @@
 //! Without `allow_on_headers_stop_iteration`, Envoy keeps a body until the filter resumes the
 //! request, while the filter waits for the body. So until the first body comes, the filter watches
 //! for bytes that Envoy has received and does not hand over.
+//!
+//! A request whose body is withheld would hang, so the caller rejects it. Calls to the host act on
+//! the *active* context, which is one HTTP stream or the worker's root. A function that switches to
+//! another stream says so, and its caller must switch back.
 
 use std::cell::{Cell, RefCell};
 
@@ -124,6 +128,8 @@ impl Watched {
         true
     }
 
+    /// Whether Envoy has received body bytes, and has since neither received more nor handed them
+    /// over for [`WITHHELD_AFTER_US`]. A client that has sent no body bytes proves nothing.
     fn is_withheld(&self, now_us: u64) -> bool {
         self.last_growth_us
             .is_some_and(|since_us| now_us.saturating_sub(since_us) > WITHHELD_AFTER_US)

@@ -3,6 +3,12 @@
 //! It is a trait, so that tests can run the filter in a model of Envoy. The model has Envoy's
 //! rules: some calls send a request twice or crash the process if they come twice or at the wrong
 //! moment.
+//!
+//! Each of Envoy's worker threads runs the filter in its own *VM*. A VM has a *root context* for
+//! the configuration, timers and outgoing calls, and one context for each HTTP *stream*, which is a
+//! request and its response. Most functions act on the *active* context: the one whose callback
+//! runs, unless [`Host::set_effective_context`] has chosen another. *Filter state* is a set of
+//! named values that Envoy keeps for a request, and that access logs can show.
 
 use latchkey_core::request::misses::Reason;
 
@@ -105,12 +111,13 @@ pub trait Host {
     fn debug(&self, message: &str);
     /// Whether Envoy's log level includes debug messages.
     fn is_debugging(&self) -> bool;
-    /// While debugging: the active stream's client has got `result`. A response of the service also
-    /// has a `headline`.
+    /// Lets a model of Envoy record the `result` that the active stream's client has got, such as
+    /// `replayed`. `headline` says in one word whether the service's response means success. Called
+    /// only while debugging.
     fn note_result(&self, _result: &'static str, _headline: &'static str) {}
 
-    /// While debugging: the active stream's request has missed the rule with this index, or all
-    /// rules.
+    /// Lets a model of Envoy record why the rule with this index does not guard the active stream's
+    /// request. `None` if no rule comes close. Called only while debugging.
     fn note_miss(&self, _rule: Option<usize>, _reason: Reason) {}
 
     /// Sets the interval between ticks.
@@ -134,20 +141,23 @@ pub trait Host {
     fn declare_for_request(&self, name: &str);
     /// Registers a shared queue. No other VM may use the same `name`.
     fn register_queue(&self, name: &str) -> Option<u32>;
-    /// Wakes the queue's root context in the next iteration of its worker's event loop.
+    /// Wakes the queue's root context in the next iteration of its worker's event loop. Returns
+    /// false if that fails.
     fn enqueue(&self, queue: u32) -> bool;
     /// Removes one message from a Proxy-Wasm shared queue. Returns false if the queue is empty.
     fn dequeue(&self, queue: u32) -> bool;
     /// Makes later calls to Envoy act on the stream or root `context`. Returns false if that
     /// context is gone.
     fn set_effective_context(&self, context: u32) -> bool;
-    /// Sends a local reply on the stream whose context is active.
+    /// Sends a local reply on the stream whose context is active. Returns false if Envoy refuses
+    /// it.
     fn answer(&self, answer: &HttpResponse) -> bool;
     /// Resumes the active stream's paused request.
     fn resume_request(&self);
     /// Resumes the active stream's response. Envoy 1.40 crashes if the response is not paused.
     fn resume_response(&self);
     /// Sends an HTTP call for the context whose callback runs, and returns the call's id (token).
+    /// `None` if Envoy refuses the call, so that nothing is sent.
     fn call(
         &self,
         cluster: &str,

@@ -1,8 +1,9 @@
-//! Messages from streams to the root context of their worker.
+//! Passes events, such as a new request, from a worker's HTTP streams to its root context. The root
+//! context outlives the streams, and runs the engine that handles these inputs.
 //!
-//! A stream adds an input and wakes the root context through a shared queue. The queue's name is
-//! unique to this VM, because the host gives all messages to the VM that registered a name last.
-//! One wake-up empties the mailbox.
+//! A stream adds an input and wakes the root context through one of Envoy's shared queues. The
+//! queue's name is unique to this VM, because Envoy gives all messages to the VM that registered a
+//! name last. One wake-up empties the mailbox.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -13,6 +14,8 @@ use crate::engine::Input;
 /// The queue of inputs from a worker's HTTP streams to its root context.
 pub(super) struct Mailbox {
     inputs: RefCell<VecDeque<Input>>,
+    /// The id of Envoy's shared queue, which carries only wake-ups. `None` if it could not be
+    /// registered.
     queue: Option<u32>,
     /// Whether a callback of the root context is already scheduled.
     is_wake_pending: Cell<bool>,

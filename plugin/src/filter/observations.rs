@@ -1,5 +1,11 @@
 //! Queues a worker's reports about observe mode, webhook events and waiting duplicates, until the
 //! root context sends them to the server. No request waits for these reports.
+//!
+//! In *observe mode* a request passes unchanged, and the filter reports what its rule would have
+//! done. A *waiting duplicate* is a request that has waited for another one with the same key.
+//!
+//! This file also limits the memory of [`BodyCopy`]: the copies of bodies that the filter lets
+//! pass, and needs later for a report or a replay.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -107,6 +113,7 @@ impl Observations {
             || has_at_least(&self.waited, WAITED_CALL_MAX)
     }
 
+    /// Whether any observe-mode reports were dropped that the server has not been told of.
     pub(super) fn has_lost(&self) -> bool {
         self.lost.try_borrow().is_ok_and(|lost| !lost.is_empty())
     }
@@ -139,7 +146,8 @@ impl Observations {
         observed.len().min(CALL_MAX)
     }
 
-    /// Counts the reports of a call that will not be sent again.
+    /// Counts the reports of a failed `call` as lost, because it will not be sent again. The counts
+    /// of earlier losses that it carried go into the next call.
     pub(super) fn give_up(&self, metrics: &Metrics, call: &wire::Observations) {
         for observation in &call.observations {
             self.count_lost(metrics, &observation.rule);
@@ -152,6 +160,7 @@ impl Observations {
         }
     }
 
+    /// Whether no report is queued. The counts of dropped reports are ignored.
     pub(super) fn is_empty(&self) -> bool {
         is_empty(&self.observed)
             && is_empty(&self.refused_events)

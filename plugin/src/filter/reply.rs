@@ -1,4 +1,7 @@
-//! Sends the filter's own responses, each with the headers for its client.
+//! Sends the filter's own responses (Envoy's *local replies*): errors, and *replays* of stored
+//! responses. Many clients can share one response, so each gets its own CORS and echoed headers.
+//!
+//! All functions act on the *active* stream: the HTTP request whose context the caller has chosen.
 
 use latchkey_core::request::cors::allow_error;
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
@@ -27,6 +30,8 @@ pub(super) fn send_with(
     let request_headers = || host.map(Map::RequestHeaders);
     // Copy the rule's `echo` headers from the request.
     response.repeat(request_headers);
+    // Swap in this client's CORS headers, if it needs its own, and keep the common ones to put
+    // back.
     let common_headers = response
         .headers_for(request_headers)
         .map(|client_headers| std::mem::replace(&mut response.headers, client_headers));
@@ -39,8 +44,8 @@ pub(super) fn send_with(
     }
 }
 
-/// Saves the request's CORS origin for [`replace`]. Envoy hides a request's headers once it has
-/// forwarded the request.
+/// Saves the origin that may read the gateway's errors, for [`replace`]. Envoy hides a request's
+/// headers once it has forwarded the request.
 pub(super) fn save_cors_origin(host: &dyn Host) {
     let mut cors_headers = Vec::new();
     allow_error(&mut cors_headers, &host.map(Map::RequestHeaders));
@@ -49,8 +54,9 @@ pub(super) fn save_cors_origin(host: &dyn Host) {
     }
 }
 
-/// Replaces the active stream's paused response with `response`. No filter sees the replacement,
-/// so [`deduplicate_cors_headers`] cannot repair its CORS headers.
+/// Sends `response` in place of the upstream's response, which the active stream has paused. Envoy
+/// passes such a replacement through no filter, so its CORS headers must be right already:
+/// [`deduplicate_cors_headers`] will not run.
 pub(super) fn replace(host: &dyn Host, response: &mut HttpResponse) {
     // Let the page that sent the request read the gateway's error, unless the paused response
     // already has a CORS header for that.

@@ -1,5 +1,5 @@
-//! Counts each request once by what its client got, and each miss by its reason. The debug log gets
-//! the same.
+//! One worker's statistics for the server: counts each request once by its *result*, which is what
+//! its client got, such as `replayed` or an error's code. Envoy's debug log gets each result too.
 //!
 //! Only the gateway knows the result: it rejects some requests alone, and a server's reply can get
 //! lost. The counts become reports, which wait here until a server has taken them. So they outlast
@@ -54,6 +54,10 @@ pub(super) struct Attribution {
     pub(super) client: String,
 }
 
+/// Counts of misses, by their kind and by a text such as `POST /pay`. Each entry is an array with
+/// one counter. The empty text collects the misses whose path is rare, unknown or not stored.
+type Misses = MissCounts<MissKind, 1>;
+
 /// What some misses have in common, apart from their path.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct MissKind {
@@ -75,7 +79,9 @@ struct ClientResult {
 /// A guarded request that has not been answered and counted yet.
 struct OpenRequest {
     attribution: Attribution,
+    /// What the service's response means, such as a success or a decline, once that is known.
     meaning: Option<Meaning>,
+    /// Whether the request has found another request running with its key.
     is_conflict: bool,
 }
 
@@ -93,11 +99,10 @@ pub(super) struct Results {
     rule_names: Vec<String>,
     /// For each rule, whether it gives one name to all callers.
     fixed_clients: Vec<bool>,
-    /// By stream.
+    /// The requests that have no result yet, by the id of their HTTP stream.
     open: RefCell<IdMap<OpenRequest>>,
     counts: RefCell<BTreeMap<(Attribution, ClientResult), Count>>,
-    /// One count for each kind of miss and each method and path.
-    misses: RefCell<MissCounts<MissKind, 1>>,
+    misses: RefCell<Misses>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the
     /// server.
     counted_since_us: Cell<Option<u64>>,
@@ -169,6 +174,7 @@ impl Results {
         // The request has passed unguarded because no server answered, which is a miss too.
         if result == BYPASSED {
             let reasons = vec![(attribution.rule, Reason::NoServer)];
+            // It fits a rule, so it resembles a payment. Its path is no longer known here.
             let missed = Missed { reasons, request: String::new(), resembles_payment: true };
             self.count_missed(missed, None);
         }
@@ -207,8 +213,8 @@ impl Results {
         }
     }
 
-    /// Counts the active stream's request, which has got `status`, for each rule that it has
-    /// missed.
+    /// Counts the active stream's unguarded request once for each rule that it has nearly matched,
+    /// or once if there is none. Its response's `status` helps to tell whether it may have paid.
     pub(super) fn count_missed(&self, missed: Missed, status: Option<u16>) {
         let Ok(mut misses) = self.misses.try_borrow_mut() else { return };
         let may_pay = missed.may_pay(status);
@@ -245,14 +251,22 @@ impl Results {
         rule.and_then(|index| self.rule_names.get(index)).map_or("", String::as_str)
     }
 
-    /// Turns the request counts into a report for the server when one is due. A draining worker
-    /// does not wait.
+    /// Does the periodic work, at each tick of the worker's timer.
     pub(super) fn tick(&self, now_us: u64, is_draining: bool) {
+        self.refresh_log_level(now_us);
+        self.queue_report_if_due(now_us, is_draining);
+    }
+
+    fn refresh_log_level(&self, now_us: u64) {
         if now_us >= self.next_log_level_us.get() {
             self.next_log_level_us.set(now_us.saturating_add(LOG_LEVEL_EVERY_US));
             self.is_debugging.set(self.host.is_debugging());
         }
+    }
 
+    /// Turns the counts into a report for the server when one is due. A draining worker is about to
+    /// stop, so it does not wait.
+    fn queue_report_if_due(&self, now_us: u64, is_draining: bool) {
         let Ok(mut unsent) = self.unsent.try_borrow_mut() else { return };
         if !self.has_counts() {
             return;
@@ -319,6 +333,7 @@ impl Results {
         self.unsent.try_borrow().map_or(0, |unsent| unsent.len())
     }
 
+    /// Takes the oldest queued report, and sets its age: the time since its first count.
     pub(super) fn take_report(&self, now_us: u64) -> Option<ResultReport> {
         let (since_us, report) = self.unsent.try_borrow_mut().ok()?.pop_front()?;
         Some(ResultReport { ago_us: now_us.saturating_sub(since_us), ..report })

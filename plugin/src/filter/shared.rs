@@ -1,4 +1,11 @@
 //! The state that a worker's HTTP streams share with their Proxy-Wasm root context.
+//!
+//! A *stream* is one client's request and its response, and ends if the client hangs up. The *root
+//! context* outlives the streams: it calls the server, and then answers or resumes them. An
+//! *execution* is its work on one request. All of them run on one thread.
+//!
+//! Most of this state is saved by a stream's id in one callback, and needed in a later one. A panic
+//! would end all of the worker's requests, so a failed `try_borrow` skips the step instead.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -22,7 +29,8 @@ use super::uploads::Uploads;
 use crate::engine::{Ledger, Usage};
 use crate::responses::{HttpResponse, REPLAYED, Reader};
 
-/// The filter state that tells a redirected request from a new one.
+/// The name of a value (filter state) that Envoy keeps with a forwarded request. If Envoy follows a
+/// redirect itself, it starts a new stream, which this value tells from a new request.
 pub(super) const REDIRECT_MARKER: &str = "latchkey_pass";
 
 /// 2^64 and 2^128 divided by the golden ratio: the steps between one jitter or execution id and the
@@ -184,6 +192,8 @@ impl Shared {
         self.requests.try_borrow_mut().ok()?.remove(&stream)
     }
 
+    /// Saves the format in which the client of `stream` needs errors, for
+    /// [`Self::translate_error`].
     pub(super) fn save_reader(&self, stream: u32, reader: Reader) {
         if let Ok(mut readers) = self.readers.try_borrow_mut() {
             readers.insert(stream, reader);
@@ -201,6 +211,7 @@ impl Shared {
         response.for_reader(reader)
     }
 
+    /// Saves what [`Self::adapt_replay`] needs to know of the request on `stream`.
     pub(super) fn save_recipient(&self, stream: u32, recipient: Recipient, rule: usize) {
         if let Ok(mut recipients) = self.recipients.try_borrow_mut() {
             recipients.insert(stream, SavedRecipient { recipient, rule });
@@ -211,8 +222,10 @@ impl Shared {
         self.recipients.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// Adapts a replay to the webhook event or JSON-RPC request on the active `stream`. `None` if
-    /// it needs no change.
+    /// Adapts a stored response (a replay) to the request on the active `stream`: redacts it for an
+    /// unauthenticated webhook sender, or rewrites its JSON-RPC ids. `None` if it needs no change.
+    ///
+    /// Also tells the access log if the replay was made for a webhook event with another body.
     pub(super) fn adapt_replay(
         &self,
         host: &dyn Host,
@@ -225,6 +238,7 @@ impl Shared {
         }
 
         let mut adapted = response.for_recipient(&recipient, self.config.rules.get(rule)?)?;
+        // The replay may have become an error, so pick this client's `Retry-After`.
         adapted.draw(self.next_jitter());
         Some(adapted)
     }
@@ -264,14 +278,17 @@ impl Shared {
         self.replay_headers.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// Reserves room for an execution of `client` with a body of `size` bytes, if possible. This
-    /// comes before copying the body, so that many large ones cannot fill the VM before the engine
-    /// counts them.
+    /// Reserves room for an execution of `client` with a body of `size` bytes. Returns false if
+    /// that would exceed a limit.
+    ///
+    /// This comes before copying the body, so that many large ones cannot fill the VM before the
+    /// engine counts them. Nothing releases a reservation: [`Self::set_usage`] replaces them all.
     pub(super) fn reserve_memory(&self, client: &str, size: usize) -> bool {
         let Ok(mut memory) = self.memory.try_borrow_mut() else { return false };
         memory.add(client, size as u64, &self.config.limits)
     }
 
+    /// Replaces all reservations with the engine's own count, which by now includes their requests.
     pub(super) fn set_usage(&self, usage: Usage) {
         if let Ok(mut ledger) = self.memory.try_borrow_mut() {
             *ledger = Ledger::of(usage);

@@ -1,5 +1,8 @@
-//! The beginnings of large uploads whose rule is not known yet, because it depends on a field in
-//! the body, and what happens to slow ones.
+//! Holds a worker's large request bodies (*uploads*) whose rule is not known yet, because it
+//! depends on a field in the body. Decides what happens to slow ones.
+//!
+//! A request's stream puts its upload here between two of its callbacks. The worker's timer, in the
+//! root context, calls [`Uploads::check_slow`]. All uploads share a memory limit, the *room*.
 //!
 //! The filter cannot tell a client that pauses from an Envoy whose buffer is full. So a stalled
 //! upload goes on to the service, but the filter reads each piece first. If a rule turns out to
@@ -26,13 +29,15 @@ pub(super) struct Upload {
     pub(super) bytes: Vec<u8>,
     /// The bytes that count towards the room for uploads. 0 once the copy is dropped.
     pub(super) size: usize,
+    /// The index of the first rule that may apply. Errors have that rule's format.
     pub(super) rule: usize,
     pub(super) began_us: u64,
     pub(super) last_piece_us: u64,
     pub(super) headers: Headers,
     /// The request's `Content-Length`.
     pub(super) length: Option<u64>,
-    /// False once a rule is known to guard or reject what has arrived.
+    /// Whether the upload may go on to the service before its rule is known. False if the filter
+    /// has no copy to search, or once a rule is known to guard or reject what has arrived.
     pub(super) may_pass: bool,
     /// Whether its length is above the limits of all its rules, so that no rule could guard it.
     pub(super) is_too_long: bool,
@@ -62,6 +67,7 @@ pub(super) enum UploadAction {
 #[derive(Default)]
 pub(super) struct Uploads {
     waiting: RefCell<BTreeMap<u32, Upload>>,
+    /// The sum of the sizes of all `waiting` uploads.
     bytes: Cell<usize>,
 }
 
@@ -85,10 +91,14 @@ impl Uploads {
         Some(upload)
     }
 
-    /// Lets stalled uploads go on. Slow ones keep at most half of the room, so that a payment with
-    /// a file finds some.
+    /// Returns the streams that the caller must resume or reject:
     ///
-    /// Nothing goes on unless it `would_pass` with the fields that have arrived.
+    /// * A stalled upload is resumed, and the filter keeps its copy.
+    /// * If the other uploads take over half of the room, a slow upload loses its copy, so that a
+    ///   payment with a file finds room. So does an upload that no rule could guard. If it is still
+    ///   held, the latter is resumed, and any other is rejected.
+    ///
+    /// Nothing is resumed unless it `would_pass` unguarded with the fields that have arrived.
     pub(super) fn check_slow(
         &self,
         now_us: u64,
@@ -107,6 +117,7 @@ impl Uploads {
             let other_bytes = self.bytes.get().saturating_sub(upload.size);
             let is_crowded = other_bytes as u64 > room(limits) / 2;
 
+            // Searching a body is slow, so search only an upload that may be resumed below.
             if upload.may_pass && (is_stalled || (is_crowded && upload.is_too_long)) {
                 upload.may_pass = would_pass(stream, upload);
                 reads = reads.saturating_add(1);

@@ -4,6 +4,10 @@
 //! `latchkey/build/filter.rs` exports the function below in place of the SDK's. A filter that was
 //! built without this step only pauses, so a large upload under `match.when` can overflow Envoy's
 //! buffer.
+//!
+//! To *hold* a body means to pause it with backpressure: above its buffer limit, Envoy stops
+//! reading from the client. After an ordinary pause, it would answer 413. The filter needs that for
+//! large uploads whose rule depends on a field in the body (`match.when`).
 
 #![expect(unsafe_code, reason = "the SDK's callback is only reachable by its exported name")]
 
@@ -15,7 +19,8 @@ use proxy_wasm::types::Action;
 const STOP_ITERATION_AND_WATERMARK: u32 = 2;
 
 thread_local! {
-    /// Set while the function below runs: whether the filter holds the body.
+    /// `None` outside the function below. That function sets `Some(false)`, and the filter's
+    /// callback changes it to `Some(true)` to hold the body.
     pub(super) static HOLDS: Cell<Option<bool>> = const { Cell::new(None) };
 }
 

@@ -1,4 +1,5 @@
-//! The filter in Envoy.
+//! Connects the proxy-wasm SDK to the filter: passes each of Envoy's callbacks on to a worker's
+//! [`Root`] context or to a request's [`Stream`].
 //!
 //! Only the root context sends calls. Envoy gives a response to the context that sent the call, and
 //! drops it if that context is gone, as a stream is when its client hangs up.

@@ -1,5 +1,9 @@
 //! A queue of commands that act on an HTTP stream or call an upstream. Clients control how many
 //! commands arrive at once, so each callback from Envoy runs only a limited number.
+//!
+//! The *engine* is the state machine that issues the commands. An *action* is a command of these
+//! two kinds. An *execution* is the engine's work on one request, which may go upstream only while
+//! the server's grant for its key (the *lease*) lasts.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,9 @@
 //! Sends the root context's calls to the server and to upstreams, and handles their responses.
+//!
+//! The *root context* is the part of the filter that outlives a worker's requests. The *server* is
+//! Latchkey's, which keeps the state of idempotency keys. The *engine* is the state machine that
+//! asks for the calls, and gets their results as an [`Input`]. Envoy identifies a call by a
+//! *token*.
 
 use latchkey_core::request::age;
 use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH, stream};
@@ -30,14 +35,15 @@ impl Running {
     /// this call.
     pub(super) fn send_reports(&mut self) {
         let now_us = self.host.now_us();
+        // `owes_done` means that the root context is draining, so the counts must not wait.
         self.shared.results.tick(now_us, self.owes_done);
         if let Some(body) = self.reports.next_call(&self.shared, now_us) {
             self.call_server(Pending::Reports, &body, self.shared.config.state.timeout_ms);
         }
     }
 
-    /// Calls the server on a free gRPC stream, or else over HTTP. If Envoy rejects the call,
-    /// returns that as an input for the engine.
+    /// Calls the server on a free gRPC stream, or else over HTTP. Returns `None` if the call is on
+    /// its way. If Envoy rejects a batch, returns that failure as an input for the engine.
     pub(super) fn call_server(
         &mut self,
         pending: Pending,
@@ -70,6 +76,8 @@ impl Running {
         self.track_call(token, pending)
     }
 
+    /// Sends a client's request to the upstream, and returns the call's token. `None` if Envoy
+    /// rejects the call.
     pub(super) fn call_upstream(&self, call: &Call) -> Option<u32> {
         let lines: Vec<_> =
             call.headers.iter().map(|(name, text)| (name, value::bytes(text))).collect();
@@ -77,8 +85,9 @@ impl Running {
         self.host.call(&call.cluster, headers.collect(), &call.body, call.timeout_ms)
     }
 
-    /// Remembers the purpose of the call with this `token`. Without a token, Envoy has rejected the
-    /// call, which then ends at once.
+    /// Remembers the purpose of the call with this `token`, and returns `None`. Without a token,
+    /// Envoy has rejected the call. It then ends at once, with the result of
+    /// [`Self::route_call_result`].
     pub(super) fn track_call(&mut self, token: Option<u32>, pending: Pending) -> Option<Input> {
         let Some(token) = token else {
             return self
@@ -88,6 +97,8 @@ impl Running {
         None
     }
 
+    /// Reads the response to an HTTP call from Envoy, and passes it on. A call that was reset has
+    /// no headers, and so no status.
     pub(super) fn on_http_call_response(
         &mut self,
         token: u32,
@@ -108,6 +119,7 @@ impl Running {
         if let Pending::Upstream { execution } = pending {
             // Record when the response was made, so that a replay can say its `Age`.
             age::note_arrival(&mut headers, host.unix_s());
+            // For the access log: the upstream's time ends, and that of storing begins.
             if let Some(stream) = self.engine.stream_of(execution) {
                 self.shared.timings.start_next_step(host, stream);
             }

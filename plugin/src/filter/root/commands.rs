@@ -1,4 +1,9 @@
 //! Runs the engine's commands: answers HTTP streams, or resumes their requests and responses.
+//!
+//! The *engine* is the state machine that decides about a worker's requests. It does no I/O, so the
+//! root context runs its commands here. A request's *stream* is paused meanwhile, and its client
+//! may have hung up. Each command therefore checks the [`RequestState`] first, which also keeps a
+//! request from being both answered and sent upstream.
 
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::hint::Hint;
@@ -16,7 +21,8 @@ use crate::request::value;
 use crate::responses::{BYPASSED, EXECUTED, HttpResponse, REPLAYED};
 
 impl Running {
-    /// Runs a command. If Envoy rejects it, returns that as an input for the engine.
+    /// Runs a command. Usually returns `None`. If a call or a request could not be sent, returns
+    /// that failure as an input for the engine.
     pub(super) fn run_command(&mut self, command: Command) -> Option<Input> {
         match command {
             Command::CallState { batch, body, timeout_ms } => {
@@ -34,6 +40,8 @@ impl Running {
                 None
             }
             Command::AnswerAll { mut streams, mut answer } => {
+                // `streams` are duplicates that have waited for one request. Answer one per
+                // command.
                 let stream = streams.pop()?;
                 self.respond(stream, &mut answer, None);
                 // Requeue the unanswered duplicates at the back, so that they do not delay another
@@ -121,6 +129,7 @@ impl Running {
         let shared = &self.shared;
         shared.timings.log(host, stream);
 
+        // A replay may need this request's JSON-RPC ids, or be redacted for a webhook's sender.
         let mut adapted = shared.adapt_replay(host, stream, response);
         let response = adapted.as_mut().unwrap_or(response);
         if response.has_key_succeeded && response.outcome == REPLAYED {
@@ -128,12 +137,14 @@ impl Running {
         }
         shared.results.end(stream, || response.result());
 
+        // The client may need errors as gRPC-Web, Connect or HTML.
         let mut translated = shared.translate_error(stream, response);
         let response = translated.as_mut().unwrap_or(response);
         let is_paused = shared.remove_stream(stream) == Some(RequestState::ResponsePaused);
         shared.save_content_type(stream, response);
         access_log::set_outcome(host, response.outcome, attempt);
 
+        // If the upstream's own response is paused in Envoy, this one takes its place.
         if is_paused {
             reply::replace(host, response);
         } else {
@@ -141,7 +152,8 @@ impl Running {
         }
     }
 
-    /// Lets the router send a request, with Latchkey's headers.
+    /// Lets Envoy's router send a paused request, with Latchkey's headers. Returns `None` on
+    /// success, and [`Input::NotForwarded`] if the stream no longer waits.
     fn forward(&self, stream: u32, execution: u64, forward: &Forward) -> Option<Input> {
         let response_body_max_bytes = forward.response_body_max_bytes as usize;
         let sent = Sent { execution, response_body_max_bytes };
@@ -192,7 +204,8 @@ impl Running {
         });
     }
 
-    /// Lets the request of `stream` go upstream without a claim.
+    /// Lets the request of `stream` go upstream unguarded, because no server has answered. With
+    /// `sent_once`, Envoy does not retry it.
     fn pass(&self, stream: u32, sent_once: bool) {
         self.in_stream_context(stream, &[RequestState::Waiting], |host| {
             if sent_once {

@@ -1,5 +1,7 @@
-//! A server of 0.6.0 ignores the id of a call with reports, so it would count most of a repeated
-//! call twice.
+//! Resends background reports to a server of 0.6.0 or earlier.
+//!
+//! If a call with reports fails, the filter sends it again with the same id, by which a server
+//! skips a copy. Such an old server ignores the id, so it would count most of the reports twice.
 
 use std::mem::take;
 

@@ -1,4 +1,7 @@
-//! How the workers of one Envoy share `limits.listening_max`.
+//! How the workers of one Envoy share `limits.listening_max`, the limit on *long calls*.
+//!
+//! A long call is an upstream call with an extended timeout. It stays open after its client has got
+//! a timeout error, so that the filter can still store a late response.
 //!
 //! Envoy's circuit breakers count the calls of all workers together. With a limit for each worker,
 //! a large Envoy could fill them with calls that only wait for a late response, and new payments

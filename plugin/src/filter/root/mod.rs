@@ -4,6 +4,10 @@
 //! While a configuration is replaced, a VM has two root contexts, each with its own engine, mailbox
 //! and queue. The old one returns false from `on_done` while it has calls, because Envoy would
 //! cancel them. Then it calls `done` once. If the VM is replaced too, Envoy ends it with the drain.
+//!
+//! The *engine* is the state machine for the worker's requests. It takes inputs, such as a new
+//! request or a server's reply, and returns commands, which this context runs in Envoy. HTTP
+//! streams leave their inputs in a *mailbox*. The *tick* is Envoy's periodic timer.
 
 mod backlog;
 mod calls;
@@ -144,8 +148,8 @@ impl Root {
         }
     }
 
-    /// Starts draining, because the configuration is being replaced. Returns false while work is in
-    /// flight.
+    /// Starts draining, because the configuration is being replaced. Returns true if Envoy may
+    /// destroy this context now, and false while work is in flight.
     pub fn on_done(&mut self) -> bool {
         self.running.as_mut().is_none_or(Running::drain)
     }
@@ -199,6 +203,7 @@ impl Running {
         self.update_tick_period(now_us);
         self.publish_load();
 
+        // The drain has finished, so let Envoy destroy this root context.
         if self.owes_done && self.is_idle() {
             self.owes_done = false;
             self.host.set_effective_context(self.id);
@@ -226,6 +231,8 @@ impl Running {
         }
     }
 
+    /// Ticks faster while the engine holds back messages (operations) for the server, because a
+    /// tick may be what sends them.
     fn update_tick_period(&mut self, now_us: u64) {
         let tick_ms = if self.engine.is_gathering(now_us) {
             GATHERING_TICK_MS
@@ -254,6 +261,8 @@ impl Running {
         metrics.set_reporting(self.reports.has_unsent(&self.shared));
     }
 
+    /// Tells the other workers how many upstream calls of this one may outlast their timeout, and
+    /// tells the engine their sum. All workers share one limit for such calls.
     fn share_long_calls(&mut self) {
         let elsewhere = self.long_calls.exchange(self.host.as_ref(), self.engine.long_calls());
         self.engine.set_long_calls_elsewhere(elsewhere);

@@ -1,5 +1,9 @@
-//! Delivers all background reports in one way: a call has an id, and is sent again until a server
-//! has taken it.
+//! Sends a worker's background reports, such as statistics and observed requests, to the server. No
+//! request waits for them.
+//!
+//! Each call has an id, and is sent again until a server has taken it. By the id, the server counts
+//! a repeated call only once. `Observations` is the message of such a call, whatever reports it
+//! has.
 //!
 //! A *sign of life* is such a call without reports. It tells the server that a worker which has
 //! recently had requests can still reach it.
@@ -41,6 +45,7 @@ impl Reports {
         Self { worker, ..Self::default() }
     }
 
+    /// Whether no call waits for a server's confirmation.
     pub(super) const fn is_empty(&self) -> bool {
         self.unconfirmed.is_none()
     }
@@ -51,7 +56,8 @@ impl Reports {
         is_queued || (self.call_has_reports && self.unconfirmed.is_some())
     }
 
-    /// The body of the next call, if one is due.
+    /// The body of the next call, if one is due: the unconfirmed call again, or else a new one. The
+    /// call then counts as in flight, so the caller must send it and call [`Self::call_ended`].
     pub(super) fn next_call(&mut self, shared: &Shared, now_us: u64) -> Option<Vec<u8>> {
         let Shared { observations, results, .. } = shared;
         let quiet_us = now_us.saturating_sub(self.last_call_us);
@@ -104,7 +110,8 @@ impl Reports {
         }
     }
 
-    /// Handles the end of a call.
+    /// Handles the end of a call. A failed call is kept to be sent again, unless the worker is
+    /// draining or the server cannot read it. Then its reports are counted as lost.
     pub(super) fn call_ended(&mut self, shared: &Shared, result: &CallResult, is_draining: bool) {
         self.is_in_flight = false;
         let Some(mut call) = self.unconfirmed.take() else { return };
@@ -120,6 +127,7 @@ impl Reports {
         if is_draining || is_unreadable {
             shared.observations.give_up(&shared.metrics, &call);
         } else if self.is_server_old {
+            // An old server ignores the call's id. Keep only the parts that may be repeated anyway.
             self.unconfirmed = Some(take_repeatable(&mut call));
             shared.observations.give_up(&shared.metrics, &call);
         } else {

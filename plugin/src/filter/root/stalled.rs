@@ -1,5 +1,9 @@
 //! Rejects or resumes requests whose bodies have stalled. Their streams get no callback meanwhile,
 //! so the root context does this in its ticks.
+//!
+//! There are two cases. A misconfigured Envoy *withholds* a body: it never shows it to the filter.
+//! Or an *upload*, a large body with a field that decides its rule, arrives too slowly. The *root
+//! context* is the worker's own, and acts on a request by making that stream the active context.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::problem::Problem;
@@ -31,6 +35,7 @@ impl Running {
         }
     }
 
+    /// Lets stalled uploads go on to the service, and rejects slow ones if memory is short.
     pub(super) fn handle_slow_uploads(&self) {
         let Self { shared, host, .. } = self;
         let actions =
@@ -46,6 +51,7 @@ impl Running {
                     shared.results.cancel(stream);
                     host.resume_request();
                 }
+                // The stream is gone.
                 UploadAction::Resume => {}
                 UploadAction::Reject { rule } => {
                     self.reject(stream, rule, |rule| responses::overloaded(rule.retry.backoff));
@@ -77,6 +83,7 @@ impl Running {
         shared.results.end(stream, || response.result());
 
         let mut response = shared.translate_error(stream, &response).unwrap_or(response);
+        // Pick this client's `Retry-After`.
         response.draw(shared.next_jitter());
         shared.save_content_type(stream, &response);
         access_log::set_outcome(host.as_ref(), response.outcome, None);

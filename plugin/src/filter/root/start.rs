@@ -27,6 +27,8 @@ const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
 const SECRET_BYTES_MIN: usize = 16;
 
 impl Running {
+    /// Builds the state of root context `id` from the filter's configuration `json`, and starts its
+    /// timer. `Err` has the reason for Envoy's log.
     pub(super) fn start(id: u32, host: Rc<dyn Host>, json: &[u8]) -> Result<Self, String> {
         let config = Config::from_json(json).map_err(|error| error.to_string())?;
         let secrets = config
@@ -39,9 +41,12 @@ impl Running {
         let worker = random_id(host.as_ref())?;
         // Each request gets an id for its claim. The worker's sequence of these ids starts here.
         let first_execution = random_id(host.as_ref())?;
+        // Streams wake the root context through this queue. Envoy shares queues between workers, so
+        // the name must be unique.
         let queue = host.register_queue(&format!("latchkey-{}", hex::encode(&worker)));
         let node = node_id(host.as_ref());
 
+        // How this worker introduces itself in each call to the server.
         let gateway = wire::Gateway {
             node: node.clone(),
             worker: worker.to_vec(),
@@ -65,6 +70,7 @@ impl Running {
             authorization: token.map(|token| format!("Bearer {token}")),
             pending: IdMap::default(),
             state_streams,
+            // Half of the random id is enough to tell this worker's entry from the others'.
             long_calls: LongCalls::new(u128::from_le_bytes(worker) as u64),
             reports: Reports::new(worker),
             backlog: Backlog::default(),

@@ -1,5 +1,8 @@
-//! A worker's gRPC streams to the server. A call uses a free stream if there is one, and otherwise
-//! HTTP.
+//! A worker's gRPC streams to Latchkey's server, which keeps the state of idempotency keys. A call
+//! uses a free stream if there is one, and otherwise HTTP, which costs Envoy more.
+//!
+//! A stream carries one call at a time. It is *proven* once it has answered a ping, and *retired*
+//! once it gets no more calls. A *tick* is a callback of the worker's periodic timer.
 //!
 //! Envoy picks a server only when a stream opens, and has no time limit for a message. So streams
 //! are checked every second, and end after any failure. They open and end in ticks, because Envoy
@@ -60,7 +63,9 @@ pub(super) struct StateStreams {
     /// Whether to open another gRPC stream, because a call has found no free stream and has
     /// succeeded over HTTP.
     is_wanted: bool,
+    /// No gRPC stream opens before this time.
     paused_until_us: u64,
+    /// How often the next backoff doubles [`PAUSE_US`].
     doublings: u32,
     shortage: Shortage,
     is_draining: bool,
@@ -78,6 +83,7 @@ struct StateStream {
     is_proven: bool,
 }
 
+/// What a gRPC stream is doing. In each phase but `Free`, it waits for the server.
 #[derive(Clone, Copy)]
 enum Phase {
     Opening,
@@ -157,7 +163,8 @@ impl StateStreams {
         self.is_wanted = true;
     }
 
-    /// Handles a message on a gRPC stream, and returns the call that it answers. An unreadable
+    /// Handles a message on a gRPC stream, and returns the call that it answers. `None` if it
+    /// answers no call, as with the greeting of a new stream or the reply to a ping. An unreadable
     /// `message` is empty.
     pub(super) fn on_message(
         &mut self,
@@ -191,13 +198,15 @@ impl StateStreams {
             }
         }
 
+        // A stream stays with one server, and this one has failed. Let Envoy pick another.
         if status != Some(200) {
             self.pause(now_us, PAUSE_US);
         }
         phase.ended(as_http_reply(status, body.to_vec()))
     }
 
-    /// The server or Envoy has ended a stream, with this gRPC status.
+    /// The server or Envoy has ended a stream, with this gRPC status. Returns the call that was in
+    /// flight on it, which ends without a reply.
     pub(super) fn on_close(
         &mut self,
         host: &dyn Host,
@@ -210,6 +219,7 @@ impl StateStreams {
         let index = self.open.iter().position(|stream| stream.token == token)?;
         let stream = self.open.swap_remove(index);
 
+        // A retired stream is expected to end. The end of any other is a failure.
         if !stream.is_retired(host.now_us()) {
             // The obstacle only chooses the text for the log.
             let obstacle = if stream.is_proven {
@@ -233,6 +243,7 @@ impl StateStreams {
         authorization: Option<&str>,
     ) -> Vec<EndedCall> {
         let now_us = host.now_us();
+        // An idle stream also uses up a connection. If HTTP calls lack connections, give ours back.
         let holds_connections = self.open.iter().any(|stream| !stream.is_retired(now_us));
         if holds_connections && self.shortage.detect(host) {
             self.back_off(host, Obstacle::Shortage);
@@ -282,6 +293,7 @@ impl StateStreams {
     fn close_or_ping_free_streams(&mut self, host: &dyn Host, now_us: u64) {
         for stream in self.open.iter_mut().filter(|stream| stream.is_free()) {
             if stream.is_retired(now_us) {
+                // A stream that has worked for its whole lifetime resets the backoff.
                 let has_lasted = stream.retires_at_us != RETIRED_EARLY;
                 if has_lasted {
                     self.doublings = 0;
@@ -397,6 +409,8 @@ fn as_http_reply(status: Option<u16>, body: Vec<u8>) -> CallResult {
         headers.push((NOT_APPLIED_HEADER.to_owned(), Vec::new()));
     }
 
+    // `NOT_APPLIED` says that nothing of the call has reached the store. Over HTTP, that is a 503
+    // with the header above.
     let status = if status == Some(NOT_APPLIED) { Some(503) } else { status };
     CallResult::Ended { status, headers, body }
 }

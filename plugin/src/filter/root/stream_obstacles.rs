@@ -6,11 +6,17 @@ use crate::filter::host::{Host, IdMap};
 /// Why calls to the server fall back from gRPC streams to HTTP.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Obstacle {
+    /// A new stream has ended with `UNIMPLEMENTED`, which is gRPC's 404.
     NoRoute,
+    /// A stream could not be opened, or has ended before its first ping was answered.
     Rejected,
+    /// A new stream has timed out before its first ping was answered.
     Buffered,
+    /// A stream that had worked has ended unexpectedly.
     Cut,
+    /// A stream that had worked has timed out.
     Mute,
+    /// Streams may be using up the connections of HTTP calls. See [`Shortage`].
     Shortage,
 }
 
@@ -49,6 +55,7 @@ impl Obstacle {
 /// A slow call may be waiting for a connection, which its own worker can free. Other failures, such
 /// as a server's error, say nothing about streams.
 pub(super) struct Shortage {
+    /// The key of the value that all workers share. Only its version matters, and not its content.
     name: String,
     seen_version: u32,
     /// The HTTP calls in flight that began while a gRPC stream was open, and when each counts as

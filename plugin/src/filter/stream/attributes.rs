@@ -1,5 +1,8 @@
 //! Reads Envoy's attributes of the active stream, such as its route's cluster and who has answered
 //! it.
+//!
+//! Envoy's *response code details* are a text that says why a request has got its response, such as
+//! `via_upstream` or `response_timeout`. A *local reply* is a response that Envoy has made itself.
 
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 

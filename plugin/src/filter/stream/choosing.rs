@@ -1,4 +1,10 @@
-//! A request whose body decides about its rule, because of `match.when` or a session in the body.
+//! Collects a request's body until the filter can tell which rule applies. That is needed if a
+//! rule's condition (`match.when`) or its login session is a field of the body.
+//!
+//! An *upload* is a body that may be too large to wait for: it is not declared as JSON or a
+//! URL-encoded form, and has no small `Content-Length`. The filter searches only its beginning for
+//! the fields. A rule that *enforces* must see a request before the service does, to *guard* it
+//! against duplicates. A rule that *observes* only reports, and must not delay the request.
 //!
 //! | the rules that may apply | the body | Envoy | the filter |
 //! |---|---|---|---|
@@ -6,9 +12,11 @@
 //! | one enforces | may be an upload | holds it, and stops reading above its limit | copies each piece |
 //! | all observe | any | passes it on | copies each piece |
 //!
-//! An upload that stalls before its rule is known goes on to the service. The filter then still
-//! reads each piece first, and cuts the request off if a rule turns out to guard it. Such an upload
-//! is *watched*. It is *unwatched* once the filter has dropped its copy to free memory.
+//! A stalled upload gets no callbacks. So between callbacks, the stream *parks* an upload in
+//! [`Shared::uploads`], where the worker's timer (in the root context) can resume or reject it.
+//! A resumed upload goes on to the service before its rule is known. The filter then still reads
+//! each piece first, and cuts the request off if a rule turns out to guard it. Such an upload is
+//! *watched*. It is *unwatched* once the filter has dropped its copy to free memory.
 
 use std::borrow::Cow;
 
@@ -35,20 +43,25 @@ const UNCOUNTED_BYTES: usize = 16 * 1024;
 /// A stalled upload goes on in pieces of at least this size, which bounds how often it is read.
 const FORWARDED_PIECE_BYTES: usize = 16 * 1024;
 
+/// Asks for a final decision from the body's beginning alone, whatever the reason is that the
+/// filter will not wait for the rest.
+const ONLY_THIS_BEGINNING: Arrived = Arrived::TooMuch;
+
 /// A request whose rule is unknown until its body has arrived.
 pub(super) struct Choosing {
     request: Box<Undecided>,
     /// The index of the first rule that may match once the body has arrived.
     rule: usize,
     body: Body,
-    /// The size from which the body's beginning is read again.
+    /// The size from which an upload's beginning is searched for the fields again.
     next_read_size: usize,
-    /// When the upload first had to wait in [`Shared::uploads`].
+    /// When the upload was first parked.
     began_us: Option<u64>,
     /// If the upload has stalled: how much of it has gone to the service.
     forwarded: Option<usize>,
 }
 
+/// Where the body so far is.
 enum Body {
     /// Envoy's buffer has this many bytes.
     Buffered(usize),
@@ -56,6 +69,18 @@ enum Body {
     Held(Vec<u8>),
     /// These bytes have gone upstream, because all rules that may apply only observe.
     Passed(BodyCopy),
+}
+
+/// What a stream finds when it takes its parked upload back.
+enum Unparked {
+    /// The filter still has the body so far, or nothing was parked.
+    Intact,
+    /// The copy is gone, but the upload is too long for any rule to guard, so it may go on.
+    Unwatched,
+    /// The copy is gone, and a rule might guard the upload, so it must be cut off.
+    MustReject,
+    /// The root context has already answered the client with an error.
+    AlreadyRejected,
 }
 
 impl Choosing {
@@ -76,19 +101,19 @@ impl Choosing {
         self.request.length.is_some_and(|length| length > self.request.bytes_max as u64)
     }
 
-    /// How much of the body counts as arrived for an attempt to choose the rule. `None` if the
-    /// attempt should wait for more.
+    /// Whether to try choosing the rule now, and on what: the whole body, a beginning of which more
+    /// may be read, or a beginning that has to suffice. `None` if the filter should wait for more.
     fn arrived(&self, shared: &Shared, is_whole: bool, is_unwatched: bool) -> Option<Arrived> {
         let size = self.size();
         let is_out_of_room = self.is_upload()
             && size > UNCOUNTED_BYTES
             && !shared.uploads.has_room(size, &shared.config.limits);
 
-        // No rule could guard an upload of this length. So it passes without room, instead of
-        // getting 503.
+        // Without memory for its copy, an upload normally gets 503. But if it is too long for any
+        // rule to guard, stop reading it instead, so that it can pass.
         let passes_unread = is_unwatched || (is_out_of_room && self.is_too_long());
         if size > self.request.bytes_max || passes_unread {
-            return Some(Arrived::TooMuch);
+            return Some(ONLY_THIS_BEGINNING);
         }
         if is_whole {
             return Some(Arrived::Whole);
@@ -106,7 +131,9 @@ impl Choosing {
             Body::Held(bytes) => std::mem::take(bytes),
             Body::Buffered(_) | Body::Passed(_) => Vec::new(),
         };
-        let may_pass = !bytes.is_empty();
+        // The root context resumes an upload only after it has searched the filter's copy. A body
+        // in Envoy's buffer has no copy.
+        let has_copy = !bytes.is_empty();
         let state = if self.forwarded.is_some() { UploadState::Watched } else { UploadState::Held };
 
         Upload {
@@ -117,14 +144,24 @@ impl Choosing {
             last_piece_us: now_us,
             headers: std::mem::take(&mut self.request.headers),
             length: self.request.length,
-            may_pass,
+            may_pass: has_copy,
             is_too_long: self.is_too_long(),
             state,
         }
     }
 
-    /// Takes back what [`Self::park_upload`] has moved out.
-    fn unpark_upload(&mut self, upload: Upload) {
+    /// Takes back what [`Self::park_upload`] has moved out for `stream`. Meanwhile, the root
+    /// context may have resumed or rejected the upload, or dropped its copy.
+    fn unpark_upload(&mut self, shared: &Shared, stream: u32) -> Unparked {
+        let Some(upload) = shared.uploads.take(stream) else { return Unparked::Intact };
+        let unparked = match upload.state {
+            UploadState::Rejected => return Unparked::AlreadyRejected,
+            UploadState::Unwatched if upload.is_too_long && upload.may_pass => Unparked::Unwatched,
+            UploadState::Unwatched => return Unparked::MustReject,
+            UploadState::Held | UploadState::Watched => Unparked::Intact,
+        };
+
+        // An upload that is no longer held was resumed, so the service has got its parked bytes.
         if upload.state != UploadState::Held {
             self.forwarded.get_or_insert(upload.size);
         }
@@ -132,6 +169,7 @@ impl Choosing {
         if let Body::Held(bytes) = &mut self.body {
             *bytes = upload.bytes;
         }
+        unparked
     }
 }
 
@@ -143,6 +181,8 @@ impl Stream {
         request: Box<Undecided>,
         rule: usize,
     ) -> Turn {
+        // The request must wait if any rule that may apply enforces. A misconfigured Envoy never
+        // shows the body of a paused request, which the watchdog detects.
         let must_wait = request.must_wait;
         if must_wait && shared.body_watchdog.watch(self.host.as_ref(), self.id, rule).is_err() {
             return self.reject(&request::body_unavailable(), shared.config.rules.get(rule));
@@ -166,9 +206,14 @@ impl Stream {
         if must_wait { Turn::Pause } else { Turn::Continue }
     }
 
-    /// Chooses the request's rule once enough of its body has arrived. Envoy shows `size` bytes:
-    /// the whole body so far if it buffers, and otherwise the next piece. Trailers have no `size`.
+    /// Takes in more of the body in the state `Choosing`, and chooses the request's rule once
+    /// enough has arrived. Rejects the request if there is no memory for it.
+    ///
+    /// Envoy shows `size` bytes: the whole body so far if it buffers, and otherwise the next piece.
+    /// Trailers have no `size`.
     pub(super) fn choose_rule(&mut self, size: Option<usize>, is_whole: bool) -> Turn {
+        // The stream stays `Passed`, and so ignores the rest of the request, unless a step below
+        // sets another state.
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
         let StreamState::Choosing(mut choosing) = state else { return Turn::Pause };
         let Some(shared) = self.shared.clone() else { return Turn::Pause };
@@ -177,23 +222,15 @@ impl Stream {
             shared.body_watchdog.note_body_arrived();
         }
 
-        // Since the last callback, the root context may have resumed or rejected a slow upload.
-        let mut is_unwatched = false;
-        if let Some(upload) = shared.uploads.take(self.id) {
-            match upload.state {
-                UploadState::Rejected => {
-                    self.state = StreamState::Answered(None);
-                    return Turn::Pause;
-                }
-                // Without its copy, the upload may go on only if no rule could guard it anyway.
-                UploadState::Unwatched if upload.is_too_long && upload.may_pass => {
-                    is_unwatched = true
-                }
-                UploadState::Unwatched => return self.reject_overloaded(&shared, rule),
-                UploadState::Held | UploadState::Watched => {}
+        let is_unwatched = match choosing.unpark_upload(&shared, self.id) {
+            Unparked::Intact => false,
+            Unparked::Unwatched => true,
+            Unparked::MustReject => return self.reject_overloaded(&shared, rule),
+            Unparked::AlreadyRejected => {
+                self.state = StreamState::Answered(None);
+                return Turn::Pause;
             }
-            choosing.unpark_upload(upload);
-        }
+        };
 
         if !is_unwatched
             && let Some(size) = size
@@ -210,21 +247,35 @@ impl Stream {
         let Some(arrived) = choosing.arrived(&shared, is_whole, is_unwatched) else {
             return self.wait_for_more(&shared, rule, choosing);
         };
-        let Some(admission) = self.admit_with_body(&shared, &mut choosing, arrived) else {
-            return self.reject_overloaded(&shared, rule);
+        self.try_to_choose(&shared, rule, choosing, arrived, is_whole)
+    }
+
+    /// Matches the rules against the body so far. Then waits for more of it, or goes on with the
+    /// rule that fits. Until then, errors have the format of the provisional `rule`.
+    fn try_to_choose(
+        &mut self,
+        shared: &Shared,
+        rule: &Rule,
+        mut choosing: Choosing,
+        arrived: Arrived,
+        is_whole: bool,
+    ) -> Turn {
+        let Some(admission) = self.admit_with_body(shared, &mut choosing, arrived) else {
+            return self.reject_overloaded(shared, rule);
         };
         if let Decision::ReadBody(request) = admission.decision {
             choosing.request.headers = request.headers;
             choosing.next_read_size = next_read_size(choosing.size());
-            return self.wait_for_more(&shared, rule, choosing);
+            return self.wait_for_more(shared, rule, choosing);
         }
 
         if choosing.forwarded.is_some() && matches!(admission.decision, Decision::Guard(_)) {
-            // Envoy resets the request upstream, so the service never gets its end.
-            return self.reject_overloaded(&shared, rule);
+            // A part has gone to the service, so it is too late to guard the request. With the
+            // rejection, Envoy resets the request upstream, and the service never gets its end.
+            return self.reject_overloaded(shared, rule);
         }
 
-        self.finish_choosing(&shared, choosing, admission, is_whole)
+        self.finish_choosing(shared, choosing, admission, is_whole)
     }
 
     /// Decides on the request with its body so far, and takes the headers out of `choosing` for
@@ -273,6 +324,7 @@ impl Stream {
         };
         let turn = self.apply_admission(shared, admission, progress);
 
+        // The copy was needed only in this callback, in which Envoy shows just the last piece.
         // After a pause, Envoy shows all that it holds.
         self.held_body = None;
         turn
@@ -289,9 +341,9 @@ impl Stream {
                 let Some(piece) = self.read_request_body(size) else { return false };
 
                 // Envoy usually shows only the new piece. If an earlier filter has buffered
-                // meanwhile, it shows the held bytes again, followed by the new ones. A piece that
-                // begins like the held bytes is such a repeat if Envoy has received fewer bytes
-                // than both have together.
+                // meanwhile, it shows the held bytes again, followed by the new ones. Say that the
+                // filter holds `ab`, and Envoy shows `abc`. If Envoy has received fewer than 5
+                // bytes, the body is `abc`. Otherwise it is `ababc`.
                 let size_if_new = held.len().saturating_add(size) as u64;
                 let includes_held = held.is_empty()
                     || (piece.starts_with(held) && self.received_bytes() < size_if_new);
@@ -386,10 +438,10 @@ pub(in crate::filter) fn would_pass(
     length: Option<u64>,
     bytes: &[u8],
 ) -> bool {
-    // A service that has all of `Content-Length` acts at once, but Envoy shows the end in a later
-    // callback.
+    // Envoy announces the body's end only in a later callback. But a service acts as soon as it has
+    // all of `Content-Length`, so judge such a body as complete.
     let is_whole = length == Some(bytes.len() as u64);
-    let arrived = if is_whole { Arrived::Whole } else { Arrived::TooMuch };
+    let arrived = if is_whole { Arrived::Whole } else { ONLY_THIS_BEGINNING };
     let body = BodySoFar { arrived, bytes };
 
     let admission =

@@ -1,7 +1,9 @@
-//! A response that is streamed to its client. It has an outcome only when it has ended.
+//! Lets an upstream's response go to its client as it comes, because it is a stream of events or
+//! too large to buffer. Its outcome is known, and stored for retries, only when it has ended.
 //!
 //! The filter keeps a copy, and stores that if it fits the rule's limit. Of a larger response, it
-//! stores the status.
+//! stores the status. It hands either through a *mailbox* to the worker's engine, which reports it
+//! to the server. This happens only if Envoy's router has sent the request (attached mode).
 
 use latchkey_core::http::classify::Origin;
 use latchkey_core::http::hint::Hint;
@@ -24,7 +26,8 @@ pub(super) enum Keep {
 }
 
 impl Stream {
-    /// Starts streaming the response to the client.
+    /// Lets the response's headers go on to the client, counts the request as executed, and changes
+    /// the state from `Responding` to `Streaming`.
     pub(super) fn start_streaming(&mut self, keep: Keep) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
         let StreamState::Responding { sent, response } = state else { return Turn::Continue };
@@ -34,7 +37,8 @@ impl Stream {
         shared.timings.log(host, self.id);
         shared.remove_stream(self.id);
 
-        // The client may leave before the stream's end, so its headers decide how it counts.
+        // The client may leave before the body's end, so the status and headers alone decide
+        // whether the statistics count a success or a failure.
         let head = response.clone().with_body(Vec::new());
         if let Some(status) = response.status
             && let Some(rule) = self.rule.and_then(|index| shared.config.rules.get(index))
@@ -57,7 +61,8 @@ impl Stream {
         Turn::Continue
     }
 
-    /// Copies the next `size` bytes of the response's body while they stream to the client.
+    /// Copies the next `size` bytes of the response's body while they stream to the client. At the
+    /// body's end, hands the response to the engine to be stored.
     pub(super) fn stream_response_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
         let StreamState::Streaming { sent, response, body } = state else { return Turn::Continue };
@@ -77,6 +82,8 @@ impl Stream {
             return Turn::Continue;
         };
 
+        // Pause the last chunk until the outcome is stored, so that an immediate retry gets a
+        // replay.
         self.state = StreamState::ResponsePaused;
         shared.set_request_state(self.id, RequestState::Ending);
         let answer = response.with_body(body.bytes.clone());

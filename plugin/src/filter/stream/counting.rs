@@ -1,4 +1,10 @@
-//! Finds the rule, client and result under which a request is counted in the statistics.
+//! Counts requests that end without the filter's usual work: those that are rejected, those that
+//! end unanswered, and those that pass unguarded because they have no key or no client.
+//!
+//! The statistics count each request once, under its *attribution* (rule and client) and its
+//! *result* (what the client got). `results.cancel` takes back an attribution that was saved
+//! earlier, so that the stream's end does not count the request again. A *miss* is also recorded
+//! for an unguarded request, to show operators the gaps in their rules.
 
 use latchkey_core::config::RuleMode;
 use latchkey_core::http::classify::is_ended_by_client;
@@ -47,8 +53,9 @@ impl Stream {
         Attribution { rule: self.rule, client: client.unwrap_or_default() }
     }
 
-    /// Lets a request pass that its rule does not guard. Envoy's retries are still disabled for it,
-    /// unless the rule allows them or only observes.
+    /// Lets a request pass that its rule does not guard, and counts it. Envoy's retries are still
+    /// disabled for it, unless the rule allows them or only observes. `headers` are the request's,
+    /// if the caller still has them.
     pub(super) fn pass_unguarded(
         &mut self,
         shared: &Shared,
@@ -73,6 +80,7 @@ impl Stream {
         let (metric, result) = match missing {
             Missing::Key => (Metric::Unkeyed, "unkeyed"),
             Missing::Client => {
+                // The client has sent a key, so its response will say that the key was not used.
                 self.state = StreamState::Bypassed;
                 (Metric::Bypassed, BYPASSED)
             }

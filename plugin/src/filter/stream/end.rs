@@ -1,4 +1,9 @@
 //! The end of a stream: counts its request, and tells the engine if the stream has ended early.
+//!
+//! A *stream* is one client's request and its response. The *engine* outlives it, and has to tell
+//! the server how a request has ended that was sent upstream. A response with a status has an
+//! outcome that can be stored. One without a status makes the outcome *unknown*: the request may or
+//! may not have taken effect. Envoy's *response code details* say why the stream has ended.
 
 use latchkey_core::http::classify::is_ended_by_client;
 
@@ -40,7 +45,8 @@ impl Stream {
         }
     }
 
-    /// What the engine must learn about a stream that has ended in `state`, if anything.
+    /// What the engine must learn about a stream that has ended, if anything. `state` is how far
+    /// the stream itself has come, and `request_state` what the engine has done with its request.
     fn input_for_end(
         &self,
         state: StreamState,
@@ -58,6 +64,7 @@ impl Stream {
             }
             (StreamState::Submitted, Some(RequestState::Waiting))
             | (StreamState::ResponsePaused, Some(RequestState::ResponsePaused)) => {
+                // The client was waiting for the engine, which can no longer answer it.
                 Some(Input::StreamGone { stream: self.id })
             }
             (
@@ -80,6 +87,7 @@ impl Stream {
     fn ended_before_response(&self, sent: Sent) -> Input {
         let execution = sent.execution;
         if self.response_code_details() == INTERNAL_REDIRECT {
+            // Envoy follows a redirect itself, and continues the request in a new stream.
             return Input::Redirected { execution };
         }
 
@@ -107,8 +115,10 @@ impl Stream {
         // response.
         let has_only_client_left =
             response.content_length().is_some() && is_ended_by_client(&details);
-        // The response may have ended unseen: when a paused body continues, trailers that Envoy
-        // already has skip this filter (`commonContinue`).
+        // A response that outgrew the buffer limit was paused first, and then streamed. When a
+        // paused body continues, trailers that Envoy already has skip this filter
+        // (`commonContinue`), so the filter misses the end. `via_upstream` shows that nothing has
+        // cut it short.
         let has_ended_unseen =
             response.size > sent.response_body_max_bytes && details == b"via_upstream";
 

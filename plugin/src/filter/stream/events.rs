@@ -1,5 +1,9 @@
 //! Reports webhook events that could be lost unnoticed: those that the gateway rejects permanently,
 //! and those that get the replay of a delivery with a different body.
+//!
+//! The filter treats deliveries with the same event id as duplicates. A later one gets the stored
+//! response (a *replay*), and never reaches the service. So if two different events have one id,
+//! the second is lost. The reports go to the server, which shows them to operators.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::problem::Kind;

@@ -5,6 +5,10 @@
 //! Envoy would send a request twice or crash if a callback did both. A guarded stream pauses in
 //! every callback until the root context has decided, since one Continue would send the request
 //! upstream. The stream finds the decision in [`Shared`] at its next callback.
+//!
+//! The *root context* is the worker's own, and outlives its streams. A *guarded* request goes
+//! upstream only after the root context has claimed its idempotency key at the server. In *observe
+//! mode* a request passes unchanged, and is only reported.
 
 mod attributes;
 mod choosing;

@@ -3,6 +3,13 @@
 //! The filter copies the body while it passes, and reports the request after its response. It never
 //! delays a request. If the queue is full or the server is unreachable, the report is dropped and
 //! counted.
+//!
+//! The report says what the filter would have told the server if the rule were *enforced*: the
+//! request's *claim* (its bid for the idempotency key) and its result. The server plays both
+//! against its record of the key, to show operators which duplicates enforcing would have stopped.
+//!
+//! A *session* is a customer's login, which a rule with `one_at_a_time` locks in place of a key. A
+//! rule's `outcomes` setting (`Rule::statuses` here) says which responses mean success or failure.
 
 use latchkey_core::config::{Execute, Rule, UnkeyedRetries};
 use latchkey_core::fingerprint::Secret;
@@ -50,6 +57,7 @@ pub(super) struct Observed {
 }
 
 impl Observed {
+    /// Saves the response's headers and time, and decides whether its body must be copied too.
     pub(super) fn note_headers(&mut self, host: &dyn Host, shared: &Shared) {
         let (status, mut headers) = split_response(host.map(Map::ResponseHeaders));
         headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
@@ -60,6 +68,8 @@ impl Observed {
         });
         self.responded_us = Some(host.unix_us());
 
+        // If the rule's `outcomes` read the body, copy as much as enforcing would. If nothing reads
+        // it, copy none.
         if let Some(status) = status
             && let Some(rule) = shared.config.rules.get(self.rule)
             && rule.statuses.needs_body(status, &headers)
@@ -86,6 +96,7 @@ impl Observed {
 }
 
 impl Stream {
+    /// Starts copying the request's body, beginning with the part that has already arrived.
     pub(super) fn start_observing(&mut self, plan: Box<Plan>, progress: BodyProgress) -> Turn {
         let Some(shared) = &self.shared else { return Turn::Continue };
         access_log::set_outcome(self.host.as_ref(), "observed", None);
@@ -95,7 +106,9 @@ impl Stream {
         self.observe_request_body(progress.buffered, progress.is_whole)
     }
 
-    /// Copies the next `size` bytes of the request's body, without delaying them.
+    /// Copies the next `size` bytes of the request's body, without delaying them. At the body's
+    /// end, prepares the report, and waits for the response. A request that is too large, or cannot
+    /// be copied, is not followed any further.
     pub(super) fn observe_request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
         let StreamState::Observing { plan, mut body } = state else { return Turn::Continue };
@@ -165,6 +178,7 @@ impl Stream {
         }
 
         let status = self.response_status();
+        // The service's own host names, with which a condition can compare a redirect's target.
         let own_hosts = request.claim.as_ref().and_then(|claim| claim.subject.own_hosts.as_deref());
         let raw_body = body.as_ref().map(|body| body.bytes.as_slice());
         // Find the conditions in the rule's `outcomes` that fit the response.
@@ -192,8 +206,8 @@ impl Stream {
             .with_ending(call.rpc_ending(has_body));
         let response = UpstreamResponse { described, ..response };
 
-        // A condition's unreadable body does not matter if the service has named the outcome in a
-        // header (`word`).
+        // A condition in `outcomes` needs the body too. But that does not matter if the service has
+        // named the outcome in a header (`word`).
         let needs_body = needs_body || (described.is_unreadable() && response.word().is_none());
         let unreadable_body = (needs_body && !has_body).then_some(CannotTell::UnreadableBody);
         let cannot_tell =
@@ -228,9 +242,11 @@ struct Exchange<'a> {
     call: &'a CallResult,
     response: UpstreamResponse<'a>,
     rule: &'a Rule,
+    /// How long the response asks its client to wait before a retry.
     retry_after_us: u64,
     began_at: StoreTime,
     ended_at: StoreTime,
+    /// Set if enforcing might have got another result than this response, with the reason.
     cannot_tell: Option<CannotTell>,
 }
 
@@ -255,9 +271,11 @@ impl Exchange<'_> {
                 claim.subject.session.get_or_insert_default().set_cookies =
                     cookies::set_by(self.call.headers(), secret, self.ended_at);
             }
-            // A session's next purchase has the same content, and must not look like a retry.
+            // The server takes equal content after a request that `ran` for a retry. A session's
+            // next purchase has the same content, and must not look like one.
             observation.ran = false;
         }
+        // The rule's limits for unauthenticated senders, if they apply to this request.
         observation.strangers = claim.terms.strangers.map(Into::into);
 
         // Some responses, such as 409, mean "still running" only after an attempt with an unknown
@@ -302,7 +320,9 @@ impl Exchange<'_> {
         meaning.headline().clone_into(&mut observation.headline);
 
         observation.ran = match meaning {
+            // A receipt is a response that may mean success.
             Meaning::Final(kind) => kind.may_be_receipt() || kind == FinalKind::Moved,
+            // The outcome is unknown. Without any status, as after a timeout, assume that it ran.
             Meaning::Failed(FailKind::Ambiguous) => self.status().is_none(),
             // The request has neither a result nor an unknown outcome, so it counts as neither run
             // nor failed.
@@ -326,6 +346,8 @@ impl Exchange<'_> {
         let kind = match self.rule.meaning_under(&claim.terms, origin, &self.response) {
             Meaning::Final(kind) => kind,
             Meaning::Failed(kind) => {
+                // Anyone can forge an unauthenticated webhook event, so its `Retry-After` must not
+                // delay the real one.
                 let heeds_retry_after = status.is_some() && !claim.terms.allows_forged_events();
                 let retry_after_us = if heeds_retry_after { self.retry_after_us } else { 0 };
                 return Some(Err(Fail::observed(kind, status, retry_after_us)));
@@ -334,6 +356,7 @@ impl Exchange<'_> {
 
         let secret = secrets.first()?;
         let fingerprint = &claim.candidates.first()?.fingerprint;
+        // Encrypt a tombstone, which is an outcome with only the status, for this key and request.
         let lock = Lock {
             identity: &Identity::of(&claim.subject),
             key: claim.subject.lock_key(),

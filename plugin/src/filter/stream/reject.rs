@@ -12,6 +12,8 @@ use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 
 impl Stream {
+    /// Sends `problem` to the client in the error format of `rule`, and counts the rejection.
+    /// Returns `Pause`, so that the request does not go upstream.
     pub(super) fn reject(&mut self, problem: &Problem, rule: Option<&Rule>) -> Turn {
         if let Some(shared) = &self.shared {
             shared.metrics.count(Metric::Rejected);
@@ -41,12 +43,15 @@ impl Stream {
         Turn::Pause
     }
 
-    /// Rejects a request of which `size` bytes of body are here.
+    /// Rejects a request of which `size` bytes of body are here. If it is a webhook event, first
+    /// looks for its id in those bytes, for the report to operators.
     pub(super) fn reject_with_body(&mut self, problem: &Problem, rule: &Rule, size: usize) -> Turn {
         self.find_event_id_in_body(rule, size);
         self.reject(problem, Some(rule))
     }
 
+    /// Rejects a request with 503 for lack of memory, and lets the worker's engine count the
+    /// overload.
     pub(super) fn reject_overloaded(&mut self, shared: &Shared, rule: &Rule) -> Turn {
         shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
         self.reject(&responses::overloaded(rule.retry.backoff), Some(rule))

@@ -1,5 +1,11 @@
-//! Envoy's callbacks for a request: admits it, buffers its body, and submits it to the root
-//! context.
+//! Envoy's callbacks for a request: finds its rule, buffers its body, and submits it to the
+//! worker's root context.
+//!
+//! An *admission* is the decision whether a request passes, is rejected, is only observed, or is
+//! *guarded*. A guarded request stays paused here. The root context, which outlives the stream,
+//! gets it through a *mailbox*, claims its idempotency key at the server, and then has it sent
+//! upstream or answers it. A *plan* is what the headers have shown of such a request, such as its
+//! rule and client.
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
 use latchkey_core::http::retry_after::Backoff;
@@ -34,6 +40,8 @@ impl Stream {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         self.has_origin = headers.first("origin").is_some();
         self.reader = Reader::of_request(|name| headers.first(name));
+        // Drop the headers by which a client could pose as the gateway or as another client. A
+        // configuration that only observes changes no request.
         if shared.has_enforcing_rule {
             self.remove_reserved_headers(Map::RequestHeaders, &headers.0, |name| {
                 is_spoofed(name, &shared.config.rules)
@@ -96,7 +104,9 @@ impl Stream {
         }
     }
 
-    /// The forwarded request that Envoy has redirected to this stream, if it has.
+    /// If Envoy has started this stream to follow a redirect itself: the request that was forwarded
+    /// in the earlier stream. That request has its claim already, and must not be taken for a
+    /// duplicate.
     fn redirected_request(&self, shared: &Shared) -> Option<Sent> {
         // Skip the filter state lookup, which slows every request, unless a rule lets Envoy's
         // router send requests (attached mode). Only those are redirected internally.
@@ -130,6 +140,7 @@ impl Stream {
     ) -> Turn {
         let Admission { rule: index, decision, unguarded } = admission;
         self.rule = index;
+        // No rule applies. Note why, so that the statistics can show gaps in the rules.
         if index.is_none()
             && let Some((reached, headers)) = &unguarded
         {
@@ -137,6 +148,7 @@ impl Stream {
         }
 
         let rule = index.and_then(|index| shared.config.rules.get(index));
+        // While the body has yet to decide, `rule` is only the first that may apply.
         let is_rule_provisional = matches!(decision, Decision::ReadBody(_));
         if let Some(index) = index
             && let Some(rule) = rule
@@ -186,6 +198,7 @@ impl Stream {
         if let Some(headers) = headers
             && misses::has_key_header(&shared.config, &headers.0)
         {
+            // Its client has sent a key, and so expects protection. Show it in the statistics.
             shared.results.count(Attribution::default(), "unmatched");
         }
         access_log::set_outcome(self.host.as_ref(), "unmatched", None);
@@ -214,6 +227,7 @@ impl Stream {
             }
             Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => None,
         };
+        // A misconfigured Envoy never shows the body of a paused request, which would then hang.
         if !progress.is_whole
             && shared.body_watchdog.watch(self.host.as_ref(), self.id, plan.rule()).is_err()
         {
@@ -260,6 +274,7 @@ impl Stream {
             return self.submit();
         }
 
+        // Count the incomplete body towards the memory limit, until the next callback.
         if !shared.arriving.add(plan.client(), size, &shared.config.limits) {
             shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
             let backoff = rule.map(|rule| rule.retry.backoff).unwrap_or_default();
@@ -282,7 +297,8 @@ impl Stream {
         shared.arriving.remove(client, bytes);
     }
 
-    /// Hands the complete request to the root context, which claims its key.
+    /// Hands the complete request to the root context, which claims its key. Rejects it instead if
+    /// it is invalid or memory is short, and lets it pass if it has no key and needs none.
     fn submit(&mut self) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Submitted);
         let StreamState::Buffering { plan, cluster, size } = state else { return Turn::Pause };
@@ -305,6 +321,7 @@ impl Stream {
             plan.complete(&shared.config, &shared.secrets, execution, &shared.gateway, body);
         let request = match completed {
             Ok(Some(request)) => Box::new(request),
+            // The body has no key either, and the rule requires none.
             Ok(None) => return self.pass_unguarded(&shared, Missing::Key, None),
             Err(problem) => return self.reject_with_body(&problem, rule, size),
         };
@@ -313,6 +330,7 @@ impl Stream {
             self.set_event_id(&request.claim.subject.key);
         }
         shared.set_request_state(self.id, RequestState::Waiting);
+        // A replay will have to be adapted to this request, as to its JSON-RPC ids.
         if let Some(recipient) = &request.recipient {
             shared.save_recipient(self.id, recipient.clone(), request.rule);
         }

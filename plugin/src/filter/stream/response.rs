@@ -1,7 +1,11 @@
-//! Envoy's callbacks for a response. In `attached` mode, pauses it until its outcome is stored.
+//! Envoy's callbacks for a response. They have work in three cases:
 //!
-//! In that mode Envoy's router sends the request, so the upstream's response passes through these
-//! callbacks. So do the filter's own replays and errors, whose headers may need repairs.
+//! * In *attached* mode, Envoy's router sends a guarded request upstream. Its response is buffered
+//!   and paused here, and goes through a *mailbox* to the worker's root context. That stores the
+//!   outcome at the server, for retries, and then resumes or replaces the response.
+//! * The filter's own errors and *replays* of stored responses pass here too. Envoy and later
+//!   filters change some of their headers, which are repaired.
+//! * In observe mode, the response is only read.
 
 use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES};
 use latchkey_core::request::age;
@@ -28,7 +32,8 @@ impl Response {
         CallResult::Ended { status: self.status, headers: self.headers, body }
     }
 
-    /// The engine's input for a response whose body is missing, and that is not paused.
+    /// Tells the engine about a response of which only the status and headers can be stored. The
+    /// response is not paused, so the engine has nothing to resume.
     pub(super) fn into_incomplete(self, execution: u64) -> Input {
         let answer = self.with_body(Vec::new());
         Input::Responded { execution, answer, whole: false, is_paused: false }
@@ -80,6 +85,7 @@ impl Stream {
             // which looks like a success.
             self.host.set_header(Map::ResponseHeaders, ":status", status.to_string().as_bytes());
         }
+        // Tell the client that its request has run unguarded, although it had a key.
         if let StreamState::Bypassed = self.state {
             self.host.set_header(Map::ResponseHeaders, ours::STATUS, b"bypassed");
             self.host.add_header(Map::ResponseHeaders, EXPOSE.0, EXPOSE.1.as_bytes());
@@ -144,7 +150,9 @@ impl Stream {
         let (status, mut headers) = split_response(pairs);
         headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
 
-        // Where the response echoes the key that was sent upstream, give the client its own key.
+        // The upstream usually gets a key that the gateway has derived. Where the response echoes
+        // that key, give the client its own. The redirect marker, which every forwarded request
+        // has, holds both.
         if let Some((_, key_echo)) = self.read_redirect_marker() {
             for name in key_echo.restore(&mut headers) {
                 reply::set_header_values(self.host.as_ref(), &name, &headers);
@@ -210,7 +218,8 @@ impl Stream {
         }
     }
 
-    /// Keeps the response paused until the root context has resumed it.
+    /// Keeps the response paused until the root context has resumed it. The root context then
+    /// forgets the request's state, and the rest of the response passes.
     fn stay_paused(&mut self) -> Turn {
         match self.request_state() {
             Some(RequestState::ResponsePaused | RequestState::Ending) => Turn::Pause,
