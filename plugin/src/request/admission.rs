@@ -3,6 +3,11 @@
 //! A *guarded* request goes upstream only after the server has granted the claim of its idempotency
 //! key. A rule can list its *previous* versions, so that retries still find their keys after the
 //! rule has changed.
+//!
+//! A rule in *observe mode* lets every request pass, and only reports what it would have done.
+//! `once_per` guards an order whatever its key is, and `one_at_a_time` locks a customer's login
+//! *session* in place of a key. A [`Plan`] holds what is known of a guarded request until its body
+//! has arrived.
 
 use latchkey_core::config::{Config, KeyRule, Part, Rule, RuleMode};
 use latchkey_core::fingerprint::Secret;
@@ -129,7 +134,8 @@ pub fn admit_with(
     Admission::new(Some(index), decision)
 }
 
-/// Decides on a request in enforce mode. `Err` has the error for the client.
+/// Decides on a request in enforce mode. `index` is that of `rule`, and `has_key` says whether the
+/// headers have a key. `Err` has the error for the client.
 pub(super) fn decide(
     index: usize,
     rule: &Rule,
@@ -139,9 +145,9 @@ pub(super) fn decide(
 ) -> Result<Decision, Problem> {
     let key_may_be_in_body = rule.keys().any(KeyRule::reads_body);
 
-    // The responses of gRPC and upgrades cannot be replayed. Such a request passes only if its rule
-    // needs no key, and either it has none, or the rule may read keys from the body, which may
-    // never end.
+    // The responses of gRPC and upgrades cannot be replayed, so such a request is rejected if it
+    // needs a key or has one. Its body may never end. So if the rule may read keys from the body,
+    // the request counts as having none.
     if !headers.is_guardable() {
         if (key_may_be_in_body || !has_key) && needs_no_key(rule) {
             return Ok(Decision::Unkeyed);
@@ -160,7 +166,8 @@ const fn needs_no_key(rule: &Rule) -> bool {
     !rule.key.required && rule.once_per.is_none()
 }
 
-/// Whether the headers alone have a key, under the current rule or a previous one.
+/// Whether the headers alone have a key, under the current rule or a previous one. Under
+/// `one_at_a_time`, whether the request may have a session. `Err` is the error for an invalid key.
 fn has_key_in_headers(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     match rule.one_at_a_time() {
@@ -216,7 +223,7 @@ pub(super) fn make_plan(
 }
 
 /// Lets a request from an unidentified client pass unguarded. Rejects it if its key looks like a
-/// placeholder that the client has not filled in: see [`key::template`].
+/// template that the client has not filled in: see [`key::template`].
 fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     if !rule.key.reads_body()

@@ -2,6 +2,10 @@
 //!
 //! `match.when` is a rule's condition on the request, which may need the body. A *session* is a
 //! customer's login, which a rule with `one_at_a_time` locks in place of a key.
+//!
+//! A rule in *enforce* mode stops duplicates, and one in *observe* mode only reports them. A
+//! `Selection` says whether one rule fits: `Other` means that it does not, and `Undecided` that the
+//! beginning of a large body lacks the field and no more is read, so the rule is skipped.
 
 use latchkey_core::config::{
     Config, NO_RULE, OnUnmatched, Rule, RuleMode, Target, overrides_method,
@@ -57,9 +61,11 @@ impl Undecided {
 
 /// What to do with a request for which no rule can be chosen.
 pub(super) struct NotChosen {
+    /// The index of the rule that rejects the request, or of the first that may apply once the body
+    /// has arrived.
     pub(super) rule: Option<usize>,
     pub(super) decision: Decision,
-    /// Set if the request has missed all rules: how close it came, for the statistics.
+    /// Set if no rule guards the request: how close it came to one, for the statistics.
     pub(super) reached: Option<Reached>,
 }
 
@@ -86,6 +92,7 @@ pub(super) fn choose_rule<'a>(
     let route_rule = route_rule(config, attributes)?;
     let no_rule = Reached::NoRule(route_rule.map(|(index, _)| index));
 
+    // A header such as `X-HTTP-Method-Override` can name another method, so match each of them.
     let overrides = headers
         .0
         .iter()
@@ -98,6 +105,7 @@ pub(super) fn choose_rule<'a>(
     }
 
     let target = Target::new(methods, headers.first(":authority").unwrap_or_default(), path);
+    // A route's own rule replaces the match by host and path, but its methods still apply.
     let first_match = match route_rule {
         Some((index, rule)) if rule.matches.has_method(&target) => Some((index, rule)),
         Some(_) => None,
@@ -107,8 +115,8 @@ pub(super) fn choose_rule<'a>(
         return Err(NotChosen::missed(no_rule, decide_unmatched(config, &target)));
     };
 
-    // The usual case: the first match has no condition, so no other rule needs a look. A single
-    // rule also gets the requests that lack its session, because no other rule could take them.
+    // The usual case: the first match has no condition, so no other rule needs a look. A request
+    // that lacks the rule's session may fit a later rule, so check that unless there is none.
     let is_only_rule = config.rules.len() == 1;
     if rule.matches.when.is_none()
         && !rule.matches.is_path_too_long(&target)
@@ -159,13 +167,15 @@ fn decide_unmatched(config: &Config, target: &Target<'_>) -> Decision {
     }
 }
 
-/// A request without a session does not fit a rule with `one_at_a_time`.
+/// Whether the request has the session that `rule` locks: `Fits` if so or if the rule locks none,
+/// `Other` if not, and `NeedsBody` if the body has yet to show it.
 fn select_by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Selection {
     let Some(part) = rule.one_at_a_time() else { return Selection::Fits };
     let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
     match body.arrived {
         // `part.path()` is set if the session is a field of the body.
         Arrived::Headers | Arrived::Beginning if part.path().is_some() => Selection::NeedsBody,
+        // The session may be in the part that is not read, so the request stays with this rule.
         Arrived::TooMuch if part.path().is_some() => Selection::Fits,
         _ if request.lacks_session(part) => Selection::Other,
         Arrived::Headers | Arrived::Beginning | Arrived::TooMuch | Arrived::Whole => {
@@ -174,7 +184,8 @@ fn select_by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Sel
     }
 }
 
-/// The first of the `candidates` whose `match.when` fits, and whose session the request has.
+/// The first of the `candidates` whose `match.when` fits, and whose session the request has. `Err`
+/// says what to do otherwise: wait for the body, reject the request, or let it pass.
 fn choose_by_condition<'a>(
     candidates: &[(usize, &'a Rule)],
     target: &Target<'_>,
@@ -187,6 +198,7 @@ fn choose_by_condition<'a>(
     // for which only the session is missing.
     let mut observed_refusal = None;
     let mut without_session = None;
+    // For the statistics if no rule fits: the rule that came closest, and why it did not fit.
     let mut reached = Reached::Condition(candidates.first().map_or(0, |(index, _)| *index));
 
     for &(index, rule) in candidates {
@@ -216,6 +228,7 @@ fn choose_by_condition<'a>(
             Selection::Fits | Selection::NeedsBody if possible.is_empty() => {
                 return Ok((index, rule));
             }
+            // This rule takes the request unless an earlier one does, which only the body can show.
             Selection::Fits | Selection::NeedsBody => {
                 possible.push((index, rule));
                 break;

@@ -1,4 +1,7 @@
-//! Finds the name of a request's client.
+//! Finds the name of a request's client: the authenticated caller, whose idempotency keys are kept
+//! apart from those of all others.
+//!
+//! The rule says whether the name is fixed, or comes from a header, a JWT or a certificate.
 
 use latchkey_core::config::{ClientName, ClientRule, MissingClient};
 use latchkey_core::http::problem::{Kind, Problem};

@@ -1,5 +1,9 @@
 //! Describes a request by method, path and request id, so that operators can check whether it took
-//! effect.
+//! effect. The descriptions are stored with the request's key, unless the rule turns off
+//! `store.request`.
+//!
+//! The key's record also gets the service's own host names, and the header in which the service got
+//! the key.
 
 use latchkey_core::config::{
     Host, REQUEST_BYTES_MAX, Rule, RuleMode, Target, UpstreamKey, plain_host,
@@ -139,8 +143,11 @@ fn truncate(text: &str, bytes_max: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text)
 }
 
-/// The header in which the service gets its key. `None` in the usual case: a derived key in
-/// `Idempotency-Key`. Empty if no header has the key, or the key cannot be shown.
+/// The header in which the service gets its key, so that operators can look the request up there:
+///
+/// * `None` in the usual case: `Idempotency-Key` has a key that the gateway derives.
+/// * An empty name if no header has the key, or the key cannot be shown.
+/// * Otherwise the header's name.
 pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Box<str>> {
     match (rule.mode, &rule.key.upstream) {
         (RuleMode::Enforce, UpstreamKey::Derived) => None,

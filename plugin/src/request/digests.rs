@@ -1,8 +1,14 @@
-//! The digests of a request, kept until its claim has been compared with the key's record.
+//! Hashes a request for its *claim*, the message that asks the server whether it may run. The
+//! hashes are kept until the server has compared the claim with the key's record.
 //!
 //! A *fingerprint* shows whether a retry is the same request. A *recipe* is the settings that say
 //! which parts of a request it covers. The record may have been stored under older settings, so a
-//! request is hashed with each recipe that it may have had.
+//! request is hashed with each recipe that it may have had. A claim lists the results as
+//! *candidates*.
+//!
+//! A *storage name* (`Subject`) says where the record is: namespace, client, and key or order.
+//! After a rule has changed, a key has previous names too, each with its own recipes. If the server
+//! finds the record under another name or format, it asks for a changed claim: a *detour*.
 
 use std::borrow::Cow;
 
@@ -49,7 +55,8 @@ struct Digest {
     /// The recipe's checksum.
     recipe: u32,
     value: RequestDigest,
-    /// The input of the hash, kept to hash it again for another host or format.
+    /// The input of the hash (the request's parts), kept to hash it again for another host or
+    /// format.
     framed: Framed,
     /// Whether `framed` can still compute the digest for another spelling of the host.
     has_body: bool,
@@ -98,6 +105,8 @@ impl Digests {
             .map(|(recipe, framed)| Digest::new(recipe, framed, request.authority))
             .collect();
 
+        // `has_changed` means that the first version hashed this request differently. Hashing it
+        // that way later needs the body, which in attached mode only Envoy keeps.
         let copies_body = rule.execute == Execute::Attached
             && digests.iter().any(|digest| digest.framed.has_changed())
             && request.body.len() <= COPIED_BYTES_MAX;
@@ -105,7 +114,8 @@ impl Digests {
         Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
     }
 
-    /// Hashes a `request` whose session is in `part`.
+    /// Hashes a `request` under `one_at_a_time`, which locks a customer's login session in place of
+    /// a key. `part` says where the request has that session, such as a cookie.
     pub(super) fn of_session(request: &Parts<'_>, part: &Part, rule: &Rule) -> Self {
         let lookup = find_key::Request {
             headers: request.headers,
@@ -161,8 +171,8 @@ impl Digests {
         candidates.take(CLAIM_CANDIDATES_MAX).collect()
     }
 
-    /// Changes `claim` as the server's reply asks, for example to use the key's previous storage
-    /// name. Returns the key's digest for the next claim, or `None` if the change is impossible.
+    /// Changes `claim` as the server's reply asks, and computes its candidates again. Returns the
+    /// digest of the storage name to claim next, or `None` if the change is impossible.
     pub(crate) fn apply_detour(
         &mut self,
         detour: Detour,
@@ -171,6 +181,7 @@ impl Digests {
         secrets: &[Secret],
     ) -> Option<Identity> {
         match detour {
+            // The key is already stored with this order, or with none, so claim it there.
             Detour::Order(order) => {
                 for subject in claim.previous.iter_mut().chain([&mut claim.subject]) {
                     subject.order = order;
@@ -223,6 +234,7 @@ impl Digests {
         for digest in self.digests.iter_mut().filter(|digest| digest.framed.has_changed()) {
             digest.value = digest.framed.as_at_first(body)?.digest(host);
             digest.recipe = FIRST_VERSION_RECIPE;
+            // `framed` has the current format, so a later change of the host must not use it.
             digest.has_body = false;
         }
         Some(())

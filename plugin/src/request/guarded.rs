@@ -74,8 +74,9 @@ impl Guarded {
 /// Adds to `claim` the digests by which the server recognises a request that follows an HTTP
 /// redirect, or a webhook event with the same body. Does nothing if the claim already has them.
 ///
-/// The claim calls these digests `deliveries`. A new claim omits them to save hashing, and says so
-/// in `omits_deliveries`. Each of the `secrets` gives its own digests.
+/// A request that follows a redirect has the same key but another URL, and would otherwise look
+/// like a reused key. The claim calls these digests `deliveries`. A new claim omits them to save
+/// hashing, and says so in `omits_deliveries`. Each of the `secrets` gives its own digests.
 pub(crate) fn add_deliveries(
     claim: &mut Claim,
     delivery: &Delivery,

@@ -3,6 +3,10 @@
 //! Such a digest is a *mask*. It changes when the gateways' secret is rotated, so a request also
 //! carries *aliases*: its client and label under the other secrets. A *label* is the user's own
 //! name for an operation, such as an order number.
+//!
+//! A `Subject` is what a request's record says about it, such as its client, key and label. The
+//! first of the `secrets` is the current one. With the aliases, the server still finds the records
+//! that were stored with the same label before a rotation.
 
 use latchkey_core::config::{ClientRule, Rule};
 use latchkey_core::fingerprint::Secret;
@@ -41,8 +45,8 @@ pub(super) fn of_subject(
     }))
 }
 
-/// Gives a labelled `subject` the client and the label that it has under each secret after the
-/// first. `labels` is empty if the label is no credential.
+/// Adds an alias to a labelled `subject` for each secret after the first. `labels` has the label's
+/// mask under each of those secrets, and is empty if the label is no credential.
 pub(super) fn add_other_secrets(
     subject: &mut Subject,
     client_rule: &ClientRule,
@@ -60,8 +64,8 @@ pub(super) fn add_other_secrets(
     }
 }
 
-/// Gives `subject` the labels of `other`, which is the same request with another spelling of a
-/// cookie.
+/// Adds the label and the aliases of `other` to the aliases of `subject`. Both are the same
+/// request, whose label comes from a cookie that can be read with or without its escapes.
 pub(super) fn add_aliases(subject: &mut Subject, other: &Subject) {
     if other.label == subject.label {
         return;

@@ -1,13 +1,16 @@
-//! The storage names of a request's key or order: the current name, and those from before a rule
-//! change.
-//!
-//! If a rule sets `orders`, the order is also looked up under the storage name that it has without
-//! that option.
+//! Finds all *storage names* under which the store may have a request's record: the current name,
+//! and those from before a rule change.
 //!
 //! A record is stored under a digest of its `Subject`: namespace, client, and key or order. If a
-//! rule changes one of these, a retry must still find the old record, or it would run again. An
-//! *order* is what `once_per` lets be paid once, whatever the key is. A *spelling* says whether a
-//! cookie's value is written with or without escapes.
+//! rule changes one of these, a retry must still find the old record, or it would run again. So a
+//! rule lists its `previous` versions, and each gives a name.
+//!
+//! An *order* is what `once_per` lets be paid once, whatever the key is. The setting `orders` names
+//! a group of rules that share orders, and changes an order's digest. So an order is also looked up
+//! as it was stored without that setting.
+//!
+//! A *spelling* says whether a cookie's value is written with or without escapes. A *label* is the
+//! user's own name for an operation, such as an order number, which operators search for.
 
 use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target};
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
@@ -100,6 +103,7 @@ impl Plan {
             let finder = NameFinder { spelling, ..finder };
             for mut other in finder.names().unwrap_or_default() {
                 let Some(current) = names.first_mut() else { break };
+                // The label may have both spellings too, so let each name carry the other's label.
                 masks::add_aliases(&mut current.subject, &other.subject);
                 masks::add_aliases(&mut other.subject, &current.subject);
 
@@ -114,7 +118,8 @@ impl Plan {
         Ok(names)
     }
 
-    /// The request's host if it is not spelled in the plain way. Otherwise empty.
+    /// The request's host if it differs from the plain spelling (lower case, no port). Otherwise
+    /// empty. The record keeps it, so that a retry can be hashed with the same spelling.
     fn unusual_host(&self) -> String {
         let host = self.header(":authority");
         if host.len() > HOST_BYTES_MAX || is_plain_host(host) {
@@ -146,6 +151,9 @@ impl Plan {
 // === impl NameFinder ===
 
 impl<'r> NameFinder<'_, 'r> {
+    /// The request's names under the current rule, then under its previous versions, and then in
+    /// older forms. Empty if the request has no key and needs none. `Err` if its key, client or
+    /// order is missing or invalid.
     fn names(&self) -> Result<Vec<StorageName<'r>>, Problem> {
         let Self { plan, config, rule, request, spelling, .. } = *self;
 
@@ -155,8 +163,9 @@ impl<'r> NameFinder<'_, 'r> {
             .iter()
             .map(|previous| request.key_spelled(&previous.key, spelling).ok().flatten())
             .collect();
-        // Accept the key where a previous rule had it, because clients do not switch at the moment
-        // that the rule changes.
+        // Without a key where the rule now expects it, accept one where a previous rule had it:
+        // clients do not switch at the moment that the rule changes. Only under `once_per` does a
+        // request without any key get a name, that of its order.
         let key = match (&current_key, previous_keys.iter().flatten().next()) {
             (Ok(Some(key)), _) | (_, Some(key)) => Some(key),
             (Err(error), None) => return Err(key_invalid(rule, error)),
@@ -180,6 +189,7 @@ impl<'r> NameFinder<'_, 'r> {
             recipes: &rule.fingerprints,
         });
 
+        // A previous version that finds no key or order of its own uses the current one.
         let previous_rules = rule.previous.iter().zip(&previous_keys).zip(&plan.previous_clients);
         for ((previous, previous_key), previous_client) in previous_rules {
             let previous_order = match &previous.once_per {
@@ -279,10 +289,13 @@ impl<'r> NameFinder<'_, 'r> {
         }
     }
 
+    /// Builds the storage name for `naming`, along with what the record shows operators about the
+    /// request.
     fn subject(&self, naming: &Naming<'_, '_>, client: &str, label: &str) -> Subject {
         let Self { plan, rule, request, secrets, .. } = *self;
         let key = naming.key.as_ref();
         let key_text = key.map_or("", |found| found.key.as_str());
+        // A key can consist of several parts of the request. Operators see the others next to it.
         let other_parts = key.map_or("", |found| &found.other_parts);
 
         let scope = key.and_then(|found| {
@@ -292,6 +305,8 @@ impl<'r> NameFinder<'_, 'r> {
             Some(session) if rule.key.is_session => request.session_request(rule, session, secrets),
             Some(_) | None => None,
         };
+        // `statuses` is the rule's `outcomes` setting, which says what responses mean. The record
+        // keeps a copy, and the service's host names if a condition compares redirects with them.
         let has_outcomes = !rule.statuses.json.is_empty();
         let needs_hosts = rule.statuses.needs_hosts();
 
@@ -340,6 +355,7 @@ fn older_namings<'a, 'r>(namings: &[Naming<'a, 'r>]) -> Vec<Naming<'a, 'r>> {
     }
 
     for naming in namings {
+        // Earlier releases read some keys differently.
         let former_names = naming.key.iter().flat_map(Found::former_names);
         older.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
 

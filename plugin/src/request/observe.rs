@@ -1,8 +1,13 @@
-//! Observe mode: what a rule would have done with a request that passes unchanged.
+//! Observe mode: the request passes unchanged, and the filter reports what its rule would have
+//! done. This file prepares that report, an `Observation`, from the request.
 //!
 //! The server finds repeats by an observation's `name`: a digest of the key, or of the content if
 //! there is no key. `other_name` has the content's digest next to a key, which shows a client that
 //! retries with a new key.
+//!
+//! `once_per` guards an order whatever its key is, and `one_at_a_time` locks a customer's login
+//! *session* in place of a key. A *claim* is the message that would have asked the server whether
+//! the request may run.
 
 use latchkey_core::config::{Config, KeyRule, Rule};
 use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};
@@ -20,8 +25,8 @@ use super::errors::key_missing;
 use super::guarded::add_deliveries;
 use super::{Attributes, Decision, Guarded, Headers, Plan, description, masks};
 
-/// Decides on a request in observe mode. `Err` has the error that enforce mode would have sent to
-/// the client.
+/// Decides on a request in observe mode. `has_key` says whether its headers have a key, or why that
+/// key is invalid. `Err` has the error that enforce mode would have sent to the client.
 pub(super) fn decide(
     index: usize,
     rule: &Rule,
@@ -38,8 +43,10 @@ pub(super) fn decide(
         && !rule.keys().any(KeyRule::reads_body)
         && headers.is_guardable()
     {
-        // Without a key, observe the request anyway: equal content suggests a retry.
-        match make_plan(index, rule, false, headers, attributes) {
+        // Without a key, observe the request anyway: equal content from one client suggests a
+        // retry. If the client is unknown too, there is nothing to compare.
+        let has_key = false;
+        match make_plan(index, rule, has_key, headers, attributes) {
             Ok(decision @ Decision::Guard(_)) => decision,
             Ok(_) | Err(_) if rule.key.required => return Err(key_missing(rule)),
             Ok(_) | Err(_) => Decision::Unkeyed,
@@ -97,13 +104,18 @@ pub(crate) struct ObservedRequest {
     /// The claim that enforce mode would have sent. `None` if the request has neither a key nor an
     /// order id.
     pub(crate) claim: Option<Claim>,
+    /// Set for an unauthenticated webhook event or a JSON-RPC request, whose replay would have been
+    /// checked or adapted.
     pub(crate) recipient: Option<Recipient>,
+    /// The request's method, address and body, to recognise a request that follows a redirect.
     pub(crate) delivery: Delivery,
+    /// Whether the request has a payment header, as in x402.
     pub(crate) has_payment: bool,
 }
 
 impl Plan {
     /// Collects what observe mode reports about the request, now that its `body` has arrived.
+    /// `None` only if the configuration lacks the rule, a secret or a fingerprint setting.
     pub(crate) fn observe(
         self,
         config: &Config,
@@ -149,6 +161,8 @@ impl Plan {
         let compares_content = rule.once_per.is_none() && !rule.key.is_session;
         let client = compares_content.then(|| client_identity(config, &observation.client));
 
+        // The request has no key, order or session, so there is no claim. Only its content can show
+        // a retry.
         if names.is_empty() {
             if let Some(client) = client
                 && lacks_only_key

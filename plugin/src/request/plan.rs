@@ -2,6 +2,10 @@
 //!
 //! A *claim* asks the server for the right to run the request. It has the key's storage name, and
 //! the fingerprints (`candidates`) by which the server tells a retry from another request.
+//!
+//! A *storage name* (`Subject`) says where the key's record is: namespace, client, and key or
+//! order. A rule can list its *previous* versions, whose names the claim carries too, so that a
+//! retry still finds its record after the rule has changed.
 
 use std::borrow::Cow;
 
@@ -93,10 +97,12 @@ impl Plan {
         let mut subjects = subjects.into_iter();
         let subject = subjects.next()?;
         let identity = Identity::of(&subject);
+        // The rule's settings that the record keeps, such as its lease and retention.
         let terms = rule.terms_for(&subject.client);
 
         let (digests, recipient, delivery) = self.with_parts(&body, |parts| {
             let recipient = Recipient::of(rule, &terms, parts, secrets);
+            // Such a rule locks a customer's login session, found in `part`, in place of a key.
             let digests = match rule.one_at_a_time() {
                 Some(part) => Digests::of_session(parts, part, rule),
                 None => Digests::new(parts, &recipes, rule),
@@ -119,6 +125,7 @@ impl Plan {
             // The engine sets these two later, if the request has to wait or belongs to a session.
             waited: false,
             age_us: 0,
+            // Whether the request must not run while the store is known to have lost data.
             heeds_loss: rule.heeds_loss,
         };
 

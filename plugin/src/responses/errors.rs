@@ -33,6 +33,7 @@ impl HttpResponse {
         let (problem, metric) = match verdict {
             Verdict::Completed(Outcome::Response(response)) => {
                 let replay = if rule.key.is_session {
+                    // A double click: the same request in the same session.
                     Self::of_twin(response, &rule.responses)
                 } else {
                     Self::replay(response, &rule.responses)
@@ -42,6 +43,7 @@ impl HttpResponse {
             Verdict::Completed(Outcome::Tombstone { status, location }) => {
                 return (Self::tombstone(status, location, &rule.responses), Metric::Replays);
             }
+            // The request ran while its rule only observed, so no response was stored.
             Verdict::Observed { status } => {
                 return (Self::tombstone(status, None, &rule.responses), Metric::Replays);
             }
@@ -58,6 +60,7 @@ impl HttpResponse {
             Verdict::Mismatch => (mismatch(rule), Metric::Mismatches),
             Verdict::OrderCompleted { status } => (order_completed(status), Metric::OrderCompleted),
             Verdict::MayHavePaid => (may_have_paid(), Metric::Conflicts),
+            // This request's own claim was granted earlier and has ended, so only a retry can run.
             Verdict::Spent => (retry_later(0, rule), Metric::RetryLater),
         };
 
@@ -302,13 +305,15 @@ fn order_completed(status: u16) -> Problem {
     Problem { order_status: Some(status), ..Problem::new(Kind::OrderCompleted, 409, detail) }
 }
 
-/// This error has no `Retry-After`, so that no client pays again by itself.
+/// The error for a request of a login session in which an earlier request may have paid. It has no
+/// `Retry-After`, so that no client pays again by itself.
 fn may_have_paid() -> Problem {
     let detail = "This request was not sent, because an earlier request of this session may have \
                   paid. Look at the orders before you pay again.";
     Problem::new(Kind::MayHavePaid, 409, detail)
 }
 
+/// The error for a key or order that is blocked, because an earlier attempt's outcome is unknown.
 fn held(rule: &Rule) -> Problem {
     if rule.once_per.is_some() {
         let detail = "We could not confirm the result of a request for this order. No other \
@@ -347,6 +352,7 @@ fn mismatch(rule: &Rule) -> Problem {
     Problem::new(Kind::KeyReused, rule.mismatch_status, detail)
 }
 
+/// The error for a key whose record has a fingerprint that this gateway cannot compute.
 fn rule_changed(backoff: Backoff) -> Problem {
     Problem::new(
         Kind::RuleChanged,

@@ -1,5 +1,8 @@
 //! The unencrypted metadata that is stored with an encrypted response, in both enforce mode and
 //! observe mode.
+//!
+//! The gateway encrypts (*seals*) a response before the server stores it. The server still has to
+//! decide what retries get, and reads these facts for that.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::session::CookieDigest;
@@ -39,8 +42,9 @@ impl ResponseFacts {
         recipient: Option<&Recipient>,
         secret: &Secret,
     ) -> Sealed {
-        // The refused webhook may be forged. So only a delivery with the same body gets this
-        // refusal as a replay, and the real event can still run.
+        // Anyone can forge an unauthenticated webhook with a real event's id. So if the service has
+        // refused it, only a delivery with the same body gets that refusal as a replay, and the
+        // real event can still run.
         let only_for = match recipient {
             Some(recipient) if terms.refuses_event(sealed.status, self.kind) => {
                 recipient.signed_body(secret).map(Box::new)

@@ -1,4 +1,9 @@
 //! Adapts a response to each client that gets it, because many clients can share one response.
+//!
+//! A stored response is *replayed* to every retry of its key. A [`Reader`] is a client that needs
+//! the gateway's errors in another format. A [`Recipient`] is a request that must not get just any
+//! response of its key: a webhook event from an unauthenticated sender, who may only have guessed
+//! the event's id, or a JSON-RPC request, whose response must repeat its ids.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::page;
@@ -102,6 +107,7 @@ impl HttpResponse {
         };
 
         let Response { status, mut headers, body, .. } = response;
+        // Fitting may have dropped the gateway's own headers, so restore them exactly once.
         headers.retain(|header| !is_added_by_gateway(header));
         headers.extend(self.headers.iter().filter(|header| is_added_by_gateway(header)).cloned());
 

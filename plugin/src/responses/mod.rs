@@ -1,4 +1,8 @@
 //! A response to a client: fresh from the upstream, a replay, or an error of the gateway.
+//!
+//! A *replay* is the stored response of an earlier request with the same idempotency key. A
+//! *problem* is an error of the gateway, by default as problem details in JSON. Many clients can
+//! share one [`HttpResponse`], so some headers are added for each client just before it is sent.
 
 mod errors;
 mod facts;
@@ -86,6 +90,7 @@ impl HttpResponse {
     /// The response for one of the gateway's own errors, in the rule's error format.
     #[must_use]
     pub fn problem(problem: &Problem, rule: &ResponseRule) -> Self {
+        // Each error of a webhook event has status 503, so that its sender delivers it again.
         let is_event = rule.errors == ErrorFormat::Events;
         let status = if is_event { 503 } else { problem.status };
         let problem = Problem { status, ..problem.clone() };
@@ -133,6 +138,7 @@ impl HttpResponse {
     /// The replay of a stored response.
     #[must_use]
     pub fn replay(mut response: Response, rule: &ResponseRule) -> Self {
+        // A stored response may carry a note of the request that it answered, which no client sees.
         let made_for = take_note(&mut response);
         let Response { status, mut headers, body, .. } = response;
         headers.push((ours::REPLAYED.to_owned(), b"true".to_vec()));
@@ -149,6 +155,7 @@ impl HttpResponse {
             made_for,
             has_key_succeeded: false,
         };
+        // Some client libraries retry this status, but each retry would only get this replay again.
         if libraries_retry(status) { replay.without_retry() } else { replay }
     }
 
