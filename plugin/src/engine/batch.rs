@@ -32,7 +32,8 @@ const OPERATIONS_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 900_000;
 
 impl Engine {
-    /// Sends the queued operations to the server, up to each queue's limit on concurrent calls.
+    /// Sends the queued operations to the server, up to each queue's limit on concurrent calls. If
+    /// nothing can be sent, may send an empty call instead. `out` gets the commands for the calls.
     pub(super) fn flush(&mut self, now_us: u64, out: &mut Vec<Command>) {
         let is_clock_known = self.clock.at(now_us).is_some();
         if !is_clock_known || self.lanes.is_empty() {
@@ -117,8 +118,8 @@ impl Engine {
         }
 
         let need = execution.needs(now_us);
-        // A large response has arrived while the execution was queued for a lease renewal. Move the
-        // execution to the queue for large responses.
+        // The upstream's response has arrived while the execution was queued for a lease renewal.
+        // It is large, so move its report to the queue for large responses.
         if lane != Lane::Large && Lane::of(execution, need) == Lane::Large {
             self.enqueue(id, None, now_us);
             return None;
@@ -144,14 +145,19 @@ impl Engine {
 
         let rule_allows_waiting =
             self.config.rules.get(execution.rule).is_some_and(|rule| rule.on_conflict.wait_ms > 0);
+        // Tell the server whether the request would wait if its key has no result yet, and whether
+        // it is already waiting.
         message.may_wait = rule_allows_waiting && is_new_request;
         message.waits = matches!(execution.stage, Stage::Waiting { .. });
 
         execution.operation = OperationState::Sent { need, at_us: now_us };
+        // The same deadline on our own clock. An unanswered operation is not resent before it.
         execution.void_us = now_us.saturating_add(timeout_us);
         Some(message)
     }
 
+    /// Adds the command that sends `operations` to `out`, and keeps `batch` until the call ends.
+    /// Each call also carries this gateway's status and its latest counts.
     fn send_batch(
         &mut self,
         batch: Batch,
@@ -209,6 +215,7 @@ impl Engine {
         out: &mut Vec<Command>,
     ) {
         let Some(batch) = self.batches.remove(&batch_id) else { return };
+        // After a large batch, the next one waits a moment to fill up.
         self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now_us);
 
         let reply = read_call_result(result);
@@ -231,6 +238,7 @@ impl Engine {
         out: &mut Vec<Command>,
     ) {
         let timeout_us = self.call_timeout_us(batch.lane);
+        // Update the estimate of the store's clock, on which the deadlines are based.
         self.clock.observe(reply.now_us, now_us, timeout_us);
         if batch.lane == Lane::Usual {
             self.round_trip.observe(now_us.saturating_sub(batch.sent_us));

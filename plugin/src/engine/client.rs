@@ -1,5 +1,10 @@
 //! Answers the client of an execution, which is the filter's work on one request. Answering takes
 //! the HTTP stream's id out of the execution, so no client is answered twice.
+//!
+//! An execution first asks the server for a *claim* on its idempotency key. If that is refused, the
+//! client gets a *verdict*, such as the replay of a stored response. If it is granted, the request
+//! runs, and the client gets that *fresh* response, usually once the server has stored it. The
+//! methods here do no I/O: they push commands for Envoy to `out`.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::hint::Hint;
@@ -54,9 +59,9 @@ impl Execution {
         self.stage = Stage::Gone;
     }
 
-    /// Tells the client to retry, because the server says that this execution's claim was granted
-    /// earlier and has ended. The reply with that grant was lost, so the execution reports that it
-    /// sent nothing upstream.
+    /// Tells the client to retry, because this execution's claim is *spent*: the server granted it
+    /// earlier, but that reply was lost, and the grant has since ended. The execution then reports
+    /// that it sent nothing upstream.
     pub(super) fn answer_spent(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         self.answer_with_verdict(Verdict::Spent, rule, out);
         self.stage = Stage::Abandoning;
@@ -76,6 +81,7 @@ impl Execution {
                 // A key that looks like an unfilled template never passes unguarded: 0.3.0 rejected
                 // such keys, and an upgrade must not let them run unchecked.
                 let is_template = key::template(&self.claim.subject.key).is_some();
+                // `on_state_failure: pass` lets a request run unguarded if no server answers.
                 let passes_unguarded = rule.passes_without_state() && !is_template;
                 self.give_up(rule, passes_unguarded, out);
             }
@@ -92,7 +98,8 @@ impl Execution {
         }
     }
 
-    /// Gives up on getting a claim. The request then passes unguarded, or its client gets an error.
+    /// Gives up on getting a claim, and withdraws it if it may have been granted. The request goes
+    /// upstream without one if `passes_unguarded`, and otherwise its client gets 503.
     pub(super) fn give_up(&mut self, rule: &Rule, passes_unguarded: bool, out: &mut Vec<Command>) {
         out.push(Command::Count(Metric::StateFailures));
 
@@ -131,6 +138,7 @@ impl Execution {
 
         match fresh {
             FreshResponse::FromFilter { mut response, is_body_in_outcome } => {
+                // To save memory, only the report to the server has had the body so far.
                 if is_body_in_outcome && let Report::Complete(Outcome::Response(outcome)) = report {
                     // Move the body out of the outcome only once the server has stored it. Until
                     // then, copy it.
@@ -145,6 +153,7 @@ impl Execution {
                 }
                 self.answer_client(response, out);
             }
+            // Envoy's router has sent the request, and still has the response.
             FreshResponse::PausedInEnvoy { hint } => {
                 if let Some(stream) = self.stream.take() {
                     let expose = self.request.cross_origin;

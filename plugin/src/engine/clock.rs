@@ -1,10 +1,11 @@
-//! A lower bound of the store's clock, so that the filter can give each operation a deadline
-//! (`void_after`) on it.
+//! Estimates the clock of the *store*, the database behind Latchkey's server, so that the filter
+//! can give each of its messages (*operations*) a deadline on that clock.
 //!
 //! Each reply has the store's time. Later the clock shows at least that, plus the time since the
-//! reply arrived. `void_after` is based on this bound: when a call has timed out here, its
-//! operation can no longer take effect in the store, and no copy can act later. This assumes that
-//! clocks run at the same rate during a timeout.
+//! reply arrived. An operation's deadline (`void_after`) is this lower bound plus the call's
+//! timeout, and the store ignores the operation after it. So when a call has timed out here, no
+//! copy of its operation can act later. This assumes that clocks run at the same rate during a
+//! timeout.
 
 /// A lower bound of the store's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

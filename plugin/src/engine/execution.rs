@@ -2,6 +2,11 @@
 //! request upstream, and report the result. This file has its stage, its claim and its memory.
 //!
 //! Other files of the engine add what an execution does at each stage.
+//!
+//! A *claim* asks for the right to run the request. If the server grants it, the execution has a
+//! *ticket* with its attempt's number, and a *lease*: the time for which it owns the key unless it
+//! renews. An *operation* is one message to the server, such as a claim, a renewal or a report. A
+//! *ledger* counts the memory of a worker's executions, for each client.
 
 use latchkey_core::fingerprint::{Fingerprint, Secret};
 use latchkey_core::http::hint::Hint;
@@ -34,7 +39,8 @@ pub(super) struct Execution {
     pub(super) operation: OperationState,
     /// How many tries of the current operation got no reply. The backoff grows with this count.
     pub(super) tries: u32,
-    /// Whether a claim went out and its result is unknown.
+    /// Whether the server has granted a claim of this execution, or may have. If the request is
+    /// then not sent, the claim must be withdrawn.
     pub(super) claim_may_have_landed: bool,
     /// The bytes that the worker's memory accounting currently charges to this execution.
     pub(super) bytes: u64,
@@ -64,10 +70,12 @@ pub(super) struct Execution {
     /// When the last operation sent to the server can no longer take effect, on the gateway's
     /// clock.
     pub(super) void_us: u64,
-    /// Whether the server has replied that a retry budget must be charged first. The claim then
-    /// moves to the queue for retries.
+    /// Whether the server has replied that this retry must first be charged to a retry budget,
+    /// which is slow. The claim then moves to the queue for retries.
     pub(super) needs_retry_token: bool,
+    /// The failures to store a large response.
     pub(super) failures: Failures,
+    /// Whether the upstream call may outlast the rule's timeout.
     pub(super) listening: Listening,
 }
 
@@ -278,6 +286,8 @@ impl Report {
 // === impl Execution ===
 
 impl Execution {
+    /// An execution for the request of `stream`, whose claim the caller must queue. `bytes` is the
+    /// memory that the caller has already charged for it.
     pub(super) fn new(
         stream: u32,
         guarded: Guarded,
@@ -386,9 +396,9 @@ impl Execution {
             && !self.claim_may_have_landed
     }
 
-    /// Whether the claim's lease is still valid, so that the request may go upstream. If not, the
-    /// execution claims again instead of renewing: a renewal could restore a deleted record with an
-    /// outdated fencing token.
+    /// Whether the claim's lease is still valid, so that the request may go upstream. If not, drops
+    /// the ticket, so that the execution claims again instead of renewing: a renewal could restore
+    /// a deleted record with an outdated fencing token.
     pub(super) fn may_send(&mut self, now_us: u64) -> bool {
         let has_claim = self.lease.is_valid(now_us);
         if !has_claim {
@@ -426,6 +436,7 @@ impl Execution {
         self.tries = 0;
 
         let is_in_flight = matches!(self.operation, OperationState::Sent { .. });
+        // A claim that is still in flight may yet be granted, so wait for its reply.
         if self.has_nothing_to_report() && !is_in_flight {
             self.stage = Stage::Gone;
         }

@@ -99,12 +99,17 @@ impl Engine {
     }
 
     /// Schedules the retry of an operation that got no reply, for a time when no earlier copy can
-    /// take effect any more.
+    /// take effect any more. It will share a call only with operations of the same `group`, which
+    /// is one half of a failed batch.
+    ///
+    /// Ends the execution instead if its client has given up, and its claim surely was not granted.
     fn retry_later(&mut self, id: u64, failure: CallFailure, group: Option<u64>, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
 
         let may_have_arrived = failure != CallFailure::NeverSent;
         if may_have_arrived && let OperationState::Sent { need, .. } = execution.operation {
+            // The size of a stored response may be the cause, so send large ones singly for a
+            // while.
             if need == Need::Report && execution.is_large() {
                 self.lanes.serial_until_us = execution.note_large_failure(now_us);
             }
@@ -139,6 +144,8 @@ impl Execution {
     /// got no reply.
     fn pause_us(&self) -> u64 {
         let doublings = self.tries.min(DOUBLINGS_MAX);
+        // `Abandoning` withdraws a claim whose request was never sent. Until then, the key is
+        // blocked.
         let pause_max_us = if matches!(self.stage, Stage::Abandoning) {
             (self.claim.terms.lease_us / 6).min(ABANDONED_PAUSE_MAX_US)
         } else {
@@ -156,6 +163,7 @@ impl CallError {
 
 /// The server's reply in `result`, or why there is none.
 pub(super) fn read_call_result(result: CallResult) -> Result<RawReply, CallError> {
+    // Some of Envoy's own errors, such as a refused connection, prove that nothing was sent.
     let failure_by_origin = match origin(Route::Direct, &result.facts()) {
         Origin::NeverSent => CallFailure::NeverSent,
         Origin::Upstream(_) | Origin::Filter(_) | Origin::Unknown => CallFailure::Unknown,
@@ -175,6 +183,7 @@ pub(super) fn read_call_result(result: CallResult) -> Result<RawReply, CallError
         Some(401) => {
             Err(CallError::new(failure, "the server rejected the token. Check `state.token_env`"))
         }
+        // Whoever has answered does not know the path, and so has applied nothing.
         Some(404) => Err(CallError::new(
             CallFailure::NeverSent,
             "status 404. Upgrade the server first, and check `state.cluster`",

@@ -143,7 +143,7 @@ impl CallResult {
     }
 
     /// How an upstream call that uses gRPC status codes has failed, if its HTTP status does not
-    /// show the failure.
+    /// show the failure. The body is read only if it `is_whole`.
     pub(crate) fn rpc_ending(&self, is_whole: bool) -> Option<Ending> {
         let Self::Ended { status: Some(status), headers, body } = self else { return None };
         Ending::of(*status, headers, is_whole.then_some(body.as_slice()))

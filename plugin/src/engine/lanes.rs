@@ -4,6 +4,10 @@
 //! An *operation* is a message about one request, such as the claim of its key, or the report of
 //! its result. The lanes hold the ids of *executions*, which are the filter's work on one request
 //! each.
+//!
+//! Each call to the server carries a *batch* of operations from one lane. If a call fails, one of
+//! its operations may be the cause. So the batch is split into two *groups*, which are retried in
+//! separate calls, and split again if they fail.
 
 use std::collections::VecDeque;
 
@@ -35,8 +39,9 @@ pub(super) struct Ready {
 }
 
 impl Ready {
-    /// This operation's group id, if its batch has failed and was split into groups for the retry.
-    /// All groups with ids up to `merged_up_to` are merged into one.
+    /// The group in which this operation is sent. `None` if its batch was never split. With
+    /// `merged_up_to` at 7, the groups 3 and 5 both count as 7 and share a call, while 9 stays
+    /// apart.
     fn merged_group(&self, merged_up_to: u64) -> Option<u64> {
         self.group.map(|group| group.max(merged_up_to))
     }
@@ -66,9 +71,9 @@ pub(super) struct Lanes {
     retries: VecDeque<Ready>,
     large: VecDeque<Ready>,
     background: VecDeque<Ready>,
-    /// A failed batch is split into groups for the retry. Groups with ids up to this value may
-    /// share a call again. An outage halves batches until each operation is alone, and each would
-    /// otherwise need its own call later.
+    /// Groups with ids up to this value may share a call again. An outage halves batches until each
+    /// operation is alone. So once a call of a group succeeds, all groups so far are merged.
+    /// Otherwise each operation would need its own call.
     pub(super) merged_up_to: u64,
     /// After a large outcome has failed to reach the server, large outcomes are sent one at a time
     /// until this time.
@@ -78,6 +83,7 @@ pub(super) struct Lanes {
 impl Lane {
     pub(super) const ALL: [Self; 4] = [Self::Usual, Self::Retries, Self::Large, Self::Background];
 
+    /// The lane for the operation that `execution` has to send next (`need`).
     pub(super) fn of(execution: &Execution, need: Need) -> Self {
         match need {
             Need::Claim if execution.needs_retry_token => Self::Retries,
@@ -132,8 +138,8 @@ impl Engine {
         }
     }
 
-    /// Requeues each execution in the queues for slow operations. If its lease renewal has become
-    /// due meanwhile, it moves to the main queue for the renewal.
+    /// Chooses the lane of each execution in the slow lanes again. If its lease, the time for which
+    /// it owns its key, has to be renewed by now, it moves to the usual lane for that renewal.
     pub(super) fn requeue_slow_lanes(&mut self, now_us: u64) {
         for lane in [Lane::Retries, Lane::Large, Lane::Background] {
             for Ready { execution, group } in std::mem::take(self.lanes.of(lane)) {

@@ -1,8 +1,10 @@
-//! Backoff for a large outcome that does not reach the server. After too many failures, only its
-//! status is stored.
+//! Handles an upstream's response that is so large that the call to store it at the server fails.
+//! The call is retried with backoff. After too many failures, only the response's status is stored.
 //!
-//! After each failure, the execution renews its lease before it tries again. So an outage counts as
-//! one failure, however long it lasts.
+//! An *execution* is the filter's work on one request, and its *lease* is the time for which it
+//! owns the request's key. After each failure, the execution renews its lease, which is a small
+//! call, and tries again only once that has been answered. So an outage of the server counts as one
+//! failure, however long it lasts.
 
 use latchkey_core::network::LARGE_BYTES;
 use latchkey_core::record::Outcome;
@@ -58,6 +60,7 @@ impl Engine {
         }
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
+        // If the client still waits, give it the whole response before the body is dropped.
         execution.answer_with_fresh_response(Stored::NotInTime, out);
 
         if let Stage::Reporting { report: Report::Complete(outcome), .. } = &mut execution.stage

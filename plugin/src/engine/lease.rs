@@ -11,8 +11,10 @@ impl Lease {
     /// The execution does not own its key, so there is nothing to renew.
     pub(super) const NONE: Self = Self { valid_until_us: 0, renew_at_us: u64::MAX };
 
-    /// The lease counts from when its operation was sent, because the store may have applied the
-    /// operation at once. The renewal is due after a third of a whole lease.
+    /// A lease of which the server says that `left_us` remain, out of a full length of `whole_us`.
+    ///
+    /// It counts from `sent_us`, when the claim or renewal was sent, because the store may have
+    /// applied that at once. The renewal is due after a third of the full length.
     pub(super) fn new(left_us: u64, whole_us: u64, sent_us: u64) -> Self {
         Self {
             valid_until_us: sent_us.saturating_add(left_us),

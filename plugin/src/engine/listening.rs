@@ -1,5 +1,9 @@
 //! Waiting ("listening") for an upstream's response that comes after the timeout.
 //!
+//! An *execution* is the filter's work on one request. At its rule's timeout, it tells the client
+//! and the server that the outcome is unknown. With `listen_ms`, the call stays open that much
+//! longer, so that a late answer can still settle the outcome.
+//!
 //! A filter cannot cancel a call or extend its timeout. So while `limits.listening_max` has room, a
 //! call gets the long timeout when it is sent, and the engine itself watches the rule's timeout:
 //!
@@ -46,7 +50,7 @@ pub(super) struct Allowance {
 
 impl Allowance {
     /// Lets the call of execution `id` outlast the rule's timeout, if the rule has `listen_ms` and
-    /// fewer than `max` calls do so already.
+    /// fewer than `max` calls do so already. Returns the call's deadlines, or else `Listening::No`.
     pub(super) fn admit(&mut self, id: u64, rule: &Rule, max: u32, now_us: u64) -> Listening {
         let Execute::Detached { timeout_ms, listen_ms: listen_ms @ 1.., .. } = rule.execute else {
             return Listening::No;
@@ -63,8 +67,9 @@ impl Allowance {
 }
 
 impl Listening {
-    /// Whether a failure that is reported at `now_us` came before the rule's timeout, is that
-    /// timeout, or came after it.
+    /// What a failure that is reported at `now_us` tells the server about the call: it is still
+    /// open after its timeout (`TimedOut`), this is its late answer (`Late`), or no late answer
+    /// will follow (`InTime`).
     pub(super) const fn timing(&self, now_us: u64) -> Timing {
         match self {
             Self::AfterTimeout { until_us } | Self::Answered { until_us, .. }
@@ -80,7 +85,8 @@ impl Listening {
         }
     }
 
-    /// Notes that the rule's timeout has passed. Returns true the first time.
+    /// Moves on to `AfterTimeout` if the rule's timeout has passed. Returns true only when it does
+    /// so.
     pub(super) fn times_out(&mut self, now_us: u64) -> bool {
         let Self::BeforeTimeout { timeout_at_us, until_us } = *self else { return false };
         let is_due = now_us >= timeout_at_us;
@@ -163,6 +169,8 @@ impl Engine {
     /// the timeout.
     fn report_late_response(&mut self, id: u64, report: Report, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
+        // An execution sends one report at a time. If that of the timeout is still under way, keep
+        // this one until `keep_for_late_response` takes it.
         if let Stage::Listening = execution.stage {
             self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
             // The execution counts as in flight again. `recount` below adds its bytes.
@@ -186,6 +194,7 @@ impl Engine {
                 execution.stage = Stage::Listening;
                 execution.operation = OperationState::Idle;
 
+                // From now on it only listens, so it counts towards no limit of requests or memory.
                 let bytes = std::mem::take(&mut execution.bytes);
                 self.memory.remove(execution.client(), bytes);
                 self.allowance.only_listening = self.allowance.only_listening.saturating_add(1);
@@ -211,8 +220,8 @@ impl Execution {
     /// Replaces the client's 504 with one that tells it to retry. Call this once the server has
     /// recorded that the upstream call is still open: a retry then waits, and cannot run twice.
     pub(super) fn invite_retry(&mut self, rule: &Rule) {
-        // Only `on_ambiguous: hold` needs this. The 504 of `reexecute` and `ask` says "retry"
-        // anyway.
+        // Only `on_ambiguous: hold`, which blocks a key whose outcome is unknown, needs this. The
+        // 504 of `reexecute` and `ask` says "retry" anyway.
         let holds =
             self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Hold);
         if !holds || !timeout_may_invite_retry(rule) {

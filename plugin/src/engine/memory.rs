@@ -1,4 +1,4 @@
-//! The executions and memory that a worker's requests use, in total and per client.
+//! Limits a worker's requests in flight (*executions*) and their memory, in total and per client.
 //!
 //! Each client gets a share of what the others leave free. So a client whose requests are slow or
 //! large cannot stop those of others, however many there are.

@@ -90,7 +90,7 @@ pub const STATE_TRIES: u32 = 3;
 /// once, so if it is still missing after this time, an earlier filter has rejected the request.
 const ADOPTION_US: u64 = 1_000_000;
 
-/// The value of the argument `is_whole` if no part of the response's body was left out.
+/// For the argument `is_whole` of `on_upstream_response`: no part of the body was left out.
 const WHOLE_BODY: bool = true;
 
 /// The shortest time between two warnings in the log.
@@ -101,6 +101,7 @@ const WARNING_INTERVAL_US: u64 = 1_000_000;
 pub struct Engine {
     config: Config,
     secrets: Vec<Secret>,
+    /// What each call tells the server about this worker, such as its version and load.
     gateway: wire::Gateway,
     clock: ClockEstimate,
     /// Boxed, because an execution has 1 kB and the map moves its values on inserts and removals.
@@ -109,6 +110,7 @@ pub struct Engine {
     batches: BTreeMap<u64, Batch>,
     /// The queues of operations for the next calls to the server.
     lanes: lanes::Lanes,
+    /// An estimate of the round-trip time to the server.
     round_trip: RoundTrip,
     /// The duplicates that wait for a running request.
     waits: WaitQueues,
@@ -297,6 +299,7 @@ impl Engine {
                 of_route.unwrap_or_default()
             }
         };
+        // If the server has just told an identical request to wait, this one need not ask again.
         let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&request, now_us);
 
         let id = self.allocate_id();
@@ -320,7 +323,8 @@ impl Engine {
         u64::from(self.config.state.timeout_ms).saturating_mul(1_000)
     }
 
-    /// Finds the executions of all `gone` streams in one pass: thousands of clients can hang up at
+    /// Notes that the clients of the `gone` streams have hung up. A waiting duplicate then ends,
+    /// and any other execution goes on. Takes one pass, because thousands of clients can hang up at
     /// once.
     fn on_streams_gone(&mut self, gone: &BTreeSet<u32>, now_us: u64) {
         if gone.is_empty() {
@@ -349,6 +353,8 @@ impl Engine {
         }
     }
 
+    /// Envoy has ended the stream of execution `id` to follow a redirect itself. The execution now
+    /// waits for the new stream to *adopt* it.
     fn on_internal_redirect(&mut self, id: u64, now_us: u64) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stream = None;
@@ -364,7 +370,7 @@ impl Engine {
         }
     }
 
-    /// Removes an execution that has nothing left to do.
+    /// Removes an execution that has nothing left to do, unless its upstream may still answer late.
     fn remove_if_finished(&mut self, id: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
         if !matches!(execution.stage, Stage::Gone) {

@@ -1,8 +1,9 @@
-//! Builds a request's next message to the server: claim its key, renew or withdraw that, or report
-//! the result.
+//! Builds a request's next message (*operation*) to the server: claim its key, renew or withdraw
+//! that claim, or report the result.
 //!
-//! A *session* is a customer's login under `one_at_a_time`, which takes the place of a key. A
-//! *ticket* is the granted claim, on which later messages are based.
+//! An *execution* is the filter's work on one request. A *ticket* is its granted claim, on which
+//! later messages are based, and the *lease* is how long that lasts without a renewal. A *session*
+//! is a customer's login under `one_at_a_time`, which takes the place of a key.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing};
@@ -26,9 +27,11 @@ impl Execution {
     pub(super) fn needs(&self, now_us: u64) -> Need {
         let is_renewal_due = self.lease.is_renewal_due(now_us);
         match &self.stage {
+            // Of the duplicates that wait for one key, only the leader polls, by claiming again.
             Stage::Claiming { .. } | Stage::Waiting { leads: true, .. } => Need::Claim,
             Stage::Executing if is_renewal_due => Need::Renew,
             Stage::Reporting { .. } if is_renewal_due && self.is_report_slow() => Need::Renew,
+            // The backoff after a failure to store a large response.
             Stage::Reporting { .. } if now_us < self.failures.pause_until_us => Need::Nothing,
             Stage::Reporting { .. } => Need::Report,
             Stage::Abandoning => Need::Abandon,
@@ -47,7 +50,8 @@ impl Execution {
     }
 
     /// Builds the operation that `need` asks for: a claim, a lease renewal, an outcome, or the
-    /// withdrawal of a claim.
+    /// withdrawal of a claim. `None` if there is nothing to send, or the outcome cannot be
+    /// encrypted.
     pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         match need {
             Need::Claim if self.claim.subject.is_session => {
@@ -56,6 +60,7 @@ impl Execution {
             Need::Claim => Some(FilterEvent::Claim(self.claim.clone())),
             Need::Renew => self.ticket().cloned().map(FilterEvent::Renew),
             Need::Report => self.report_event(secrets, now_us),
+            // To withdraw a claim, report that nothing was sent: no status, and no `Retry-After`.
             Need::Abandon => Some(FilterEvent::Fail(self.fail(FailKind::NeverSent, None, 0))),
             Need::Nothing => None,
         }
@@ -74,6 +79,8 @@ impl Execution {
         claim
     }
 
+    /// Tells the server which cookies a session's response has changed, so that it can recognise a
+    /// later request that was sent with the old ones.
     fn add_set_cookies(&self, subject: &mut Subject) {
         if !self.response.set_cookies.is_empty() {
             let session = subject.session.get_or_insert_default();
@@ -86,16 +93,18 @@ impl Execution {
         match report {
             Report::Complete(outcome) => self.complete_event(outcome, secrets),
             Report::Fail { kind, status, retry_after_us, has_timed_out } => {
-                // `InTime` only says that no call is still open for a late response. After a
-                // timeout, that means that the gateway has hung up.
+                // Tell the server whether a late answer may follow. `InTime` only says that the
+                // upstream call is no longer open. If it has ended by a timeout, the gateway has
+                // hung up, and the service may still be working.
                 let mut timing = self.listening.timing(now_us);
                 if *has_timed_out && timing == Timing::InTime {
                     timing = Timing::HungUp;
                 }
 
                 let mut fail = self.fail(*kind, *status, *retry_after_us);
-                // A session reports a final response whose body was not stored as `SendAgain`, and
-                // uses that kind for nothing else. Add what the response really meant.
+                // If a session's response was final but its body could not be stored, a double
+                // click can get no replay. So it is reported as the failure `SendAgain`, which
+                // sessions use for nothing else. Add what the response really meant.
                 if fail.subject.is_session && *kind == FailKind::SendAgain {
                     let session = fail.subject.session.get_or_insert_default();
                     session.unstored = Some(self.response.kind);
@@ -107,6 +116,8 @@ impl Execution {
         }
     }
 
+    /// The report of a final response. The `outcome` is encrypted (sealed), so that only the same
+    /// key and request can open it. What the server has to know is attached unencrypted.
     fn complete_event(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
         let mut ticket = Ticket { is_late: self.is_late(), ..self.ticket()?.clone() };
         self.add_set_cookies(&mut ticket.subject);

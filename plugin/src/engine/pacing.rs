@@ -3,6 +3,10 @@
 //!
 //! A *batch* is one call with many *operations*: messages about one request each, such as the claim
 //! of its key.
+//!
+//! Operations wait in queues (*lanes*): the usual one, and others for slow operations. A batch is
+//! held back in two ways. *Spacing* lets it wait for a call in flight, but only for a part of a
+//! round trip. *Gathering* lets it wait a moment after a large call has ended.
 
 use super::Engine;
 use super::lanes::{Batch, Lane};
@@ -97,7 +101,8 @@ impl Engine {
             return false;
         }
 
-        // Do not queue behind a background call, whose clients have all been answered or are gone.
+        // Wait only if a client waits for that call too. Do not queue behind a background call,
+        // whose clients have all been answered or are gone.
         let mut executions = batch.executions.iter().filter_map(|id| self.executions.get(id));
         executions.any(|execution| execution.stream.is_some())
     }

@@ -6,6 +6,11 @@
 //! The reply `Fenced` means that the execution no longer owns the key, and `Void` that the
 //! operation came too late and did nothing. A *verdict* says what a client gets in place of a run,
 //! such as a replay.
+//!
+//! The *lease* is how long a granted claim lasts without a renewal. A *waiter* is a duplicate that
+//! waits for another request's outcome, and polls by claiming again. A *candidate* is a fingerprint
+//! of the request with the key that the upstream would get. A claim offers several, and the server
+//! grants one. The methods here do no I/O: they push commands for Envoy to `out`.
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Candidate, Secret};
@@ -23,7 +28,9 @@ use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 
 impl Engine {
-    /// The server has answered the operation of execution `id`.
+    /// Acts on the server's `result` for the operation of execution `id`, and queues its next one.
+    /// `key_standing` says whether the key is running, has succeeded or has failed, for the
+    /// client's response.
     pub(super) fn on_operation_result(
         &mut self,
         id: u64,
@@ -44,6 +51,8 @@ impl Engine {
                 return self.enqueue(id, Some(group), now_us);
             }
             OperationResult::Failed(why) => {
+                // The server could not decode the operation. With `cooldown_s`, that is the likely
+                // cause.
                 let why = if execution.claim.subject.has_cooldown() && is_refusal_of_form(&why) {
                     "the server is too old for cooldown_s. Upgrade all servers"
                 } else {
@@ -58,6 +67,7 @@ impl Engine {
         };
 
         execution.operation = OperationState::Idle;
+        // The client will get this reply's verdict, so keep the key's state to go with it.
         if need != Need::Renew && matches!(reply, Reply::NotClaimed(_) | Reply::Fenced(_)) {
             execution.key_standing = key_standing;
         }
@@ -87,6 +97,8 @@ impl Engine {
         self.enqueue_next_operation(id, now_us);
     }
 
+    /// Sends the request upstream if its claim, which went out at `sent_us`, is granted. Otherwise
+    /// lets it wait, answers its client, or claims again.
     fn on_claim_reply(
         &mut self,
         id: u64,
@@ -108,6 +120,8 @@ impl Engine {
             Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
                 self.on_claim_granted(id, claimed, sent_us, now_us, out);
             }
+            // An earlier copy of this claim was granted, its reply was lost, and the grant has
+            // ended.
             Reply::NotClaimed(Verdict::Spent) => {
                 execution.answer_spent(rule, out);
                 self.remove_waiter(id, now_us);
@@ -118,6 +132,7 @@ impl Engine {
                 self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
                 self.note_still_undecided(id, Awaited::Execution, now_us);
             }
+            // The server is asking the service whether an earlier attempt took effect.
             Reply::NotClaimed(Verdict::Asking { last_status, has_open_call })
                 if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
             {
@@ -150,7 +165,8 @@ impl Engine {
             // redirect.
             Reply::ClaimAgain(Detour::Deliveries) => execution.add_deliveries(&self.secrets),
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
-            // Too many of the rule's webhook events wait for an operator's decision.
+            // Too many of the rule's webhook events wait for an operator's decision. This request
+            // ends like a waiter, whether or not it has waited.
             Reply::Full => {
                 let problem = responses::too_many_held(rule.retry.backoff);
                 execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
@@ -181,8 +197,10 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // Check whether an earlier attempt still has an open upstream call. Any attempt since the
-        // key's last release counts, even if the server believes that its call has ended.
+        // Two attempts of a key must not run at once. `sent` counts the attempts that have reached
+        // the service since the key's last release, and this one. If there was an earlier one, look
+        // for its upstream call on this worker, even if the server believes that the call has
+        // ended.
         let may_meet_open_call = claimed.may_meet_open_call || claimed.sent > 1;
         let meets_open_call = may_meet_open_call && self.has_other_open_call(id);
 
@@ -267,7 +285,8 @@ impl Engine {
                     None => execution.answer_with_verdict(Verdict::RuleChanged, rule, out),
                 }
             }
-            // This webhook event may have waited for a forged one, so it starts again.
+            // Anyone can forge an unauthenticated webhook event. This one may have waited for a
+            // forged one, so it starts again.
             Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
                 self.restart_claim(id, now_us);
             }
@@ -285,6 +304,8 @@ impl Engine {
         }
     }
 
+    /// Extends the lease. If the execution has lost its key, it stops renewing, but its upstream
+    /// call goes on.
     fn on_renewal_reply(&mut self, id: u64, reply: &Reply, sent_us: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         match reply {
@@ -311,11 +332,15 @@ impl Engine {
         }
     }
 
+    /// Ends the execution once the server has its outcome, and answers its client and its waiters.
+    /// If another execution has taken the key over, the client gets the server's verdict instead.
     fn on_report_reply(&mut self, id: u64, reply: Reply, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
         match reply {
+            // `Gone` means that the key has no record, so the failure that was reported changes
+            // nothing.
             Reply::Reported | Reply::Gone => {
                 self.wake_waiters(id, now_us, out);
                 if let Some(execution) = self.executions.get_mut(&id) {

@@ -4,6 +4,12 @@
 //! upstream itself, and builds the client's response. In *attached* mode Envoy's router has sent
 //! the request, and the response is paused in Envoy. A *tombstone* is an outcome of which only the
 //! status and `Location` are stored.
+//!
+//! A response is either *final*, and stored for retries to replay, or a *failure*, after which a
+//! retry may run or the outcome is unknown. Its *origin* says who sent it: the upstream, a later
+//! filter, or Envoy itself. A key's *standing* is its state as clients see it, such as succeeded,
+//! and a *hint* is the headers that tell a client whether to retry. A *session* is a customer's
+//! login, which a rule with `one_at_a_time` locks in place of a key.
 
 use latchkey_core::config::{AnswerWhen, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
@@ -68,7 +74,7 @@ struct Classified {
 
 impl Engine {
     /// Handles the end of an upstream call: execution `id` starts reporting its outcome to the
-    /// server.
+    /// server. `is_whole` says whether `result` has the whole body.
     pub(super) fn on_upstream_response(
         &mut self,
         id: u64,
@@ -153,6 +159,8 @@ impl Execution {
         self.request.delivery.redirect(status, location, secret)
     }
 
+    /// Moves on to [`Stage::Reporting`]. The client usually gets its response when the server has
+    /// stored the outcome, or at `answer_by_us`. In two cases it gets it now.
     fn begin_reporting(
         &mut self,
         rule: &Rule,
@@ -191,7 +199,7 @@ impl Execution {
     /// What the response behind `report` means for its client.
     fn meaning_of(&self, report: &Report) -> Meaning {
         match report {
-            // That is how a session reports a final response whose body is not stored.
+            // `for_session` reports a final response whose body is not stored as this failure.
             Report::Fail { kind: FailKind::SendAgain, .. } if self.claim.subject.is_session => {
                 Meaning::Final(self.response.kind)
             }
@@ -222,6 +230,8 @@ impl Execution {
         if let Some(key_echo) = &self.key_echo {
             key_echo.restore(&mut headers);
         }
+        // `effective_status` below is what the response means: it differs from the HTTP `status`
+        // if, say, a gRPC-Web 200 carries an error.
         let retry_after = self.retry_after(rule);
 
         let mut execution_result = match meaning {
@@ -337,9 +347,9 @@ impl Execution {
         }
 
         response.redirected |= self.internal_redirect.has_happened();
-        // An earlier attempt that got a 503 may still be running in the service.
-        // `Ticket::follows_unknown` does not count a 503 as an unknown outcome, so also check
-        // `may_have_succeeded`.
+        // After an attempt with an unknown outcome, a response such as 409 may mean "still
+        // running". An earlier attempt that got a 503 may still be running too, but
+        // `Ticket::follows_unknown` does not count that, so also check `may_have_succeeded`.
         response.follows_unknown = self.earlier_attempts.may_have_succeeded
             || self.ticket().is_some_and(Ticket::follows_unknown);
         response
@@ -354,8 +364,8 @@ impl Execution {
 
 impl ExecutionResult {
     /// Puts the `effective_status` into the report to the server, such as 503 for gRPC-Web's
-    /// `UNAVAILABLE` in a 200. A stored response keeps its HTTP status for replays: the effective
-    /// one is attached later, on encryption.
+    /// `UNAVAILABLE` in a 200. A whole stored response is left alone, because replays need its HTTP
+    /// status. Its effective status is attached later, on encryption.
     fn record_status(&mut self, effective_status: u16) {
         if let Report::Fail { status: Some(status), .. }
         | Report::Complete(Outcome::Tombstone { status, .. }) = &mut self.report
@@ -439,6 +449,8 @@ impl ExecutionResult {
         rule: &Rule,
     ) -> Self {
         let is_504 = envoy_status == Some(504);
+        // `on_ambiguous` says what follows an unknown outcome: a retry runs again, the server asks
+        // the service, or the key is held. The error invites a retry only in the first two cases.
         let problem = match on_ambiguous {
             _ if rule.key.is_session => responses::unknown_in_session(is_504),
             _ if is_504 && !timeout_may_invite_retry(rule) => responses::unknown(is_504, None),
@@ -505,7 +517,8 @@ fn from_filter(response: HttpResponse) -> FreshResponse {
     FreshResponse::FromFilter { response, is_body_in_outcome: false }
 }
 
-/// How a rule's calls reach the upstream.
+/// How a rule's calls reach the upstream, which decides how to tell Envoy's own errors from the
+/// upstream's responses. With `Internal`, the request passes a router that names who has answered.
 pub(super) fn route(rule: &Rule) -> Route {
     match &rule.execute {
         Execute::Detached { to: ExecuteTo::Direct, .. } => Route::Direct,

@@ -2,6 +2,9 @@
 //!
 //! A streaming service sends status 200 before it does the work, so the execution keeps running
 //! until the body has ended. Only then is there an outcome to report.
+//!
+//! An *execution* is the filter's work on one request. It ends when the server has stored the
+//! outcome. A `stream` is the id of the client's HTTP request in Envoy.
 
 use super::{CallResult, Command, Engine, WHOLE_BODY};
 
@@ -26,6 +29,7 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
+        // The client already has the response, so the execution must not answer it again.
         self.forget_stream(id);
         self.on_upstream_response(id, result, WHOLE_BODY, now_us, out);
 
@@ -39,6 +43,7 @@ impl Engine {
         self.paused_ends.retain(|&PausedEnd { execution, stream, release_by_us }| {
             let stays_paused = self.executions.contains_key(&execution) && now_us < release_by_us;
             if !stays_paused {
+                // The response's headers have left, so none can be added.
                 out.push(Command::Release { stream, unstored: false, expose: false, hint: None });
             }
             stays_paused

@@ -23,6 +23,7 @@ struct Due {
 }
 
 impl Engine {
+    /// Does all that has become due by `now_us`, and pushes the commands for Envoy to `out`.
     pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.time_out_waiters(now_us, out);
         // Repeat the upstream calls that never reached a host. Do this before the timeouts below,
@@ -30,6 +31,7 @@ impl Engine {
         self.repeat_paused_calls(now_us, out);
 
         let due = self.check_deadlines(now_us, out);
+        // A lease renewal that has become due must not wait in a queue for slow operations.
         self.requeue_slow_lanes(now_us);
         for Ready { execution, group } in due.operations {
             self.enqueue(execution, group, now_us);
@@ -44,6 +46,7 @@ impl Engine {
         }
 
         for id in due.not_adopted {
+            // Envoy has followed a redirect itself, but the new stream never came to this filter.
             // The request has reached an upstream, so its outcome is unknown.
             let no_response =
                 CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };

@@ -1,5 +1,9 @@
 //! Duplicates that wait for a running request (`on_conflict: wait`).
 //!
+//! Each request is an *execution*, which asks the server for a *claim* on its idempotency key. If
+//! that is refused, the server's *verdict* says why, such as "in progress" or a stored response. A
+//! *fingerprint* is a digest that shows whether two requests with one key are the same.
+//!
 //! All duplicates of a key on one worker queue behind a leader. Only the leader polls the server,
 //! by claiming again with backoff, so two hundred duplicates cost as much as one. They stop waiting
 //! when:
@@ -65,7 +69,9 @@ const WOKEN_MAX: usize = 16;
 /// All duplicates on this worker that wait for the outcome of their key.
 #[derive(Debug, Default)]
 pub(super) struct WaitQueues {
+    /// The queues, by the id from [`queue_id_of`].
     by_key: BTreeMap<Identity, WaitQueue>,
+    /// How many duplicates wait in all queues together.
     waiters: usize,
 }
 
@@ -122,8 +128,10 @@ impl WaitQueue {
 
 impl Engine {
     /// Whether a new request can join the waiting duplicates without a claim of its own, because
-    /// the server has just told an identical request to wait. Otherwise the key's attempt may have
-    /// failed since their last poll, and a retry after that failure must not join them.
+    /// the server has just told an identical request to wait.
+    ///
+    /// If their last poll is older, the running request may have failed since. A retry after that
+    /// failure may run, and must not share the failure with the waiters.
     pub(super) fn can_join_waiters(&self, request: &Guarded, now_us: u64) -> bool {
         let Some(queue) = self.waits.by_key.get(&queue_id_of(request.identity, &request.claim))
         else {
@@ -160,7 +168,8 @@ impl Engine {
     }
 
     /// Makes a duplicate wait for the outcome of its key's running execution on any gateway, or for
-    /// the service to say whether an earlier attempt took effect.
+    /// the service to say whether an earlier attempt took effect. If it cannot wait, as when too
+    /// many do, its client gets the server's `verdict` at once.
     pub(super) fn wait(
         &mut self,
         id: u64,
@@ -357,6 +366,8 @@ impl Engine {
         }
     }
 
+    /// Lets the waiting requests of a login `session` claim again at once, because its running
+    /// request has ended. They get no shared response: the server decides for each of them.
     fn wake_session(&mut self, session: Identity, now_us: u64) {
         // The lowest and the highest execution id span all queues of this session.
         let first_id = session_queue_id(session, [0; 16]);
@@ -471,8 +482,8 @@ impl Execution {
         queue_id_of(self.identity, &self.claim)
     }
 
-    /// Notes a conflict if this request has `found` its key running. A call that is open after its
-    /// timeout still runs.
+    /// Counts a conflict in the statistics if this request has `found` its key running. A call that
+    /// is open after its timeout still runs.
     pub(super) fn note_conflict(&self, found: Option<Awaited>, out: &mut Vec<Command>) {
         if let Some(Awaited::Execution | Awaited::Answer { has_open_call: true }) = found
             && let Some(stream) = self.stream
@@ -507,9 +518,9 @@ impl Execution {
         };
         self.tries = 0;
 
-        // The server lets no claim with `waited` run after the failure that it has waited for. An
-        // unauthenticated webhook event must still run then, because the failed request may be
-        // forged.
+        // A duplicate shares the failure that it has waited for, so the server does not let a claim
+        // with `waited` run after it. An unauthenticated webhook event must still run then, because
+        // the failed request may be forged.
         self.claim.waited = !self.claim.terms.allows_forged_events();
     }
 
@@ -535,6 +546,8 @@ impl Execution {
 
         match report {
             Report::Complete(outcome) => {
+                // The service has refused a webhook event that may be forged. The real one must
+                // run.
                 if self.claim.terms.refuses_event(outcome.status(), self.response.kind) {
                     return None;
                 }
@@ -555,6 +568,8 @@ impl Execution {
                 };
 
                 let recipient = self.request.recipient.as_ref();
+                // Note which JSON-RPC ids this response answers, so that it can be adapted to each
+                // waiter.
                 let made_for = recipient.map(|recipient| recipient.note().to_vec());
                 let shared = HttpResponse { made_for, ..response.clone().shared(rule) };
                 Some((shared, Metric::RetryLater))
@@ -563,6 +578,7 @@ impl Execution {
     }
 }
 
+/// What a waiter's client has got, in the server's terms, by the `metric` that counts its response.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other metrics count no verdict")]
 const fn wait_result(metric: Metric) -> WaitResult {
     match metric {

@@ -4,6 +4,10 @@
 //! In *detached* mode the filter calls the upstream itself. In *attached* mode it lets Envoy's
 //! router forward the paused request. A *ticket* is the granted claim. The upstream usually gets a
 //! *derived key*, which the gateway computes, in place of the client's idempotency key.
+//!
+//! An *execution* is the filter's work on one request. Its *claim* is the server's permission to
+//! run it, which lasts for a *lease*. Each run of a key is an *attempt*, and has a *fence*: a
+//! number that only rises, by which the upstream can reject an older attempt.
 
 mod repeats;
 
@@ -23,7 +27,8 @@ use crate::metric::Metric;
 use crate::request::{Send, derives_key, value};
 
 impl Engine {
-    /// Sends the request of execution `id`, if its claim is still valid.
+    /// Sends the request of execution `id`, by a command in `out`. If its lease has already ended,
+    /// sends nothing, and the execution claims again.
     pub(super) fn send(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
@@ -72,6 +77,7 @@ impl Execution {
 
         let is_key_header = |name: &String| rule.keys().any(|key| key.headers.contains(name));
         let key_header = request.client_key.iter().find(|(name, _)| is_key_header(name));
+        // The key as the client has sent it.
         let sent = match key_header.or(request.client_key.first()) {
             // Prefer a header that the rule reads. `client_key` can also have `Idempotency-Key`.
             Some((_, key)) => value::bytes(key).to_vec(),
@@ -108,6 +114,7 @@ impl Execution {
             our_headers.push((ours::FENCE.to_owned(), ticket.fence.0.to_string()));
             set_key_headers(&mut request, &mut our_headers, ticket, rule);
         }
+        // Ask for an uncompressed response, which can be replayed to any client.
         our_headers.push(owned_header(NOT_ENCODED));
         // Disable Envoy's retries, both for a forwarded request and for the filter's own HTTP call.
         our_headers.push(owned_header(SENT_ONCE));
@@ -179,6 +186,7 @@ fn set_key_headers(
     if sends_derived_key {
         our_headers.extend(with_derived_key(rule, derived_key, client_key));
     } else {
+        // The upstream gets the client's key, and the derived key in a header of its own.
         our_headers.push((ours::OPERATION.to_owned(), derived_key.clone()));
     }
 }

@@ -1,9 +1,10 @@
-//! Calls the upstream again after a call that provably did not reach it, as during a rolling
-//! deploy.
+//! Calls the upstream again after a call that provably did not reach it, as when a host refuses
+//! connections during a rolling deploy.
 //!
 //! Envoy's own retries stay off, because a cluster's policy can make them repeat a request that was
-//! sent. So the engine keeps each request that it sends. All its calls are one attempt, with one
-//! claim, fence and upstream key.
+//! sent. So the engine keeps each request that it sends. All calls of one *execution*, the filter's
+//! work on one request, count as one attempt: they use the same permission from the server (the
+//! *claim*), and the upstream gets the same headers.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -100,6 +101,8 @@ impl Engine {
         }
     }
 
+    /// Sends the kept call of execution `id` again if its pause is over. Gives up if the claim has
+    /// expired, or it is too late for a repeat.
     fn repeat_if_due(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let has_claim = self.has_claim(id, now_us);
         let Some(kept) = self.kept_calls.by_execution.get_mut(&id) else { return };
@@ -126,6 +129,7 @@ impl Engine {
         {
             let is_paused = oldest.paused_until_us.is_some();
             self.kept_calls.remove(id);
+            // This request was waiting for a repeat, so no open call will end its execution.
             if is_paused {
                 self.on_upstream_call_ended(id, CallResult::NotDispatched, now_us, out);
             }
