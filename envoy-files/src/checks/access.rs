@@ -1,5 +1,7 @@
-//! `latchkey check`: whether unauthenticated callers can reach the service.
-//! Only webhook senders may, on their own routes.
+//! `latchkey check`: whether unauthenticated callers can reach the service. Only webhook senders
+//! may, on their own routes.
+//!
+//! `case.guard` is the Latchkey filter, and `before()` lists the HTTP filters that run before it.
 
 use latchkey_core::config::{ClientName, PathMatch, Rule};
 
@@ -27,7 +29,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         }
     }
 
-    // With other rules, a gateway without any authentication has its finding already.
+    // Envoy has only webhook rules, and no authentication at all. If it has other rules, the loop
+    // above has reported that already.
     let is_open = others.is_empty()
         && !senders.iter().any(|rule| is_judged_elsewhere(case, rule))
         && !case.guard.before().iter().any(may_authenticate);
@@ -41,7 +44,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// `filters` is the path of the manager's `http_filters`.
+/// Reports if callers can use the rule without authentication. `filters` is the field path of the
+/// connection manager's `http_filters`.
 fn check_rule(case: &Case<'_>, rule: &Rule, filters: &str, found: &mut Findings) {
     let Some(path) = unauthenticated_path(case, rule, filters) else { return };
 
@@ -70,8 +74,8 @@ fn is_judged_elsewhere(case: &Case<'_>, rule: &Rule) -> bool {
         })
 }
 
-/// The path of what lets unauthenticated callers use the rule: the list of `filters`, or a route
-/// that turns authentication off.
+/// The field path to blame if unauthenticated callers can use the rule: `filters` if no filter
+/// authenticates, or else a route that turns authentication off. `None` if they cannot.
 fn unauthenticated_path(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<String> {
     let asks_for_token = |filter: &Filter<'_>| {
         filter.config().is_none_or(|config| jwt_required(&config, rule) != Proof::None)
@@ -93,7 +97,8 @@ fn unauthenticated_path(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<S
     case.routes(rule).into_iter().find(is_open).map(|route| route.node.path().to_owned())
 }
 
-/// Scripts and unknown filters count, because this check cannot see what they do.
+/// Whether the filter may authenticate callers. `KNOWN` has the types that never do. Scripts and
+/// unknown filters count, because this check cannot see what they do.
 fn may_authenticate(filter: &Filter<'_>) -> bool {
     is_authentication(filter) || !(KNOWN.contains(&filter.kind) || filter.mutates_headers())
 }

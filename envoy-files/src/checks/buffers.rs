@@ -93,7 +93,8 @@ fn limits(case: &Case<'_>) -> Vec<Limit> {
     }
 }
 
-/// Reports the largest body that a rule allows and Envoy does not.
+/// Reports the largest body that a rule allows and Envoy's `limit` does not. `held` has each rule
+/// with the value of its `field`, which is the size of the bodies that Envoy must hold for it.
 fn report_largest<'a>(
     case: &Case<'_>,
     limit: &Limit,
@@ -111,7 +112,8 @@ fn report_largest<'a>(
     }
 }
 
-/// The lowest limit that the rule's routes set. 0 if one of them sets none, or if there are none.
+/// The buffer limit that all of the rule's routes grant with a field of [`RAISED`]: the lowest
+/// among them. 0 if one of them sets none, or if there are no routes.
 fn raised(case: &Case<'_>, rule: &Rule) -> u64 {
     let limit_of = |node: &Node<'_>| RAISED.iter().find_map(|field| node.number(field));
     let routes = case.routes(rule);

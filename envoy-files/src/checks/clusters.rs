@@ -1,6 +1,9 @@
 //! `latchkey check`: whether the clusters and internal listeners that the filter calls exist. Also
 //! checks TLS, token, protocol and health checks of the *state* cluster, which leads to
 //! `latchkey serve`.
+//!
+//! A finding about something missing needs a *complete* document: one of an Envoy that gets no
+//! further clusters or listeners from elsewhere.
 
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;
@@ -43,8 +46,8 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
             check_extension(case, found);
         }
 
-        // Arms with a verdict end in `continue`. The others name the part that may be in another
-        // document. The path "" stands for the whole document.
+        // An arm that can judge ends in `continue`. The others yield the field path to report at
+        // ("" for the whole document), and the missing thing, which another document may have.
         let (path, part) = match &inner {
             Inner::Managers(managers) => {
                 for manager in managers {
@@ -96,8 +99,11 @@ fn remote_address<'a>(cluster: &Node<'a>) -> Option<&'a str> {
     addresses.find(|address| !is_local(address))
 }
 
-/// A server needs a token or a certificate if other machines can reach it. On one machine, the
-/// token in the VM's environment is the only sign that the server has one.
+/// Reports a filter that sends the server neither a token nor a client certificate.
+///
+/// A server on another machine demands one of them. A local server may not, so the finding is
+/// milder, unless the Wasm VM gets the token's variable, which suggests that the server has a
+/// token.
 fn check_token(case: &Case<'_>, found: &mut Findings) {
     let cluster = case.gateway.cluster(&case.config.state.cluster);
     if case.config.state.token_env.is_some() || cluster.is_some_and(has_certificate) {
@@ -157,7 +163,8 @@ fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
     }
 }
 
-/// Checks for HTTP/2, which people add when they read of gRPC streams.
+/// Reports HTTP/2 on the state cluster. People add it in error when they read that the filter can
+/// use gRPC streams.
 fn check_protocol(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
     if let Some(options) = protocol(cluster, 2) {
         let place = case.gateway.place(options.path(), None);
@@ -186,6 +193,7 @@ fn report_missing_cluster(case: &Case<'_>, field: &str, name: &str, found: &mut 
     found.add(Lint::ClusterMissing, place, what, instead);
 }
 
+/// Reports a bootstrap without the extension that internal listeners need.
 fn check_extension(case: &Case<'_>, found: &mut Findings) {
     let Some(bootstrap) = &case.gateway.bootstrap else { return };
     let extensions = bootstrap.items("bootstrap_extensions");

@@ -27,7 +27,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// The filter exposes its headers itself, but a policy with a list of its own replaces them.
+/// Reports a policy whose `expose_headers` lacks one of [`NEEDED`]. The filter exposes its headers
+/// itself, but a policy with a list of its own replaces the filter's list.
 fn check_exposed(case: &Case<'_>, policy: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "expose_headers";
 
@@ -43,6 +44,7 @@ fn check_exposed(case: &Case<'_>, policy: &Node<'_>, found: &mut Findings) {
     if has_list && !hidden.is_empty() {
         let place = case.place(&policy.path_of(FIELD));
         let what = format!("the policy does not expose {}", hidden.join(", "));
+        // Advise all hidden headers of the filter's own list, which is the value of `EXPOSE`.
         let ours: Vec<&str> = EXPOSE.1.split(", ").filter(is_hidden).collect();
         found.add(Lint::CorsHidesReplays, place, what, with_header(policy, FIELD, &ours.join(",")));
     }
@@ -67,6 +69,7 @@ fn names<'a>(policy: &Node<'a>, field: &str) -> impl Iterator<Item = &'a str> {
     policy.text(field).unwrap_or_default().split(',').map(str::trim)
 }
 
+/// The line to write instead: `field` with `header` appended to its list.
 fn with_header(policy: &Node<'_>, field: &str, header: &str) -> String {
     match policy.text(field).filter(|names| !names.is_empty()) {
         Some(names) => format!("{field}: \"{names},{header}\""),

@@ -20,6 +20,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+/// Envoy adds `x-envoy-internal: true` to the filter's direct calls, and a service may trust that
+/// header. Reports each cluster of the rule's routes that does not remove it.
 fn check_internal(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for name in case.routes(rule).iter().flat_map(|route| route.clusters()) {
         let Some(cluster) = case.gateway.cluster(name) else { continue };
@@ -36,7 +38,8 @@ fn check_internal(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-/// An internal listener has no TLS, so every other setting removes the header.
+/// Reports an internal listener (`inner`) that drops the `x-forwarded-client-cert` which the
+/// client's listener sends. It has no TLS, so each setting but `ALWAYS_FORWARD_ONLY` drops it.
 fn check_certificate(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     const FIELD: &str = "forward_client_cert_details";
     const ALWAYS: &str = "ALWAYS_FORWARD_ONLY";
@@ -50,6 +53,8 @@ fn check_certificate(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+/// Reports tracing without a filter before Latchkey that writes `traceparent`. The filter's own
+/// call lacks that header if Envoy has started the trace.
 fn check_trace(case: &Case<'_>, found: &mut Findings) {
     let Some(tracing) = case.guard.manager.node.at("tracing.provider") else { return };
     let mut configs = case.guard.before().iter().filter_map(|filter| filter.config());

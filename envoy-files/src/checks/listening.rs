@@ -47,7 +47,7 @@ impl Limit {
         self.value.saturating_mul(self.calls_per_unit) / 2
     }
 
-    /// The lowest setting that has room for `listening_max`.
+    /// The advice for this limit: its lowest value that has room for `listening_max`.
     fn raised_for(&self, listening_max: u64) -> String {
         let value = (2 * listening_max).div_ceil(self.calls_per_unit);
         format!("`{}: {value}`{}", self.field, self.location)
@@ -159,7 +159,8 @@ fn limits_too_low(case: &Case<'_>, cluster: &Node<'_>, priority: Priority) -> Ve
     limits
 }
 
-/// How many calls can be open on one connection, as far as Envoy's file tells. It is at least 1.
+/// How many calls can be open on one connection, as far as Envoy's file tells. It is 1 unless the
+/// cluster uses HTTP/2 or HTTP/3, and never 0.
 fn calls_per_connection(cluster: &Node<'_>) -> u64 {
     let Some(multiplexing) = protocol(cluster, 2).or_else(|| protocol(cluster, 3)) else {
         return 1;

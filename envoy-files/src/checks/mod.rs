@@ -1,6 +1,9 @@
 //! `latchkey check`: runs the checks of Envoy's configuration for each Latchkey filter (a `Guard`).
 //! If a rule only observes, problems that need an enforced rule are reported as applying after the
 //! switch to enforce.
+//!
+//! A `Case` is one such filter with its rules, in a `Gateway`, which is Envoy's parsed
+//! configuration.
 
 mod access;
 mod buffers;
@@ -45,7 +48,7 @@ use crate::rules::{self, execute_cluster};
 
 /// A configuration of the filter, embedded in Envoy's.
 pub(crate) struct Embedded {
-    /// Its path.
+    /// The path of the field in Envoy's configuration that holds it.
     pub(crate) at: String,
     pub(crate) text: String,
     pub(crate) config: Config,
@@ -85,6 +88,7 @@ pub(crate) fn check(
         };
 
         let case = Case { gateway, guard, config };
+        // Check embedded rules here. The caller checks those of a separate `file`.
         if let (None, Some(Embedded { at, text, .. })) = (file, &embedded) {
             let listener = guard.manager.listener_name();
             let place = |field: &str| gateway.place_within(at, text, field, listener);
@@ -113,7 +117,8 @@ pub(crate) fn check(
 /// Reports Latchkey filters that are missing, configured elsewhere, or in the wrong list.
 fn check_placement(gateway: &Gateway<'_>, guards: &[Guard<'_>], found: &mut Findings) {
     let discovered = gateway.discovered();
-    // `running` explains what a dump lacks.
+    // `discovered` has our filters that come from `config_discovery` and show no plugin. For the
+    // `/config_dump` of a running Envoy, the module `running` reports them.
     if !gateway.is_dump {
         for (manager, filter) in &discovered {
             let place = gateway.place(filter.node.path(), Some(manager.listener_name()));
@@ -196,8 +201,9 @@ pub(crate) fn embedded(
     }
 }
 
-/// The connection managers that the rule's executions pass: those of the internal listener, or the
-/// filter's own if the execution is attached.
+/// The connection managers whose routes send the rule's requests upstream: those of its internal
+/// listener, or the filter's own for an *attached* rule, whose requests go on to the router. Empty
+/// if the filter calls a cluster directly, or if the internal listener is not in this document.
 fn executing<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Manager<'a>> {
     if rule.execute == Execute::Attached {
         return vec![case.guard.manager];

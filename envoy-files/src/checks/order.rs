@@ -14,7 +14,8 @@ use crate::read::{Filter, Manager, Route, is_generated};
 const AUTHENTICATION: [&str; 6] =
     ["JwtAuthentication", "ExtAuthz", "OAuth2", "BasicAuth", "ApiKeyAuth", "RBAC"];
 
-/// What a route's action can do, except for choosing a cluster. No execution uses retry policies.
+/// The fields of a route's action that a direct call skips: all but the choice of a cluster. Retry
+/// policies are left out, because guarded requests use them in no mode.
 const ACTION: [&str; 17] = [
     "prefix_rewrite",
     "regex_rewrite",
@@ -35,7 +36,8 @@ const ACTION: [&str; 17] = [
     "request_mirror_policies",
 ];
 
-/// The same, for fields of routes, virtual hosts and the whole route configuration.
+/// The header changes that a direct call skips, in routes, virtual hosts and the route
+/// configuration.
 const HEADERS: [&str; 4] = [
     "request_headers_to_add",
     "request_headers_to_remove",
@@ -77,6 +79,8 @@ pub(crate) fn is_authentication(filter: &Filter<'_>) -> bool {
     AUTHENTICATION.contains(&filter.kind)
 }
 
+/// Reports what a direct call skips or breaks: later filters, the route's settings, and clusters
+/// that have no address of their own or that CDS can replace.
 fn check_direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let instead = "run `latchkey envoy-config --into` with this file. It puts Latchkey after your \
                    filters, and generates an internal listener from your routes";
@@ -145,7 +149,7 @@ fn skipped<'a>(route: &Route<'a>) -> Vec<Node<'a>> {
     all.filter(|setting| !is_default(setting.value())).collect()
 }
 
-/// Whether a field has no effect.
+/// Whether skipping a field loses nothing: it is empty or off, or lists only Latchkey's headers.
 fn is_default(field: &Value) -> bool {
     match field {
         Value::Array(items) => items.iter().all(is_for_the_filter),
@@ -156,7 +160,8 @@ fn is_default(field: &Value) -> bool {
     }
 }
 
-/// Whether a header is for the Latchkey filter. A direct execution does not need it.
+/// Whether an entry of `request_headers_to_add` is one that only serves Latchkey: its own headers,
+/// and the one that turns Envoy's retries off. A direct call does not need them.
 fn is_for_the_filter(header: &Value) -> bool {
     let name = header.pointer("/header/key").and_then(Value::as_str).unwrap_or_default();
     name.starts_with("x-latchkey-") || name == SENT_ONCE.0
@@ -170,7 +175,7 @@ fn is_like_direct<'a>(case: &Case<'a>, rule: &Rule, inner: &Manager<'a>) -> bool
         filter.mutates_headers() || (filter.is_router() && more.is_none())
     };
 
-    // A control plane can change these routes at any time.
+    // Routes from RDS belong to a control plane, which can change them at any time.
     let is_shared = inner.node.get("rds").is_some();
     let observes = ["access_log", "tracing"].iter().any(|field| inner.node.get(field).is_some());
 
@@ -196,6 +201,7 @@ fn only_cluster<'a>(routes: &[Route<'a>]) -> Option<&'a str> {
     Some(name)
 }
 
+/// Reports an internal listener that is not needed, and filters after Latchkey that it lacks.
 fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for inner in executing(case, rule) {
         if !is_generated(&inner.listener) && is_like_direct(case, rule, inner) {
@@ -216,8 +222,8 @@ fn check_through_listener(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             let name = filter.name();
             let listener = inner.listener_name();
             let what = format!("the listener `{listener}` has no filter like `{name}`");
-            // A copy in the internal listener would lack the client's metadata, and change
-            // responses again.
+            // Advise moving the filter, and not copying it. A copy in the internal listener would
+            // lack the client's metadata, and change responses again.
             let place = case.place(filter.node.path());
             found.add(Lint::ClusterSkipsFilters, place, what, FIRST);
         }

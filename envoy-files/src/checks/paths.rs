@@ -1,4 +1,7 @@
 //! `latchkey check`: whether a request can bypass a rule with another path or host.
+//!
+//! A route can *name* a rule in its metadata (`RULE`). That rule then guards the route's requests,
+//! whatever paths the rule lists.
 
 use latchkey_core::config::{Match, OnUnmatched, Rule, Target};
 
@@ -33,7 +36,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// A route that names a rule with paths, and takes other paths too.
+/// A route that names a rule with paths, and takes other paths too, so that the rule guards more
+/// than it lists. The fields are the path of the route's metadata, and the finding's text.
 pub(crate) struct Widening {
     pub(crate) path: String,
     pub(crate) what: String,
@@ -86,7 +90,8 @@ fn check_widened(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-/// Finds routes to the rule's service for any other `Host`.
+/// Reports a rule with `hosts` whose service is also behind a virtual host for `*`. A request with
+/// any other `Host` reaches that service unguarded.
 fn check_hosts(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let mut any_host = rule.clone();
     any_host.matches.hosts.clear();
@@ -111,8 +116,11 @@ fn check_hosts(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-/// Whether a request's route decides how it is guarded. The filter itself knows every
-/// spelling of a rule's paths, but `/open/../payments` takes the route of `/open/`.
+/// Whether a request's route decides how it is guarded, so that Envoy must normalise paths. True if
+/// the routes are unknown.
+///
+/// The filter itself knows every spelling of a rule's paths. But `/open/../payments` takes the
+/// route of `/open/`, which may name another rule or turn the filter off.
 fn routes_decide(case: &Case<'_>) -> bool {
     let Some(routes) = case.gateway.all_routes(case.guard.manager) else { return true };
     let is_special =

@@ -12,7 +12,7 @@ use crate::read::{Filter, Route};
 
 const TRANSCODER: &str = "GrpcJsonTranscoder";
 
-/// What the transcoder makes of `RESOURCE_EXHAUSTED`.
+/// The HTTP status that the transcoder makes of gRPC's `RESOURCE_EXHAUSTED`.
 const EXHAUSTED: u16 = 429;
 
 const MOVE: &str = "put it after the Latchkey filter, and into the internal listener of \
@@ -35,6 +35,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         check_streaming_processor(case, rule, found);
         check_rewritten_host(case, rule, found);
 
+        // Look for a transcoder after Latchkey, in its own listener or else in its internal
+        // listener.
         let inner = executing(case, rule)
             .into_iter()
             .filter(|manager| !std::ptr::eq(*manager, case.guard.manager));
@@ -85,8 +87,11 @@ fn check_upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-/// Finds an attached rule whose `outcomes` match a redirect to the request's host, on a route that
-/// rewrites that host unseen. A whole URL in `outcomes`, recognised by `://`, is the fix.
+/// Reports an attached rule whose `outcomes` recognise a redirect by a path in `Location`, on a
+/// route that rewrites the host.
+///
+/// Such a path matches only at the request's own host, and the filter does not see the rewritten
+/// one. A whole URL in `outcomes` is the fix, so a rule with `://` there is skipped.
 fn check_rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     const REWRITES: [&str; 5] = [
         "host_rewrite",
@@ -118,6 +123,8 @@ fn check_rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+/// Reports an `ext_proc` filter before an attached rule that streams responses. Both filters pause
+/// the response, which then never ends.
 fn check_streaming_processor(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     if rule.execute != Execute::Attached {
         return;
@@ -148,7 +155,8 @@ fn streams_responses(filter: &Filter<'_>, route: Option<&Route<'_>>) -> bool {
     config.text("processing_mode.response_body_mode").is_some_and(|mode| mode.contains("STREAMED"))
 }
 
-/// Finds filters that hand Latchkey gRPC.
+/// Reports earlier filters that may turn requests into gRPC, which Latchkey rejects because it
+/// cannot replay it. The lint depends on how certain it is that the rule's requests are affected.
 fn check_grpc_before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for filter in case
         .guard
@@ -181,8 +189,8 @@ fn check_grpc_before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             );
             found.add(Lint::BridgeBefore, place, what, MOVE);
         } else if rule.execute == Execute::Attached && case.gateway.control_plane().is_none() {
-            // Control planes add this filter to every listener. In a file, somebody has such
-            // clients.
+            // Control planes add a bridge to every listener, so there it proves nothing. In a
+            // hand-written file, it suggests that some clients need it.
             let what = format!(
                 "`{name}` comes before the rule `{}`, which answers each call that it translates \
                  with 400",
@@ -193,6 +201,8 @@ fn check_grpc_before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+/// Reports two risks of a transcoder after Latchkey: native gRPC calls that no rule guards, and a
+/// retry after its 429.
 fn check_transcoder_after(
     case: &Case<'_>,
     rule: &Rule,
@@ -216,7 +226,8 @@ fn check_transcoder_after(
         found.add(Lint::GrpcUnguarded, place(), what, instead);
     }
 
-    // The filter takes the transcoder's 429 for unknown, unless the rule says otherwise.
+    // A gRPC service can fail with `RESOURCE_EXHAUSTED` after its work. So the filter takes the
+    // transcoder's 429 for an unknown outcome, unless the rule lists 429 as safe to run again.
     let lists = [("retryable", &rule.statuses.retryable), ("not_done", &rule.statuses.not_done)];
     if rule.terms.on_ambiguous.holds()
         && let Some((word, _)) = lists.iter().find(|(_, statuses)| statuses.contains(&EXHAUSTED))

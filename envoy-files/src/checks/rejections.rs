@@ -1,5 +1,8 @@
 //! `latchkey check`: finds rules that would reject every request, for example because Envoy removes
 //! the idempotency key's header before the filter sees it.
+//!
+//! A *mutation* is an entry of a `header_mutation` filter or extension, which sets or removes one
+//! header.
 
 use latchkey_core::config::Rule;
 
@@ -86,6 +89,7 @@ fn mutations<'a>(
     all
 }
 
+/// The last mutation that sets or removes `header`.
 fn last_for<'m, 'a>(mutations: &'m [Node<'a>], header: &str) -> Option<&'m Node<'a>> {
     mutations.iter().rfind(|mutation| {
         let name = mutation.text("remove").or_else(|| mutation.text("append.header.key"));

@@ -20,6 +20,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             continue;
         }
 
+        // What the routes of this virtual host match on: each `Input`, such as a header, with the
+        // `Node` of the matcher that reads it.
         let mut conditions = Vec::new();
         for route in of_host {
             let mut inputs = route.inputs();
@@ -50,7 +52,8 @@ fn keeps_out_clients(case: &Case<'_>, route: &Route<'_>, input: &Input, node: &N
             .any(|client| matches!(&client.name, ClientName::Header(header) if header == name))
 }
 
-/// Finds the `conditions` whose input the filter at `index` changes.
+/// Reports the route `conditions` whose input an earlier filter changes without clearing the route
+/// cache itself. `index` is its position among the filters before Latchkey.
 fn by_filter<'a>(
     case: &Case<'a>,
     index: usize,
@@ -59,6 +62,7 @@ fn by_filter<'a>(
     found: &mut Findings,
 ) {
     let Some((filter, later)) = case.guard.before()[index..].split_first() else { return };
+    // Carriers are Latchkey's own helper filters.
     if filter.is_carrier() || !routes.iter().any(|route| route.runs(filter)) {
         return;
     }
@@ -114,6 +118,8 @@ fn by_latchkey(
 ) {
     let Input::Header(name) = input else { return };
     let name = name.as_str();
+    // Under an *attached* rule, a request goes on to the router, and Latchkey replaces these
+    // headers. The key's header stays, but can get another value.
     let is_replaced = [NOT_ENCODED.0, SENT_ONCE.0].contains(&name)
         || RETRY_CONTROLS.contains(&name)
         || (name == ours::KEY && node.get("present_match").is_none() && has_value(node));
@@ -126,6 +132,7 @@ fn by_latchkey(
                 .any(|rule_route| rule_route.node.path() == route.node.path())
     };
 
+    // `is_forged`: the header is one of Latchkey's own, which no client may send.
     if is_forged(name) || (is_replaced && case.config.rules.iter().any(takes_route)) {
         let what =
             format!("Latchkey changes the header `{name}` after Envoy has chosen a route by it");

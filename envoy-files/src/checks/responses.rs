@@ -11,7 +11,8 @@ use crate::node::Node;
 use crate::read::{http_options, protocol};
 use crate::rules::execute_cluster;
 
-/// Limits of clusters, their defaults, and the margin for headers that an internal listener adds.
+/// A cluster's limits on response headers: the field, Envoy's default, and the margin for the
+/// headers that an internal listener adds.
 const LIMITS: [(&str, u64, u64); 2] =
     [("max_headers_count", 100, 10), ("max_response_headers_kb", 80, 1)];
 
@@ -46,7 +47,9 @@ fn services<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Node<'a>> {
     names.filter_map(|name| case.gateway.cluster(name)).collect()
 }
 
-/// Only HTTP/1 needs this. HTTP/2 reports the requests that a closing connection did not accept.
+/// Reports an HTTP/1 cluster without an idle timeout. If the service closes an idle connection just
+/// as Envoy reuses it, nobody knows whether the request ran. HTTP/2 needs no timeout, because it
+/// reports the requests that a closing connection did not accept.
 fn check_keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "idle_timeout";
     let is_newer = protocol(service, 2).or_else(|| protocol(service, 3)).is_some();
@@ -60,6 +63,8 @@ fn check_keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     }
 }
 
+/// Reports if `cluster`, which leads to the internal listener, accepts fewer response headers than
+/// the `services` behind that listener may send. It would drop a response that they have accepted.
 fn check_limits(case: &Case<'_>, cluster: &Node<'_>, services: &[&Node<'_>], found: &mut Findings) {
     for (field, default, added) in LIMITS {
         let limit_of = |cluster: &Node<'_>| {

@@ -43,8 +43,9 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// `--into` cannot tell its own `timeout_ms` from the user's, so it keeps both when a route
-/// changes.
+/// Reports a rule whose `timeout_ms` is below its route's timeout. `--into` copies the route's
+/// timeout into the rule, but later cannot tell that copy from a user's choice, so it does not
+/// update it when the route changes.
 fn check_replaced_timeout(case: &Case<'_>, rule: &Rule, timeout_ms: u64, found: &mut Findings) {
     for route in case.routes(rule) {
         let Some(limit) = Limit::of(&route.node, "route.timeout", None) else { continue };
@@ -99,6 +100,7 @@ fn lost_deadline(case: &Case<'_>, route: &Route<'_>) -> Option<Limit> {
         return None;
     }
 
+    // A cluster's own retry policy replaces the route's, and its stream duration is a deadline too.
     let clusters = case.gateway.clusters_of(route);
     if clusters.is_empty() {
         return only_per_try_timeout(&route.inherited("retry_policy")?);
@@ -182,7 +184,7 @@ struct Limit {
 }
 
 impl Limit {
-    /// `None` if the `field` of `node` is off.
+    /// The timeout in `field`, or else `default`. `None` if that is missing or 0, which means off.
     fn of(node: &Node<'_>, field: &str, default: Option<u64>) -> Option<Self> {
         let ms = node.milliseconds(field).or(default).filter(|ms| *ms != 0)?;
         Some(Self { path: node.path_of(field), ms })

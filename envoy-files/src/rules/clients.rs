@@ -1,4 +1,7 @@
 //! `latchkey check`: finds mistakes in how a rule identifies clients.
+//!
+//! A rule's `client` says where a caller's name comes from. Keys are stored for each name, so a
+//! name that changes hides a client's keys, and a shared name shares its responses.
 
 use latchkey_core::config::{ClientName, ClientRule, MissingClient, Rule};
 
@@ -6,8 +9,10 @@ use super::logins::{OWN_LOGINS, leaves_logins_to_service};
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
-/// How the names of headers with credentials end, without `-` and `_`. Clients renew credentials.
-/// The filter hides more names, but a new warning would fail `--strict` for files that passed.
+/// How the names of headers with credentials end, without `-` and `_`. A credential is a bad client
+/// name, because it changes when it is renewed.
+///
+/// The filter knows more such headers. Adding them here would fail `--strict` for files that pass.
 const CREDENTIALS: [&str; 9] = [
     "authorization",
     "cookie",
@@ -23,7 +28,7 @@ const CREDENTIALS: [&str; 9] = [
 /// Headers that describe one request or its connection, and not its client.
 const OF_ONE_REQUEST: [&str; 4] = ["x-request-id", "traceparent", "x-forwarded-for", "x-real-ip"];
 
-/// Checks the rule's `client`, and those in its `previous`.
+/// Checks the rule's `client`, and those in `previous`, the list of its earlier settings.
 pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     check_client(rule, &rule.client, place, found);
 
@@ -54,11 +59,12 @@ fn check_client(
         found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
     }
 
-    // One sender for each rule is how events are meant to be set up.
+    // With a fixed name, all callers count as one client. That is intended for webhooks, which have
+    // one sender for each rule.
     if let ClientName::Fixed(name) = &client.name
         && !rule.is_for_events()
         && !leaves_logins_to_service(rule)
-        // `order-numbers-guessable` says more.
+        // With `once_per`, the lint `order-numbers-guessable` reports the current client.
         && (rule.once_per.is_none() || *client != rule.client)
     {
         let what = format!("all clients of the rule `{}` are `{name}`", rule.name);
@@ -92,21 +98,23 @@ fn how_it_changes(header: &str) -> Option<&'static str> {
     }
 }
 
-/// Two sources can give the same name to different clients. You choose fixed names yourself.
+/// Reports an `earlier` rule that reads client names from another source, but has the same `realm`
+/// (a namespace for names). `alice` in a header and `alice` in a token would then share keys,
+/// although they may be two clients. Fixed names do not count, because the user chooses them.
 pub(super) fn check_shared_names(
     earlier: &[Rule],
     rule: &Rule,
     place: &dyn Fn(&str) -> Place,
     found: &mut Findings,
 ) {
-    let is_sent = |client: &&ClientRule| !matches!(client.name, ClientName::Fixed(_));
+    let is_from_request = |client: &&ClientRule| !matches!(client.name, ClientName::Fixed(_));
     let shares = |other: &&Rule| {
         let has_other_source = |client: &ClientRule| {
             rule.clients()
-                .filter(is_sent)
+                .filter(is_from_request)
                 .any(|own| own.realm == client.realm && own.name != client.name)
         };
-        !other.key.is_session && other.clients().filter(is_sent).any(has_other_source)
+        !other.key.is_session && other.clients().filter(is_from_request).any(has_other_source)
     };
 
     if let Some(other) = earlier.iter().find(shares) {

@@ -18,7 +18,8 @@ pub(crate) fn covers(outer: &Match, inner: &Match) -> bool {
         && inner.paths.iter().all(is_covered)
 }
 
-/// Whether `inner` asks for each part that `outer` asks for, with no other choices.
+/// Whether `inner.when` is at least as strict as `outer.when`: it tests each part of a request that
+/// `outer` tests, and allows no further value for it.
 fn covers_condition(outer: &Match, inner: &Match) -> bool {
     outer.when.iter().flat_map(|when| &when.parts).all(|(part, allowed)| {
         let mut asked = inner.when.iter().flat_map(|when| &when.parts);
@@ -28,6 +29,8 @@ fn covers_condition(outer: &Match, inner: &Match) -> bool {
     })
 }
 
+/// Whether `outer` matches every host that `inner` matches. `Below` is a wildcard, and has the
+/// suffix: `.example.com` for `*.example.com`.
 pub(super) fn covers_host(outer: &Host, inner: &Host) -> bool {
     match (outer, inner) {
         (Host::Exact(outer), Host::Exact(inner)) => outer == inner,
@@ -37,6 +40,7 @@ pub(super) fn covers_host(outer: &Host, inner: &Host) -> bool {
     }
 }
 
+/// Whether the rule's path `listed` matches a request's `path`. The method is arbitrary.
 pub(super) fn has_path(listed: &PathMatch, path: &str) -> bool {
     let only = Match {
         methods: vec!["POST".to_owned()],
@@ -46,11 +50,16 @@ pub(super) fn has_path(listed: &PathMatch, path: &str) -> bool {
     only.matches(&Target::new(vec![b"POST"], b"", path.as_bytes()))
 }
 
+/// Whether `outer` matches every path that `inner` matches. False if that cannot be told, as for
+/// most hand-written regular expressions.
+///
+/// A `Regex` has a *template* if it was made from a path such as `/carts/{cart}`.
 pub(super) fn covers_path(outer: &PathMatch, inner: &PathMatch, ignore_case: bool) -> bool {
     // If case does not matter, the outer path is in lower case.
     let folded =
         |inner: &str| if ignore_case { inner.to_ascii_lowercase() } else { inner.to_owned() };
-    // A template is its own example, because `{cart}` fits any name, and no fixed text.
+    // A template can be tested as if it were a path: the text `{cart}` matches a parameter of
+    // `outer`, but none of its fixed segments.
     let has = |path: &str| has_path(outer, path);
     match (outer, inner) {
         (PathMatch::Prefix(outer), PathMatch::Prefix(inner) | PathMatch::Exact(inner)) => {

@@ -23,6 +23,8 @@ pub(super) fn check(
         found.add(Lint::SettingWithoutEffect, place(&format!(".{field}")), what, instead);
     };
 
+    // A fingerprint (`recipe`) tells whether a retry equals the first request. With
+    // `BodyMode::Ignore`, the rule compares no part of it, and the key alone decides.
     let compares = rule.recipes().iter().any(|recipe| recipe.body != BodyMode::Ignore);
     if let Some(recipe) = rule.fingerprints.first().filter(|recipe| recipe.body == BodyMode::Ignore)
     {
@@ -43,6 +45,7 @@ pub(super) fn check(
     }
 
     let is_written = |pointer| written.pointer(pointer).is_some_and(|value| !value.is_null());
+    // The status is for a reused key with another request. 422 is the default.
     let uses_mismatch_status = compares && rule.responses.errors != ErrorFormat::Events;
     if is_written("/on_mismatch/status") && rule.mismatch_status != 422 && !uses_mismatch_status {
         let why =

@@ -41,7 +41,7 @@ impl OrderFlags {
         self.fit_any_rule() && self.on_store_loss.is_none() && self.timeout_ms.is_none()
     }
 
-    /// Whether no flag describes one operation, so that the others can change all rules.
+    /// Whether the flags can apply to all rules alike. Only `on_store_loss` and `timeout_ms` can.
     pub(crate) const fn fit_any_rule(&self) -> bool {
         self.once_per.is_empty()
             && self.label.is_none()
@@ -49,7 +49,7 @@ impl OrderFlags {
             && !self.replace_client()
     }
 
-    /// Whether they take the place of a flag for the client.
+    /// Whether these flags decide who the client is, so that no `--client-…` flag is needed.
     #[must_use]
     pub const fn replace_client(&self) -> bool {
         self.one_at_a_time.is_some() || !self.credentials.is_empty()
@@ -83,8 +83,8 @@ impl OrderFlags {
             {
                 return Err(InputError::whole(&rules.name, UNCLEAR_ORDERS.to_owned()));
             }
-            // The filter demands this field. The finding `order-numbers-guessable` then warns the
-            // user.
+            // With `once_per` and one client name for all callers, the filter demands an explicit
+            // `open_to_strangers`. The finding `order-numbers-guessable` then warns the user.
             let is_shared = has_shared_client(rule) || !self.credentials.is_empty();
             if is_shared && rule.open_to_strangers.is_none() {
                 fields.push(("open_to_strangers", false.into()));
@@ -102,12 +102,13 @@ impl OrderFlags {
         }
 
         let text = edit::apply(rules, &changes)?;
-        // Under this name, an error names the flag.
+        // Validate the result. With this document name, an error names the flag instead of a line.
         Document { name: Document::COMMAND_LINE.to_owned(), text: text.clone() }.config()?;
         let rules = Document { name: rules.name.clone(), text };
         if self.timeout_ms.is_some() { with_waits(&config, &rules) } else { Ok(rules) }
     }
 
+    /// The rule's fields for `--once-per`, `--label` and `--one-at-a-time`.
     fn fields(&self) -> Vec<(&'static str, Value)> {
         let mut fields = Vec::new();
         match &self.once_per[..] {
@@ -120,7 +121,9 @@ impl OrderFlags {
         fields
     }
 
-    /// Null removes a field. An entry of `paths` is a whole path only if it has a `{name}`.
+    /// The fields that make the rule match exactly `whole_paths`. Null removes a field.
+    ///
+    /// An entry of `paths` is a prefix unless it has a `{name}`, so other paths go into `match`.
     fn path_fields(&self, written: &Value) -> Vec<(&'static str, Value)> {
         let mut matches = written["match"].clone();
         match &self.whole_paths[..] {
@@ -180,6 +183,7 @@ impl OrderFlags {
 /// A regular expression for a whole path. It has no names, because two paths can have the same
 /// `{name}`.
 fn pattern(path: &str) -> String {
+    // Every second piece is outside of braces: `/carts/{id}/pay` gives `/carts/` and `/pay`.
     let texts: Vec<_> = path.split(['{', '}']).step_by(2).map(regex_lite::escape).collect();
     // Like an entry of `paths`, a path with a `{name}` also takes an ending such as `.json`.
     let format = if texts.len() > 1 { r"(\.[^/.]+)?" } else { "" };

@@ -29,6 +29,8 @@ pub(super) fn check(
         found.add(Lint::KeyNamesOneItem, place(".key"), what, instead);
     }
 
+    // A final status is stored and replayed. If a forged event gets one for its wrong signature,
+    // the real event with the same id gets only that replay.
     let final_refusal = rule.statuses.finals.iter().find(|status| WRONG_SIGNATURE.contains(status));
     if let Some(status) = final_refusal
         && rule.terms_for("").allows_forged_events()
@@ -40,7 +42,7 @@ pub(super) fn check(
 
     let reads_forms =
         [Format::Form, Format::Multipart].iter().any(|format| recipe.normalize.contains(format));
-    // A plain form cannot send a header.
+    // A plain HTML form cannot send a header, so a rule for such forms reads its key elsewhere.
     let is_for_browsers = reads_forms && !rule.is_for_events() && rule.key.headers.is_empty();
     if is_for_browsers && written["store"]["set_cookie"].is_null() {
         let what =
@@ -55,9 +57,10 @@ pub(super) fn check(
 /// no part of the key. Batches that differ only in their other items would then share a key.
 fn one_item(rule: &Rule) -> Option<String> {
     let first_index = |path: &[String]| path.iter().position(|step| step.parse::<usize>().is_ok());
-    // Each `form` is one list of parts from which the key can be made, and they are tried in order.
-    // A form with the whole body and a field of item 1 takes all batches with several items, as for
-    // Adyen. Later forms may then read item 0 of the same array.
+    // `key.forms` has the lists of request parts from which a key can be made, in the order in
+    // which they are tried. Suppose that the first has the whole body and `items.1.id`, as for
+    // Adyen. It takes every batch with a second item, so a later list may safely read `items.0.id`
+    // alone. `longer_batches` has the paths of such arrays, here `items`.
     let mut longer_batches: Vec<&[String]> = Vec::new();
     let mut paths = Vec::from_iter(rule.key.body.as_deref());
     for form in &rule.key.forms {

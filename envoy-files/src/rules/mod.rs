@@ -1,6 +1,10 @@
 //! `latchkey check`: checks the Latchkey filter's own configuration. Finds mistakes in how a rule
 //! identifies clients, reads keys and compares retries (its *fingerprint*), and rules that an
 //! earlier rule shadows.
+//!
+//! `written` is always a rule's JSON as the user wrote it, and `place` turns a field such as `.key`
+//! into a file and a line. A rule with `key.is_session` has `one_at_a_time`: it guards a user's
+//! session, and reads no idempotency keys.
 
 mod clients;
 mod covering;
@@ -36,6 +40,7 @@ pub(crate) fn check(
     place: &dyn Fn(&str) -> Place,
     found: &mut Findings,
 ) {
+    // `config` was parsed from `text`, so this is valid JSON.
     let written: Value = serde_json::from_str(text).unwrap_or_default();
     for (index, rule) in config.rules.iter().enumerate() {
         let place = |field: &str| place(&format!("rules[{index}]{field}"));
@@ -78,6 +83,7 @@ fn check_defaults(
     }
 
     let budget = written["retry"]["budget"].as_object();
+    // The default of `min_per_s` is 10 without a `budget`, but only 1 within a written one.
     let lacks_minimum = budget.is_some_and(|budget| !budget.contains_key("min_per_s"));
     if lacks_minimum && rule.retry.budget.rule.is_some_and(|limits| limits.min_per_s == 1) {
         let what = format!(
@@ -96,13 +102,15 @@ fn check_state_failure(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut F
     }
 }
 
+/// Reports a rule that gets no request, because an earlier rule matches all of them.
 fn check_shadowed(
     earlier: &[Rule],
     rule: &Rule,
     place: &dyn Fn(&str) -> Place,
     found: &mut Findings,
 ) {
-    // A request without a session goes on to the next rule.
+    // A rule with `one_at_a_time` passes requests without its session on to later rules. So it
+    // shadows only a rule that needs the same session.
     let shadowing = earlier
         .iter()
         .filter(|other| !other.key.is_session || other.one_at_a_time() == rule.one_at_a_time())
@@ -119,7 +127,8 @@ pub(crate) fn passes_without_key(rule: &Rule) -> bool {
     !rule.key.required && rule.once_per.is_none()
 }
 
-/// Says what happens to the request with which a sender checks a new endpoint.
+/// Notes what happens to the test request with which a webhook's sender verifies a new endpoint.
+/// Such a request may have no event id, and so no key.
 fn endpoint_check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     let sender = rule.source.map(|source| source.sender());
     let may_lack_id = sender.map_or(rule.is_for_events(), |sender| sender.without_id.is_some());
@@ -159,6 +168,7 @@ fn check_fingerprint(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Fin
     }
 }
 
+/// Guesses JSON-RPC from a path such as `/rpc`, or from a key within the body's `params`.
 fn is_json_rpc(rule: &Rule) -> bool {
     let is_rpc = |part: &str| ["rpc", "jsonrpc", "json-rpc", "mcp"].contains(&part);
     let by_path = rule.matches.paths.iter().any(|path| match path {

@@ -113,7 +113,8 @@ fn is_invisible(character: char) -> bool {
         || IGNORABLE.iter().any(|range| range.contains(&character.into()))
 }
 
-/// Outside of headers, `session_id` often names one checkout.
+/// Whether the part's name suggests a login session. Only cookies and headers count, because
+/// elsewhere a `session_id` often names one checkout, which is a good order number.
 fn is_session(part: &Part) -> bool {
     match part {
         Part::Cookie(_) => true,
@@ -158,6 +159,7 @@ fn check_bare_words(
     }
 }
 
+/// All strings in `value`, which is a string or nested arrays of them.
 fn texts(value: &Value) -> Vec<&str> {
     value.as_array().into_iter().flatten().flat_map(texts).chain(value.as_str()).collect()
 }

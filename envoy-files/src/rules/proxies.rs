@@ -1,5 +1,8 @@
 //! `latchkey check`: finds rules that add `Idempotency-Key` to a request, which lets a Go proxy
 //! behind Envoy retry it.
+//!
+//! Go's HTTP client may send a request again if it has no body, and has one of the headers in
+//! `REPEATED_BY_GO`. With `UpstreamKey::Derived`, Latchkey adds such a header.
 
 use latchkey_core::config::{KeyRule, Part, Rule, UpstreamKey};
 use latchkey_core::request::headers::REPEATED_BY_GO;
@@ -7,9 +10,12 @@ use latchkey_core::request::headers::REPEATED_BY_GO;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
-/// If the client sends such a header itself, the proxy repeats its request without Latchkey too.
-/// Envoy's configuration does not show a proxy, so a finding for all those rules would help nobody.
+/// Reports only rules under which Latchkey adds the header to a request that may have neither it
+/// nor a body. If the client sends the header itself, the proxy repeats the request without
+/// Latchkey too. Envoy's file does not show a proxy, so a finding for all those rules would help
+/// nobody.
 pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+    // A rule that lets retries run after an unknown outcome accepts repeats anyway.
     let holds = rule.terms.on_ambiguous.holds();
     if !holds || rule.key.upstream != UpstreamKey::Derived {
         return;
@@ -29,6 +35,8 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
     found.add(Lint::ProxyRepeats, place(".key"), what, instead);
 }
 
+/// Whether a request can be guarded by its order's number alone (`once_per`), found outside the
+/// body.
 fn guards_without_key_and_body(rule: &Rule) -> bool {
     let is_outside_body = |part: &Part| !matches!(part, Part::Field(_) | Part::Body);
     !rule.key.required

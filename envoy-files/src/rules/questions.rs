@@ -13,7 +13,8 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
     }
 
     let name = &rule.name;
-    // A fixed or anonymous client alone does not show that requests have no authentication.
+    // *Strangers* are callers without authentication. A fixed or anonymous client only suggests
+    // them, so report only if they are certain, or if the rule takes webhook events.
     let strangers = rule.terms_for("").strangers;
     if strangers.is_some_and(|strangers| strangers.is_certain || strangers.are_events) {
         let what =

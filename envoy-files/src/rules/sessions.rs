@@ -1,6 +1,9 @@
 //! `latchkey check`: checks rules with `one_at_a_time`, which lets only one request of a user's
 //! session run at a time. Finds rules that protect less than it seems, or that reject legitimate
 //! requests.
+//!
+//! `part` is where a request has its session, such as a cookie. A *cooldown* also rejects the
+//! session's requests for some seconds after a payment.
 
 use latchkey_core::config::{Execute, Match, Part, PathMatch, Rule, RuleMode};
 use latchkey_core::http::classify::Word;
@@ -64,14 +67,16 @@ pub(super) fn check(
     }
 }
 
-/// A webhook has a fixed path and no login session. It posts the payment's id in its body or its
-/// query.
+/// Whether the rule looks like one for webhooks. These have a fixed path and no login session, so
+/// its `session` would be a payment's id in the body or the query of a request other than `GET`.
 fn may_get_webhooks(rule: &Rule, session: &Part) -> bool {
     matches!(session, Part::Field(_) | Part::Query(_))
         && !session.is_credential()
         && rule.matches.methods.iter().any(|method| method != "GET")
 }
 
+/// Finds cooldowns that would reject an honest next request: a second card after a decline, or the
+/// next step of a checkout.
 fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     let Rule { name, statuses, matches, .. } = rule;
     if statuses.declined.is_empty()
@@ -107,6 +112,8 @@ fn check_cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findin
     }
 }
 
+/// Whether the cookie's name is that of a known cookie whose value changes with each response.
+///
 /// Rails names its cookie `_APP_session`, and Laravel `APP_session` or `APP-session`. The others
 /// are those of Rack, Play, Auth.js, Laravel's CSRF token, and AWS's load balancer.
 fn changes_with_each_response(cookie: &str) -> bool {
@@ -123,6 +130,7 @@ fn refusing_rule<'a>(rule: &Rule, later: &'a [Rule]) -> Option<&'a Rule> {
         if next.mode == RuleMode::Enforce && !passes_without_key(next) {
             return Some(next);
         }
+        // This rule takes all remaining requests, so no later one sees them.
         if !next.key.is_session && covers(&next.matches, &rule.matches) {
             break;
         }
@@ -130,7 +138,8 @@ fn refusing_rule<'a>(rule: &Rule, later: &'a [Rule]) -> Option<&'a Rule> {
     None
 }
 
-/// Whether `pattern` has a path that is, or begins like, the example that `other` gives.
+/// Whether the regular expression `pattern` matches an example path of `other`. A prefix is
+/// completed from the pattern's template: `/carts` and `/carts/{id}/pay` give `/carts/{id}/pay`.
 fn may_fit_pattern(pattern: &PathMatch, other: &PathMatch) -> bool {
     let PathMatch::Regex(regex) = pattern else { return false };
     let mut example = match other {
@@ -160,6 +169,7 @@ fn overlap(one: &Match, other: &Match) -> bool {
             || outer.hosts.iter().any(|by| inner.hosts.iter().any(|host| covers_host(by, host)))
     };
 
+    // Two `match.when` exclude each other if they demand different exact values of one part.
     let is_exact = |choice: &Choice| matches!(choice, Choice::Text(_) | Choice::Number(_));
     let excludes_other = |(part, choices): &(Part, Vec<Choice>)| {
         other.when.iter().flat_map(|when| &when.parts).any(|(same, others)| {

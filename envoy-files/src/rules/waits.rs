@@ -1,4 +1,8 @@
-//! `latchkey envoy-config`: lets a duplicate wait for as long as the first request may run.
+//! `latchkey envoy-config`: sets how long a *duplicate* waits for the first request's response. A
+//! duplicate arrives while an earlier request with the same key still runs.
+//!
+//! Its wait (`on_conflict.wait.timeout_ms`) should outlast the time that the first request may run
+//! (`execute.timeout_ms`).
 
 use latchkey_core::config::{Config, EXECUTE_TIMEOUT_DEFAULT_MS, Execute, Rule, WAIT_MAX_MS};
 use serde_json::Value;
@@ -9,15 +13,19 @@ use crate::input::{Document, InputError};
 /// The time to store a response, and for a duplicate on another gateway to find it.
 const MARGIN_MS: u64 = 5_000;
 
-/// The new `on_conflict.wait.timeout_ms` of a rule that was `before`, and that a command has now
-/// `written`.
+/// The value to write into a rule's `on_conflict.wait.timeout_ms`, or `None` to leave it unchanged.
 ///
-/// `"wait": {}` gets a time. A time that covered the old timeout rises with that timeout. A shorter
-/// one stays.
+/// `before` is the parsed rule before the command changed it, and `written` is its JSON afterwards.
+/// The new wait is the timeout plus [`MARGIN_MS`], up to the largest wait allowed. It is set in two
+/// cases:
+///
+/// * The rule has `"wait": {}`, without a time.
+/// * The command has raised the timeout, and the old wait was at least the old timeout, but is less
+///   than the new wait. A wait that was shorter than the old timeout stays.
 pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
     let wait = &written["on_conflict"]["wait"];
     let has_time = !wait["timeout_ms"].is_null();
-    // The filter's default for a session already follows the timeout.
+    // Under `one_at_a_time`, the filter's default wait already follows the timeout.
     if before.key.is_session && !has_time {
         return None;
     }
@@ -30,13 +38,18 @@ pub(crate) fn new_wait_ms(before: &Rule, written: &Value) -> Option<u64> {
 
     let wait_ms = (timeout_ms + MARGIN_MS).min(WAIT_MAX_MS.into());
     let old_wait_ms = u64::from(before.on_conflict.wait_ms);
-    let rises = timeout_ms > old_timeout_ms && (old_timeout_ms..wait_ms).contains(&old_wait_ms);
-    (rises || (wait.is_object() && !has_time)).then_some(wait_ms)
+    let is_timeout_raised = timeout_ms > old_timeout_ms;
+    let covered_old_timeout = old_wait_ms >= old_timeout_ms;
+    let must_rise = is_timeout_raised && covered_old_timeout && old_wait_ms < wait_ms;
+    let waits_without_time = wait.is_object() && !has_time;
+    (must_rise || waits_without_time).then_some(wait_ms)
 }
 
 /// Returns `rules` with [`new_wait_ms`] for each rule. `before` has the same rules before the
 /// command's changes.
 pub(crate) fn with_waits(before: &Config, rules: &Document) -> Result<Document, InputError> {
+    // Reporting invalid JSON is left to the filter's parser. Here it would read as null, which
+    // changes no wait.
     let written: Value = serde_json::from_str(&rules.text).unwrap_or_default();
     let mut changes = Vec::new();
     for (index, rule) in before.rules.iter().enumerate() {

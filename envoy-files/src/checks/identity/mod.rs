@@ -2,7 +2,8 @@
 //! responses.
 //!
 //! A header is safe if a filter before Latchkey sets or verifies it, or if a declared proxy
-//! overwrites it.
+//! overwrites it. `case.guard` is the Latchkey filter, and `before()` lists the HTTP filters that
+//! run before it.
 
 mod namesakes;
 mod opaque;
@@ -63,10 +64,11 @@ pub(super) enum Proof {
     Proven,
 }
 
+/// The checks that matter even if a rule only observes requests.
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     check_public_keys(case, found);
 
-    // Without the payload, a rule cannot even observe.
+    // If no filter stores the token's payload, a rule finds no client, and cannot even observe.
     for (index, rule) in case.config.rules.iter().enumerate() {
         for client in rule.clients() {
             if let ClientName::JwtClaim { payload, .. } = &client.name {
@@ -76,6 +78,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+/// Checks that no client can choose its own name, which matters once a rule replays responses.
 pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         namesakes::check(case, rule, found);
@@ -116,9 +119,10 @@ fn check_public_keys(case: &Case<'_>, found: &mut Findings) {
     found.add(lint, case.place(public.path()), what, instead);
 }
 
+/// Reports unless the header `name`, which names the rule's clients, is proven safe.
 fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
-    // A declared proxy does not count if a filter writes the header: an incoming value is then
-    // untrusted.
+    // The user can declare that a proxy in front of Envoy sets the header. That does not count if a
+    // filter writes the header too, because an incoming value is then untrusted.
     if !is_written_by_filter(case.guard.before(), name)
         && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
     {
@@ -126,6 +130,7 @@ fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) 
     }
 
     let proof = header_proof(case, name, rule, |_| true);
+    // Even a filter that sets the header can be skipped, with another spelling of the path.
     if proof != Proof::None {
         spellings::check(case, rule, name, found);
     }
@@ -133,6 +138,7 @@ fn check_header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) 
         return;
     }
 
+    // Give the most exact cause: a `jwt_authn` that could set the header, but skips these paths.
     let uncovered = uncovered(case, rule, |provider| jwt_proves(provider, name));
     if let Some(Uncovered { path, what, instead }) = uncovered
         && proof == Proof::None
@@ -184,6 +190,9 @@ fn check_certificate_header(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
 
 /// Whether the filters before Latchkey make a header safe on all routes of the rule. On each route
 /// the strongest filter counts, and the weakest route decides.
+///
+/// Only filters for which `counts` is true are asked, and never Latchkey's own helpers
+/// (*carriers*).
 fn header_proof(
     case: &Case<'_>,
     header: &str,
@@ -204,6 +213,7 @@ fn header_proof(
         return weakest;
     }
 
+    // The document shows no route for the rule, so a filter that a route must enable may not run.
     let without_routes = |filter: &Filter<'_>| {
         if filter.needs_route() { Proof::Unknown } else { proof(filter, None, header, rule) }
     };

@@ -1,6 +1,9 @@
 //! `latchkey check`: finds different callers that one rule takes for the same client, such as
 //! `alice` of two JWT issuers, or all users behind an Istio gateway. `sources` compares the clients
 //! of different rules.
+//!
+//! In Istio, a *sidecar* is the Envoy in a service's pod. If its rule names clients by their
+//! certificate (`UriSan`), it sees the calling workload, which may be a gateway with many users.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +16,8 @@ use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{ControlPlane, Matcher, Overlap, SIDECAR_LISTENER};
 
-/// The Service of each gateway of Istio has this port, for its status.
+/// How the name of a cluster begins that leads to an Istio gateway. Each gateway's Service has the
+/// status port 15021, and the Service's host name follows.
 const GATEWAY_CLUSTER: &str = "outbound|15021||";
 
 pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
@@ -24,7 +28,8 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 
     let has_lost_credential = removed::check_credentials(case, rule, found);
-    // A request with another credential gets a mismatch, and never the response.
+    // If the fingerprint has `authorization`, and Envoy lets that header reach the filter, a
+    // namesake's request differs from the first one. It gets an error, and never the response.
     if !has_lost_credential && compares(rule, "authorization") {
         return;
     }
@@ -44,6 +49,8 @@ fn compares(rule: &Rule, header: &str) -> bool {
         .is_some_and(|recipe| recipe.headers.iter().any(|name| name.eq_ignore_ascii_case(header)))
 }
 
+/// Reports a rule that takes names from several JWT issuers, unless each provider copies its issuer
+/// into a header of the fingerprint.
 fn check_issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let providers = naming_providers(case, rule, &case.routes(rule));
     let issuers: BTreeSet<&str> =
@@ -93,6 +100,7 @@ fn check_gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let may_be_gateway =
         |principal: &&str| principal.contains("gateway") || principal.ends_with(".*");
 
+    // If RBAC lists the callers, look for a gateway among them. Otherwise any gateway may call.
     let allowed = allowed_principals(case, rule);
     let gateway = match &allowed {
         Some(principals) => principals.iter().copied().find(is_gateway),
@@ -120,6 +128,7 @@ fn check_gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+/// Whether `principal` includes the account of the gateway `service`, which is `NAME.NAMESPACE.…`.
 /// Istio's charts give a gateway's account the name of its Service.
 fn has_account_of(principal: &str, service: &str) -> bool {
     let mut labels = service.split('.');

@@ -25,6 +25,8 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
     match kind {
         "Lua" => {
             let Some(scripts) = scripts(config, own) else { return false };
+            // A script matters only if it handles requests, or loads code that may. It then may use
+            // the header if the configuration names it, or if the script computes headers' names.
             let acts = |code: &&str| code.contains("envoy_on_request") || loads_code(code);
             !scripts.into_iter().filter(acts).any(|code| is_named || is_indirect(code))
         }
@@ -39,8 +41,12 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
                     .or(per_route.at("check_settings.grpc_service"))
                     .is_some()
             });
-            !(is_named || has_own_service || shows(config, header) || lists.iter().any(returns))
+            !(is_named
+                || has_own_service
+                || sends_to_service(config, header)
+                || lists.iter().any(returns))
         }
+        // Without any mutations in sight, a route that is not in this file may have some.
         "HeaderMutation" => !is_named && (own.is_some() || config.get("mutations").is_some()),
         // These filters never set or verify a client's name.
         "AdaptiveConcurrency" | "CacheConfig" | "CustomResponse" | "StatefulSession" | "Tap" => {
@@ -56,13 +62,13 @@ pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
     let list = "http_service.authorization_response.allowed_upstream_headers";
     let added = config.items("http_service.authorization_request.headers_to_add");
     lists_header(config, list, header)
-        && !shows(config, header)
+        && !sends_to_service(config, header)
         && !added.iter().any(|entry| names(&entry.value().to_string(), header))
 }
 
 /// Whether `ext_authz` may send the header to its service. A gRPC service gets all headers by
 /// default.
-fn shows(config: &Node<'_>, header: &str) -> bool {
+fn sends_to_service(config: &Node<'_>, header: &str) -> bool {
     let lists = ["allowed_headers", "http_service.authorization_request.allowed_headers"];
     config.get("http_service").is_none()
         || ["authorization", "host"].contains(&header)
@@ -74,7 +80,8 @@ fn lists_header(config: &Node<'_>, list: &str, header: &str) -> bool {
     config.items(&format!("{list}.patterns")).iter().any(|pattern| may_select(pattern, header))
 }
 
-/// Whether Envoy's `StringMatcher` may match the header.
+/// Whether Envoy's `StringMatcher` may match the header. True if the matcher is of an unknown kind,
+/// or has a regular expression that does not compile here.
 pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
     let text = |field: &str| pattern.text(field).map(str::to_ascii_lowercase);
     let regex = pattern.text("safe_regex.regex");
@@ -110,6 +117,7 @@ fn loads_code(code: &str) -> bool {
 /// Whether a script may use a header whose name it computes.
 fn is_indirect(code: &str) -> bool {
     let code = code.replace(char::is_whitespace, "").replace('\'', "\"");
+    // `:get("x-user")` has a fixed name, while `:get(name)` and `:get("x-" .. id)` compute one.
     let starts_with_literal = |arguments: &str| {
         let rest = arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'));
         rest.is_some_and(|(_, rest)| rest.starts_with([',', ')']))

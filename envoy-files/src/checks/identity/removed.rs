@@ -1,5 +1,8 @@
 //! `latchkey check`: finds a session cookie, token or other credential by which a rule tells
 //! callers apart, but which Envoy removes before the Latchkey filter sees it.
+//!
+//! A rule *compares* the headers in its fingerprint, so that only a caller with the same values
+//! gets a stored response. If Envoy removes such a header, all callers look alike.
 
 use latchkey_core::config::{ClientName, Part, Rule};
 use latchkey_core::http::part::names_caller;
@@ -26,6 +29,7 @@ pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
         Part::Path(_) | Part::Field(_) | Part::Body => return,
     };
 
+    // `api_key_auth` can remove a single cookie, which `remover` does not look for.
     let hides_cookie = |filter: &&Filter<'_>| {
         let (Part::Cookie(name), Some(config)) = (part, filter.config()) else { return false };
         config.is_true("forwarding.hide_credentials")
@@ -43,8 +47,8 @@ pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) 
     }
 }
 
-/// Returns whether Envoy removes a header that the rule compares. That is an error if nothing else
-/// tells callers apart.
+/// Returns whether Envoy removes a header that the rule compares. Also reports that, if nothing
+/// else tells callers apart: all have one fixed client name, and the key or session is no secret.
 pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findings) -> bool {
     let compared = compared_headers(case, rule);
     let removal = |name: &&str| remover(case, rule, &Input::Header(name.to_ascii_lowercase()));
@@ -84,6 +88,8 @@ fn compared_headers<'a>(case: &Case<'a>, rule: &'a Rule) -> Vec<&'a str> {
         return compared;
     }
 
+    // All credentials cannot be listed. So take the usual ones, those that a filter removes, and
+    // those from which `jwt_authn` reads tokens.
     compared.extend(["authorization", "cookie", "x-api-key"]);
     for config in case.guard.before().iter().filter_map(Filter::config) {
         let mutations = config.items("mutations.request_mutations");
@@ -154,6 +160,8 @@ fn removes(config: &Node<'_>, name: &str) -> bool {
         }
     }
 
+    // `api_key_auth` can hide the key that it has read, and `credential_injector` can overwrite a
+    // header with one credential for all callers.
     let is_api_key = config
         .items("key_sources")
         .iter()

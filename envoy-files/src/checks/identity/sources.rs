@@ -31,7 +31,7 @@ struct Source {
     names: Option<BTreeMap<String, BTreeSet<String>>>,
 }
 
-/// Clients can share keys only within one space.
+/// Where keys are stored. Equal client names share their keys only if all three fields are equal.
 #[derive(PartialEq)]
 struct Space {
     state_cluster: String,
@@ -43,7 +43,8 @@ struct Space {
 enum Collision<'a> {
     /// Two sources store their keys in one space.
     SameSpace,
-    /// Two sources have their own spaces, but `previous` still leads into a common one.
+    /// Two sources have their own spaces, but a rule's earlier settings (`previous`) still read
+    /// keys from a common one.
     PreviousSpace,
     /// Two lists of API keys overlap, but have different keys for this name.
     OtherApiKeys(&'a str),
@@ -59,6 +60,7 @@ struct Clients {
     /// The chain's value at [`SAME_CLIENTS`].
     declared: Option<String>,
     place: Place,
+    /// Whether the rule only observes, so that a collision does no harm until it enforces.
     observes: bool,
 }
 
@@ -73,6 +75,7 @@ impl Sources {
         let config = case.config;
         for rule in &config.rules {
             let routes = case.routes(rule);
+            // The routes are known, and none leads to this rule, so it has no clients here.
             if routes.is_empty() && case.gateway.route_config(manager).is_some() {
                 continue;
             }
@@ -99,7 +102,7 @@ impl Sources {
 
             let collisions =
                 self.0.iter().filter_map(|earlier| Some((earlier, earlier.collision(&clients)?)));
-            // A possible collision must not hide a certain one.
+            // Report one collision, and prefer the certain kind, `SameSpace`: `false` sorts first.
             let worst =
                 collisions.min_by_key(|(_, collision)| !matches!(collision, Collision::SameSpace));
             if let Some((earlier, collision)) = worst {
@@ -118,6 +121,8 @@ impl Clients {
         [&self.space].into_iter().chain(&self.previous_spaces)
     }
 
+    /// How a client of `self` and one of `other` could share keys. `None` if they cannot, if
+    /// another check reports it, or if the user has declared that they are the same clients.
     fn collision(&self, other: &Self) -> Option<Collision<'_>> {
         let is_same_space = self.space == other.space;
         let shares_space = self.spaces().any(|own| other.spaces().any(|space| space == own));
@@ -146,6 +151,7 @@ impl Clients {
     }
 }
 
+/// Reports the collision at `second`, the rule that was checked later.
 fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &mut Findings) {
     let listener = first.place.listener.as_deref().unwrap_or_default();
     let (there, how) = if first.place == second.place {
@@ -178,8 +184,8 @@ fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &
             "Under the previous settings, two with the same name can still share keys".to_owned(),
             "no `previous` or `previous_namespace`, once the old keys have expired".to_owned(),
         ),
-        // A realm would split the clients that are in both lists, and their retries would run
-        // again.
+        // Do not advise a `realm` here. It would also split the clients that are in both lists, and
+        // their retries would run again.
         Collision::OtherApiKeys(name) => (
             Lint::ClientsMayCollide,
             format!("`{name}` has other API keys in each, and may be two clients"),
@@ -280,6 +286,7 @@ fn of_proxy(case: &Case<'_>, header: &str) -> Option<Source> {
     Some(Source { identifiers: BTreeSet::from([label.clone()]), label, names: None })
 }
 
+/// The CA that a filter chain trusts for client certificates.
 fn of_certificates(chain: &Node<'_>) -> Option<Source> {
     let socket = chain.get("transport_socket")?.typed_config()?;
     let tls = socket.get("downstream_tls_context").unwrap_or(socket).get("common_tls_context")?;

@@ -1,8 +1,9 @@
 //! `latchkey check`: whether a client can skip authentication and spoof its identity by spelling a
 //! path differently.
 //!
-//! A rule guards `/V1/payments` and `/public/../v1/payments` too, while Envoy gives them other
-//! routes.
+//! A rule for `/v1/payments` also guards `/V1/payments` and `/public/../v1/payments`, while Envoy
+//! gives them other routes. If no filter sets the `header` with the client's name on such a route
+//! (it is *open*), the client can send any name in it.
 
 use latchkey_core::config::Rule;
 
@@ -22,7 +23,8 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
         return;
     }
 
-    // If Envoy resolves `..` before it chooses a route, only the fallback routes stay open.
+    // With `..`, a request can take any open route. If Envoy resolves `..` before it chooses a
+    // route, only those remain that match the rule's paths themselves: see `is_fallback`.
     let resolves_dots = manager.node.is_true("normalize_path");
     let mut open = open_routes(case.gateway, manager, case.guard.before(), rule, header);
     open.retain(|route| {
@@ -47,8 +49,8 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
     found.add(Lint::ClientForgeable, case.place(route.node.path()), what, instead);
 }
 
-/// Whether a client's own header can get past `filters`, and honest clients lose nothing if Envoy
-/// removes it.
+/// Whether `envoy-config --into` should make Envoy remove `header` from incoming requests. That is
+/// so if a client's own value can get past `filters`, and honest clients never send one.
 pub(crate) fn should_remove<'a>(
     gateway: &Gateway<'a>,
     manager: &Manager<'a>,
@@ -77,20 +79,23 @@ fn open_routes<'a>(
         return Vec::new();
     }
 
+    // The routes that the rule's requests take with their usual spelling.
     let usual = gateway.routes(manager, Traffic::before(rule));
     let mut routes = gateway.all_routes(manager).unwrap_or_default();
     routes.retain(|route| {
         let has_host = rule.matches.hosts.is_empty()
             || usual.iter().any(|usual_route| usual_route.host.path() == route.host.path());
-        let is_exact = route.node.at("match.path").or(route.node.at("match.connect_matcher"));
+        let exact_matcher = route.node.at("match.path").or(route.node.at("match.connect_matcher"));
         let protects = |filter: &Filter<'_>| {
             let own = route.per_filter(filter.name());
             route.runs(filter) && proof(filter, own.as_ref(), header, rule) != Proof::None
         };
 
+        // Keep a route if it serves the rule's hosts, names no rule itself, can match another
+        // spelling, is no usual route, and has no filter that protects the header.
         has_host
             && route.node.text(RULE).is_none()
-            && (is_exact.is_none() || is_fallback(route, rule))
+            && (exact_matcher.is_none() || is_fallback(route, rule))
             && usual.iter().all(|usual_route| usual_route.node.path() != route.node.path())
             && !filters
                 .iter()
@@ -150,6 +155,7 @@ fn is_credential(filters: &[Filter<'_>], header: &str) -> bool {
     header == "authorization" || filters.iter().filter_map(Filter::config).any(reads)
 }
 
+/// Whether the connection manager removes `header` from incoming requests, before any filter runs.
 pub(super) fn is_removed_early(manager: &Manager<'_>, header: &str) -> bool {
     let extensions = manager.node.items(EARLY);
     let mutations =

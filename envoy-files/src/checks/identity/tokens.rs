@@ -1,5 +1,9 @@
 //! `latchkey check`: whether `jwt_authn` requires a token for a rule's requests, and passes on the
 //! claim that names the client.
+//!
+//! A *provider* is an issuer of tokens in `jwt_authn`. That filter has `rules` of its own
+//! (`jwt_rule`), while `rule` is always Latchkey's. A `Proof` answers no (`None`), maybe
+//! (`Unknown`) or yes (`Proven`), and sorts in this order.
 
 use latchkey_core::config::{PathMatch, Rule};
 
@@ -36,6 +40,7 @@ fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> 
         let overlap = overlap(&jwt_rule, rule, path);
         let requires_token =
             jwt_rule.get("requires").is_some() || jwt_rule.get("requirement_name").is_some();
+        // How many of the rule's requests this entry matches. One that matches all ends the search.
         match overlap {
             Overlap::None => {}
             Overlap::Some => is_always_required &= requires_token,
@@ -44,6 +49,7 @@ fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> 
         }
     }
 
+    // No entry matches all requests. Some may still need a token, by an entry or by these fields.
     let elsewhere = ["requirement_map", "filter_state_rules"];
     let touches = |jwt_rule: &Node<'_>| overlap(jwt_rule, rule, path) != Overlap::None;
     if elsewhere.iter().any(|field| config.get(field).is_some())
@@ -55,7 +61,8 @@ fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> 
     }
 }
 
-/// A `jwt_authn` whose rules leave out the requests of a rule.
+/// A `jwt_authn` whose rules leave out the requests of a rule, as the parts of a finding: the
+/// field's path, the problem, and the advice.
 pub(in crate::checks) struct Uncovered {
     pub(in crate::checks) path: String,
     pub(in crate::checks) what: String,
@@ -114,6 +121,8 @@ pub(in crate::checks) fn has_payload(case: &Case<'_>, payload: &str) -> bool {
     })
 }
 
+/// Reports if no provider stores a token's claims under the metadata name `payload`, from which the
+/// rule at `index` reads its client's name.
 pub(super) fn check_jwt_payload(
     case: &Case<'_>,
     index: usize,

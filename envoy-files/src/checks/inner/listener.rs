@@ -1,5 +1,9 @@
 //! `latchkey check`: finds settings of an internal listener that need the client's connection or
 //! metadata, or that time out too early, and filters that change a response twice.
+//!
+//! A request arrives at the client's listener, the *first*. The Latchkey filter there sends it
+//! upstream in a new call through an internal listener, `inner`, which sees nothing of the client's
+//! connection. A *command* is a placeholder in Envoy's format strings, such as `%CONNECTION_ID%`.
 
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::http::classify::OUTCOME_HEADER;
@@ -56,6 +60,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+/// For an *attached* rule, whose requests go on to the router without an internal listener: reports
+/// later filters that change response bodies, because replays pass these filters again.
 fn check_filters_after(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for filter in case.after(rule).filter(|filter| changes_bodies(filter)) {
         let what = format!(
@@ -81,7 +87,8 @@ fn report_unknown(
 
 /// Checks the format strings in a route's header changes and rewrites.
 fn check_formats(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found: &mut Findings) {
-    // The client's route adds its own value to a response, so a shared route needs none here.
+    // If both listeners share this route, the first one adds the right values to the response, so
+    // only the request's headers matter here.
     let client_routes = case.gateway.all_routes(case.guard.manager).unwrap_or_default();
     let is_shared = client_routes.iter().any(|other| other.node.path() == route.node.path());
 
@@ -110,6 +117,8 @@ fn check_formats(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found:
     }
 }
 
+/// Reports conditions of a route that need the first listener's connection, metadata or filter
+/// state, unless a filter of `inner` provides what they read.
 fn check_conditions(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, found: &mut Findings) {
     let is_set = |source: &Node<'_>| {
         source.text("filter").or(source.text("key")).is_some_and(|name| sets(inner, name))
@@ -125,6 +134,7 @@ fn check_conditions(case: &Case<'_>, inner: &Manager<'_>, route: &Route<'_>, fou
     }
 }
 
+/// Reports hash policies and subsets that choose a host by something that `inner` does not know.
 fn check_load_balancing(
     case: &Case<'_>,
     inner: &Manager<'_>,
@@ -189,8 +199,8 @@ fn sets(inner: &Manager<'_>, name: &str) -> bool {
     writers.any(|filter| filter.node.value().to_string().contains(name))
 }
 
-/// An internal listener takes the last address in `x-forwarded-for`, which an Envoy at the edge has
-/// added.
+/// Whether `inner` can learn the client's address: from `x-forwarded-for`, if the first listener
+/// appends it and both trust as many hops, or from our restoring filter, or from an extension.
 fn knows_address(case: &Case<'_>, inner: &Manager<'_>) -> bool {
     let outer = &case.guard.manager.node;
     let is_last = outer.is_true("use_remote_address")
@@ -200,6 +210,7 @@ fn knows_address(case: &Case<'_>, inner: &Manager<'_>) -> bool {
     is_last || has_restore(inner) || inner.node.get("original_ip_detection_extensions").is_some()
 }
 
+/// Reports timeouts in retry policies that end a call before the rule's own `timeout_ms`.
 fn check_per_try_timeouts(
     case: &Case<'_>,
     inner: &Manager<'_>,
@@ -241,7 +252,10 @@ fn check_per_try_timeouts(
     }
 }
 
-/// Finds a cluster that has got a retry policy since `--into` let its route report timeouts.
+/// Finds a cluster that has got a retry policy after `--into` gave its route the header [`HEDGE`].
+///
+/// With that header, a per-try timeout counts for outlier detection, but does not end the call.
+/// Together with a cluster's retry policy, it makes Envoy try to hedge.
 fn check_hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
     for route in case.gateway.all_routes(inner).unwrap_or_default() {
         let settings = route.per_filter("latchkey_execute");
@@ -312,6 +326,8 @@ fn check_filter_repeats(
     let place = || case.place_in(inner, filter.node.path());
     let text = filter.node.value().to_string();
 
+    // After a failed connection Latchkey calls again, so a filter that calls other services acts
+    // again. A filter that mentions `OUTCOME_HEADER` is taken to tell Latchkey when that is unsafe.
     let may_act = text.contains("httpCall")
         || ["ExternalProcessor", "Wasm", "DynamicModuleFilter"].contains(&filter.kind);
     if may_act && !text.to_ascii_lowercase().contains(OUTCOME_HEADER) {
@@ -321,7 +337,7 @@ fn check_filter_repeats(
         found.add(Lint::InnerFilterRunsAgain, place(), what, instead);
     }
 
-    // The filter's reply passes all filters of the first listener.
+    // The response passes the filters of `inner`, and then all filters of the first listener.
     let is_same = |other: &Filter<'_>| {
         other.config().map(|config| config.value()) == filter.config().map(|config| config.value())
     };

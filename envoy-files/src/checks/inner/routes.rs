@@ -1,5 +1,10 @@
 //! `latchkey check`: compares the route that a client's request matches with the route that it
 //! takes in the internal listener, through which the filter sends it upstream.
+//!
+//! `route` is always the route in the client's listener, and `copy` its counterpart in the internal
+//! listener, `inner`. Both should do the same to a request and its response. *Our manifests* are
+//! those of `latchkey envoy-config --for`, for Istio and Envoy Gateway. Their internal listener has
+//! no routes of its own, but *borrows* those of a client's listener.
 
 use latchkey_core::config::{Host, PathMatch, Rule};
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
@@ -28,7 +33,7 @@ struct Effect<'a> {
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in case.config.rules.iter().filter(|rule| execute_cluster(rule).is_some()) {
-        // `into/` compares a generated listener with a new one.
+        // Skip a listener that `--into` has generated. `crate::into` checks that one.
         for inner in
             executing(case, rule).into_iter().filter(|inner| !is_generated(&inner.listener))
         {
@@ -62,8 +67,8 @@ fn check_listener<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: 
     }
 }
 
-/// Whether `copy` still serves the requests of `route`. Our manifests borrow the routes of one
-/// listener, which may have begun to redirect since.
+/// Whether the borrowed route `copy` still forwards the requests of `route`. Its owner may have
+/// changed it since, for example into a redirect.
 fn serves_borrowed(
     case: &Case<'_>,
     inner: &Manager<'_>,
@@ -138,6 +143,7 @@ fn copy_of<'a>(
     }
 
     let example = example(rule, route);
+    // `false`: choose routes by the example's path, and not by the rule's name in their metadata.
     let candidates = case.gateway.routes(inner, Traffic::beyond(&example, false));
     let conditions = |route: &Route<'a>| route.node.get("match").map(|matches| matches.value());
     let takes_all = |candidate: &&Route<'a>| {
@@ -236,14 +242,15 @@ fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
     let mut all = Vec::new();
     for (level, message) in messages(route) {
         for (name, node) in message.fields() {
-            // The first listener has redirected, and a client's own router counts no other
-            // attempts.
+            // These need no copy. The first listener has already redirected plain HTTP, and a
+            // client's own router counts no other attempts.
             let is_done = matches!(name.as_str(), "require_tls" | "priority")
                 || name.contains("attempt_count");
             if level.role(&name) == Role::Changes && !is_done && node.value() != false {
                 let value =
                     if name == "prefix_rewrite" { rewrite(route) } else { node.value().clone() };
-                // Replacing a prefix by itself changes nothing.
+                // Skip a `prefix_rewrite` that replaces a prefix by itself, for which `rewrite`
+                // returns two empty texts.
                 if value != json!(["", ""]) {
                     all.push(Effect { node, name, value, is_header: false });
                 }
@@ -260,8 +267,8 @@ fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
     all
 }
 
-/// What `prefix_rewrite` replaces by what. `/v1/` to `/` is the same as `/v1/payments` to
-/// `/payments`.
+/// What `prefix_rewrite` replaces, as `[from, to]` without their common ending. So `/v1/` to `/`
+/// compares equal to `/v1/payments` to `/payments`.
 fn rewrite(route: &Route<'_>) -> Value {
     let matched = ["match.prefix", "match.path", "match.path_separated_prefix"];
     let mut from =
@@ -274,6 +281,8 @@ fn rewrite(route: &Route<'_>) -> Value {
     json!([from, to])
 }
 
+/// Reports response headers that both routes add, and those that the client's route should replace
+/// or remove, but cannot: see [`adds_to_replies`].
 fn compare_responses(
     case: &Case<'_>,
     inner: &Manager<'_>,
@@ -322,12 +331,16 @@ fn response_changes<'a>(route: &Route<'a>) -> Vec<HeaderChange<'a>> {
     all
 }
 
-/// Envoy applies the client's route to the filter's reply before that reply has any header.
+/// Whether this change of the client's route adds a header to a guarded response.
+///
+/// The Latchkey filter returns the service's response as a local reply. Envoy applies the client's
+/// route to that reply before it has any header, so a change finds nothing to replace or remove.
 fn adds_to_replies(change: &HeaderChange<'_>) -> bool {
     change.edit != Edit::Remove && change.node.text("append_action") != Some("OVERWRITE_IF_EXISTS")
 }
 
-/// Whether a filter that executions pass names this header, and so may do the route's work.
+/// Whether a `header_mutation` filter before Latchkey or in `inner` names this header, and so may
+/// do the route's work.
 fn is_mutated(case: &Case<'_>, inner: &Manager<'_>, header: &str) -> bool {
     let names = |filter: &Filter<'_>| {
         let text = filter.node.value().to_string().to_ascii_lowercase();

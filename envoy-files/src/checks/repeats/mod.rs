@@ -20,13 +20,14 @@ use crate::read::{Manager, Route, http_options};
 /// safe. [`refused_streams`] reports the exception.
 const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
 
-/// An internal listener must set `x-envoy-max-retries` again, because the first router consumes the
-/// filter's header.
-const SEND_ONCE: &str = "the header_mutation filter that `latchkey envoy-config` prints, which \
+/// The advice for an internal listener that may retry. It must set `x-envoy-max-retries` again,
+/// because the router that carries the filter's call consumes the filter's header.
+const ADD_HEADER_ADVICE: &str = "the header_mutation filter that `latchkey envoy-config` prints, which \
                          sets `x-envoy-max-retries: 0`. No route may change that header";
 
-const WITHOUT: &str = "a separate route for guarded requests, without this policy";
+const SEPARATE_ROUTE_ADVICE: &str = "a separate route for guarded requests, without this policy";
 
+/// Turns a field's path into the place of a finding.
 type PlaceOf<'a> = &'a dyn Fn(&str) -> Place;
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
@@ -48,6 +49,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+/// Checks one route of the `manager` that sends a rule's requests upstream.
 fn check_route(
     case: &Case<'_>,
     execute: &Execute,
@@ -64,8 +66,8 @@ fn check_route(
     check_redirects(route, &place, found);
     check_cluster_mirrors(case, route, found);
 
-    // The header `SENT_ONCE` turns retries and hedging off. Some hedging ignores it, and only ends
-    // with the header `NO_PER_TRY_TIMEOUT`.
+    // `SENT_ONCE` is `x-envoy-max-retries: 0`, which turns retries and hedging off. Some hedging
+    // ignores it, and only ends with `NO_PER_TRY_TIMEOUT`, which turns the per-try timeout off.
     if !router_gets(SENT_ONCE, execute, manager, route) {
         check_retries_and_hedges(route, &place, found);
         each_cluster(case, route, |options, place| {
@@ -76,7 +78,8 @@ fn check_route(
     }
 }
 
-/// The filter does not change observed requests, so Envoy repeats them as it does without Latchkey.
+/// Reports retries and hedging under rules that only observe. The filter does not change their
+/// requests, so Envoy repeats them as it does without Latchkey.
 pub(super) fn check_observed(case: &Case<'_>, found: &mut Findings) {
     for rule in case.config.rules.iter().filter(|rule| rule.mode == RuleMode::Observe) {
         let mut add = |place: Place, how: &str| {
@@ -122,26 +125,29 @@ fn request_changes<'a>(route: &Route<'a>) -> impl Iterator<Item = HeaderChange<'
     levels(route).into_iter().flat_map(|level| header_changes(&level, Side::Request))
 }
 
-/// Whether the router gets this `header`, which turns off retries or hedging.
+/// Whether the router gets this `header`, given as its name and value.
 fn router_gets(
     header: (&str, &str),
     execute: &Execute,
     manager: &Manager<'_>,
     route: &Route<'_>,
 ) -> bool {
+    let (name, value) = header;
+
     // A route changes headers after all filters, so it has the last word.
-    let changes: Vec<_> = request_changes(route).filter(|change| change.name == header.0).collect();
+    let changes: Vec<_> = request_changes(route).filter(|change| change.name == name).collect();
     if !changes.is_empty() {
         return changes
             .iter()
-            .all(|change| change.edit == Edit::Overwrite && change.value == header.1);
+            .all(|change| change.edit == Edit::Overwrite && change.value == value);
     }
 
     // In attached mode, the filter sets the header.
     *execute == Execute::Attached || manager.sets("request_mutations", header)
 }
 
-/// Finds hedging for which Envoy ignores [`SENT_ONCE`].
+/// Finds hedging for which Envoy ignores [`SENT_ONCE`]. That happens to a request which a retry
+/// policy's `retriable_request_headers` exclude from retries.
 fn check_unlimited_hedges(
     case: &Case<'_>,
     route: &Route<'_>,
@@ -149,15 +155,17 @@ fn check_unlimited_hedges(
     found: &mut Findings,
 ) {
     let Some(hedging) = route.inherited("hedge_policy") else { return };
-    let excludes = |policy: Option<Node<'_>>| {
+    let limits_retries_by_header = |policy: Option<Node<'_>>| {
         policy.is_some_and(|policy| policy.get("retriable_request_headers").is_some())
     };
 
-    let mut may_exclude = excludes(route.inherited("retry_policy"));
-    each_cluster(case, route, |options, _| may_exclude |= excludes(options.get("retry_policy")));
+    let mut may_exclude = limits_retries_by_header(route.inherited("retry_policy"));
+    each_cluster(case, route, |options, _| {
+        may_exclude |= limits_retries_by_header(options.get("retry_policy"))
+    });
     if may_exclude {
         let what = "Envoy hedges guarded requests that `retriable_request_headers` exclude";
-        found.add(Lint::RouteHedges, place(hedging.path()), what, WITHOUT);
+        found.add(Lint::RouteHedges, place(hedging.path()), what, SEPARATE_ROUTE_ADVICE);
     }
 }
 
@@ -182,7 +190,7 @@ fn check_retries(policy: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findi
     let Some(policy) = policy.filter(|policy| !conditions(policy).is_empty()) else { return };
     let what = format!("retry_on: {}", conditions(&policy).join(","));
     if repeats_sent_requests(&policy) {
-        found.add(Lint::RouteRetries, place(policy.path()), what, SEND_ONCE);
+        found.add(Lint::RouteRetries, place(policy.path()), what, ADD_HEADER_ADVICE);
     } else {
         found.add(Lint::RouteRetriesUnsent, place(policy.path()), what, "no change is needed");
     }
@@ -192,7 +200,7 @@ fn check_mirrors(policies: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Fin
     let is_empty = |list: &Node<'_>| list.value().as_array().is_some_and(Vec::is_empty);
     if let Some(policies) = policies.filter(|list| !is_empty(list)) {
         let what = "Envoy mirrors guarded requests";
-        found.add(Lint::RouteMirrors, place(policies.path()), what, WITHOUT);
+        found.add(Lint::RouteMirrors, place(policies.path()), what, SEPARATE_ROUTE_ADVICE);
     }
 }
 
@@ -210,17 +218,17 @@ fn check_retries_and_hedges(route: &Route<'_>, place: PlaceOf<'_>, found: &mut F
     check_retries(route.inherited("retry_policy"), place, found);
     if let Some(header) = added_retry_condition(route) {
         let what = "the route adds a header that makes Envoy retry";
-        found.add(Lint::RouteRetries, place(header.path()), what, WITHOUT);
+        found.add(Lint::RouteRetries, place(header.path()), what, SEPARATE_ROUTE_ADVICE);
     }
     if let Some(policy) = route.inherited("hedge_policy") {
         let what = "Envoy hedges guarded requests";
-        found.add(Lint::RouteHedges, place(policy.path()), what, SEND_ONCE);
+        found.add(Lint::RouteHedges, place(policy.path()), what, ADD_HEADER_ADVICE);
     }
 }
 
 fn check_redirects(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
     if let Some(policy) = route.node.at("route.internal_redirect_policy") {
         let what = "Envoy follows redirects of guarded requests";
-        found.add(Lint::RouteRedirects, place(policy.path()), what, WITHOUT);
+        found.add(Lint::RouteRedirects, place(policy.path()), what, SEPARATE_ROUTE_ADVICE);
     }
 }

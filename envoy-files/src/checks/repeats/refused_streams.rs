@@ -1,7 +1,8 @@
 //! `latchkey check`: notes each guarded cluster that can use HTTP/2.
 //!
-//! A refused stream was not processed (RFC 9113, section 8.7), and each graceful restart of a
-//! service depends on that. HAProxy breaks this promise, and no file shows whether it is there.
+//! HTTP/2 promises that a refused stream was not processed (RFC 9113, section 8.7), so such a
+//! request may be sent again. Each graceful restart of a service depends on that. HAProxy breaks
+//! this promise, and Envoy's file does not show whether a cluster leads to HAProxy.
 
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::node::Node;
@@ -30,6 +31,7 @@ fn note(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
     }
 
     let name = cluster.text("name").unwrap_or_default();
+    // Skip clusters that lead to an internal listener, or to Latchkey's own server.
     let leaves_envoy = matches!(case.gateway.inner(name), Inner::Elsewhere(_));
     if !leaves_envoy || name == case.config.state.cluster {
         return;

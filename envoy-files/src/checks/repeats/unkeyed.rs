@@ -1,5 +1,8 @@
 //! Judges Envoy's retries of requests without a key. `envoy-config` keeps them if they are safe,
 //! and `latchkey check` reports a rule that keeps unsafe ones.
+//!
+//! Enforcing a rule turns Envoy's retries off, also for requests that pass without a key, unless
+//! the rule has `"unkeyed_retries": "keep"`.
 
 use latchkey_core::config::{Rule, UnkeyedRetries};
 use serde_json::Value;
@@ -49,8 +52,8 @@ impl<'a> Retries<'a> {
         }
     }
 
-    /// The retries that requests without a key would lose, unless the `written` rule has made its
-    /// own choice.
+    /// The retries that requests without a key would lose. `Nothing` if the rule lets no such
+    /// request pass, or if its JSON, `written`, already has `unkeyed_retries`.
     pub(crate) fn at_stake(
         gateway: &Gateway<'a>,
         routes: &[Route<'a>],
@@ -61,7 +64,8 @@ impl<'a> Retries<'a> {
         if is_undecided { Self::of(gateway, routes) } else { Self::Nothing }
     }
 
-    /// Names the choice that a command cannot make for the user.
+    /// A note that asks the user to choose `unkeyed_retries`. `None` if keeping the retries is
+    /// safe.
     pub(crate) fn choice_for(&self, rule: &Rule) -> Option<String> {
         let why = match self {
             Self::Nothing | Self::Unsent => return None,

@@ -1,5 +1,8 @@
 //! `latchkey check` on a running Envoy: finds draining listeners that still serve connections
 //! without the filter, or with rules that cover fewer requests.
+//!
+//! After an update, Envoy *drains* the old version of a listener: its open connections keep the old
+//! filters until they close. A `Guard` is a Latchkey filter in a current listener.
 
 use latchkey_core::config::{Config, Rule, RuleMode};
 
@@ -92,7 +95,8 @@ fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
     false
 }
 
-/// Envoy counts the connections of the old and the new listener together.
+/// False only if the listener surely has no connections. Envoy counts those of its old and its new
+/// version together, so the old one then has none either.
 fn may_have_connections(manager: &Manager<'_>, statistics: Option<&Statistics>) -> bool {
     active_connections(manager, statistics) != Some(0)
 }

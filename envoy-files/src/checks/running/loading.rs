@@ -18,7 +18,8 @@ const REJECTED_CONFIGURATION: &str = "wasmcustom.latchkey_rejected_configuration
 
 const FETCH_FAILURES: &str = "wasm.remote_load_fetch_failures";
 
-/// Each worker calls a server at least every 10 s.
+/// After this long without reaching a server, the filter counts as stopped. Each of Envoy's workers
+/// calls a server at least every 10 s.
 const SILENCE_MAX_S: u64 = 35;
 
 pub(crate) const POLICY_STATUS: &str = "`kubectl describe envoyextensionpolicy --all-namespaces` names the cause. If the \
@@ -47,6 +48,7 @@ pub(super) fn check<'a>(
 
     let Some(guard) = guards.iter().find(|guard| gateway.may_run(guard)) else { return };
     let place = gateway.place(guard.filter().node.path(), Some(guard.manager.listener_name()));
+    // A missing counter shows that the filter has not loaded only if Envoy does not hide counters.
     let Some(statistics) = statistics
         .filter(|statistics| statistics.get(FIRST_EXECUTIONS).is_some() || shows_counters(gateway))
     else {
@@ -155,8 +157,10 @@ fn check_undelivered(gateway: &Gateway<'_>, found: &mut Findings) {
         let kind = filter.kind;
         let place = gateway.place(filter.node.path(), Some(manager.listener_name()));
 
+        // `kind` is the type of the filter that Envoy has got under our name. It is empty for none.
         if !kind.is_empty() {
-            // Istio sends this if it cannot download the image. Only older manifests accept it.
+            // Istio sends a filter of another type if it cannot download the image. Only older
+            // manifests accept that type.
             found.add(
                 Lint::FilterNotFound,
                 place,
@@ -177,8 +181,8 @@ fn check_undelivered(gateway: &Gateway<'_>, found: &mut Findings) {
     }
 }
 
-/// Finds the routes for guarded requests that Envoy Gateway fails with 500. Without a filter, any
-/// route may be one.
+/// Finds routes for guarded requests that Envoy Gateway has replaced with a 500. If no Latchkey
+/// filter runs, its rules are unknown, so every route counts.
 fn check_rejected_routes<'a>(gateway: &'a Gateway<'a>, found: &mut Findings) {
     let configs = gateway.running_configs();
     for manager in gateway

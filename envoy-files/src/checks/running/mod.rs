@@ -1,5 +1,8 @@
 //! `latchkey check` on a running Envoy: runs the checks that need a `/config_dump`. Under Istio or
 //! Envoy Gateway, it also replaces advice about files with advice about manifests.
+//!
+//! `latchkey envoy-config --for` prints those manifests in two stages: stage 1 prepares Envoy, and
+//! stage 2 switches the filter on. `found.advise` replaces the advice of earlier findings.
 
 mod draining;
 mod loading;
