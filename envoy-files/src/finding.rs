@@ -111,8 +111,8 @@ impl Findings {
         }
     }
 
-    /// Adds the findings about the rules that Envoy runs to those about the file `rules_file`.
-    /// A mistake that both have is listed once, with the higher severity.
+    /// Adds the findings about the rules that Envoy runs to those about the file `rules_file`. A
+    /// mistake that both have is listed once, and applies now if it does in either.
     pub(crate) fn merge(&mut self, running: Self, rules_file: &str) {
         for finding in running.all {
             let twin = self.all.iter_mut().find(|known| {

@@ -130,7 +130,9 @@ fn check_source(
     Ok(found)
 }
 
-/// Envoy runs the rules in its own file, so a file with other `rules` must hide nothing about them.
+/// Checks a `rules` file together with Envoy's file, which has its own copy of the rules.
+///
+/// Envoy runs that copy. So if the two differ, both are checked, and the findings are merged.
 fn check_both(
     rules: &Document,
     source: &Source,
@@ -145,8 +147,9 @@ fn check_both(
 
     // With `--against`, the user tries a change that is yet to be made.
     let is_trial = old.is_some();
+    // Whether Envoy's file has these rules, apart from the fields that `--into` fills in.
     match into::has_rules(source, rules) {
-        // Envoy's copy also has the fields that `--into` fills in.
+        // Check only Envoy's copy, which is the more complete one.
         Some(true) => {
             check_with(None, Some(source), old, network, found)?;
             if found.count(Severity::Error) == 0 {
@@ -159,8 +162,11 @@ fn check_both(
     }
     check_with(Some(rules), Some(source), old, network, found)?;
 
-    // After the check above, this fails only for a filter that has no configuration to judge.
+    // Now check the rules that Envoy runs. After the check above, this fails only for a filter that
+    // has no configuration to judge.
     let Ok(mut running) = check_source(None, Some(source), None, network) else { return Ok(()) };
+    // For a trial, keep only the errors of the running rules. Otherwise list the routes as the
+    // running rules cover them.
     if is_trial {
         running.take(|finding| finding.severity() != Severity::Error);
     } else {
@@ -197,8 +203,9 @@ fn check_with(
         let versions = change::Version::all_in(&gateway, document, filter)?;
         coverage::check(&gateway, &versions, found);
 
-        // A rule without `execute` would call directly, but `--into` gives it the generated
-        // listener.
+        // A rule without `execute` counts as calling its cluster directly, but `--into` would give
+        // it the internal listener that it has generated. If the user has to run `--into` again
+        // anyway, drop the findings about direct calls.
         let mut all_rules = config.iter().flat_map(|config| &config.rules);
         let leaves_choice =
             all_rules.all(|rule| rule.has_default_execute || !rules::is_direct(rule));

@@ -1,4 +1,7 @@
 //! Whether the timeouts fit the latency from gateway to store: `latchkey check --round-trip-ms`.
+//!
+//! The filter's *call* to a server must fit into `state.timeout_ms`. It takes several round trips,
+//! plus the time to send a stored response.
 
 use std::num::NonZeroU32;
 
@@ -36,22 +39,27 @@ impl Network {
         self.bytes_per_ms().map_or(0, |speed| bytes.div_ceil(speed))
     }
 
+    /// The timeout that a call of this rule needs, if its response takes `transfer_ms` to send.
     fn needed_ms(self, rule: &Rule, transfer_ms: u64) -> u64 {
         timeout_needed_ms(rule.round_trips(), self.round_trip_ms.into(), transfer_ms)
     }
 
-    /// The advice that lets responses pass within `timeout_ms`, if any can.
+    /// The advice to limit stored responses so that each rule's calls fit into `timeout_ms`. `None`
+    /// if no size would fit, or if the speed is unknown.
     fn smaller_responses(self, config: &Config, timeout_ms: u64) -> Option<String> {
         let fits =
             |ms: &u64| config.rules.iter().all(|rule| self.needed_ms(rule, *ms) <= timeout_ms);
         self.responses_within((1..timeout_ms).rfind(fits)?)
     }
 
+    /// The advice to limit stored responses to what can be sent in `ms`. `None` if the speed is
+    /// unknown.
     fn responses_within(self, ms: u64) -> Option<String> {
         let bytes = ms * self.bytes_per_ms()?;
         Some(format!("`store.response_body_max_bytes` to {bytes} or less"))
     }
 
+    /// Reports a `state.timeout_ms` that is too short, and writes that expire on their way.
     pub(crate) fn check_filter(
         self,
         config: &Config,
@@ -71,11 +79,13 @@ impl Network {
             found.add(Lint::StateTimeoutTooShort, place("state.timeout_ms"), what, instead);
         }
 
+        // The store refuses a write that is older than `WRITE_LIVES_US`, whatever the timeouts are.
         let write_ms = round_trip_ms + transfer_ms;
         let lives_ms = WRITE_LIVES_US / 1_000;
         if write_ms >= lives_ms {
             let what =
                 format!("a write takes up to {write_ms} ms, and expires after {lives_ms} ms");
+            // Advise a size that takes two thirds of the time that the round trip leaves.
             let smaller = lives_ms
                 .checked_sub(round_trip_ms + 1)
                 .and_then(|ms| self.responses_within(ms * 2 / 3));
@@ -85,7 +95,7 @@ impl Network {
         }
     }
 
-    /// `None` if no setting helps.
+    /// The settings with which a call of `needed_ms` fits. `None` if no setting helps.
     fn advice(self, config: &Config, needed_ms: u64) -> Option<String> {
         let timeout_ms = needed_ms.next_multiple_of(100).min(TIMEOUT_MAX_MS.into());
         let mut values = vec![format!("`state.timeout_ms` to {timeout_ms}")];
@@ -106,6 +116,7 @@ impl Network {
         ))
     }
 
+    /// Reports connect and health check timeouts that are too short, in the cluster of the servers.
     pub(crate) fn check_cluster(self, case: &Case<'_>, found: &mut Findings) {
         let Some(cluster) = case.gateway.cluster(&case.config.state.cluster) else { return };
         // TCP takes one round trip, and TLS 1.2 two more. A health check may have to connect first.

@@ -4,6 +4,9 @@
 //! A reader gets `None` both for a missing value and for one that it cannot read, such as
 //! `timeout: ${PAY_TIMEOUT}`. The second kind is noted here, so that no reader can forget to report
 //! it.
+//!
+//! A *reader* is any code that asks a `Node` for a value. A parameter `fields` is a dotted path,
+//! such as `route.timeout`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -142,10 +145,12 @@ impl<'a> Node<'a> {
         self.at(fields)?.own_text()
     }
 
-    /// A text with a placeholder is returned too, because equal placeholders get equal values.
+    /// This node's value as a text. One with a placeholder is noted as unreadable, but still
+    /// returned: it can be compared, because equal placeholders get equal values.
     fn own_text(&self) -> Option<&'a str> {
         let text = self.value.as_str();
-        // A script has braces and dollars of its own.
+        // Note a value that is no text, or has a placeholder. A text of several lines is taken for
+        // a script, whose braces and dollars are its own.
         if text.is_none_or(|text| has_placeholder(text) && !text.contains('\n')) {
             self.note(Expected::Text);
         }

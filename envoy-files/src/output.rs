@@ -56,8 +56,8 @@ pub fn report(findings: &Findings) -> String {
     findings.routes.to_string() + &human(findings)
 }
 
-/// [`report`] in fewer words of our own, for a terminal. `check --production` judges the store's
-/// room instead of a note.
+/// [`report`] for a terminal: the routes in plainer words, and without the note that orders need
+/// storage. `check --production` judges the store's room instead.
 #[must_use]
 pub fn report_for_people(findings: &Findings) -> String {
     let mut findings = findings.clone();

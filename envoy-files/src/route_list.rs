@@ -81,8 +81,8 @@ impl RouteList {
         Self { routes_omitted: count - routes.len(), routes }
     }
 
-    /// Takes back that routes are guarded or observed, because the running Envoy does not do what
-    /// it should.
+    /// Marks all guarded and observed routes as not judged. Call it if the running Envoy may not
+    /// apply its rules, for example because the filter has not loaded.
     pub(crate) fn doubt(&mut self) {
         // The variants before `Unguarded` are those with a rule.
         for route in self.routes.iter_mut().filter(|route| route.coverage < Coverage::Unguarded) {
@@ -91,7 +91,7 @@ impl RouteList {
     }
 }
 
-/// At most `max` routes, in their order.
+/// The `max` routes with the most important `coverage`, in their original order.
 fn most_important<T>(routes: Vec<T>, max: usize, coverage: fn(&T) -> Coverage) -> Vec<T> {
     let mut routes: Vec<_> = routes.into_iter().enumerate().collect();
     routes.sort_by_key(|(_, route)| coverage(route));

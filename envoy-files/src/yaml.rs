@@ -20,6 +20,7 @@ pub(crate) struct Yaml {
     positions: BTreeMap<String, Position>,
     /// The name of the file of each item of [`FILES`].
     file_names: Vec<String>,
+    /// The values that checks have asked for but could not read, such as `timeout: ${TIMEOUT}`.
     pub(crate) unreadable: Unreadable,
 }
 
@@ -27,8 +28,9 @@ pub(crate) struct Yaml {
 struct Position {
     /// The line of the field's name, or of a list's item.
     line: u64,
-    /// The first line of the value, and the number of lines of a scalar.
+    /// The first line of the value.
     starts: u64,
+    /// The number of lines of a scalar. 0 for a list or a map.
     lines: u64,
 }
 
@@ -111,7 +113,7 @@ impl Yaml {
         }
     }
 
-    /// The line in the document of a block string's `nth` line.
+    /// The line in the document of a block string's `nth` line, counted from 1.
     pub(crate) fn line_within(&self, path: &str, nth: u64) -> Option<u64> {
         let position = self.positions.get(path)?;
         (nth <= position.lines).then(|| position.starts + nth - 1)
@@ -127,6 +129,7 @@ fn placed(
     path: String,
     positions: &mut BTreeMap<String, Position>,
 ) -> Value {
+    // For an alias, `referenced` is where it is used, and `defined` is where its anchor stands.
     let at = tree.referenced;
     let is_scalar = matches!(tree.value, Tree::Scalar(_));
     let lines = match source(text, at) {
@@ -170,6 +173,8 @@ fn placed(
     value
 }
 
+/// A decimal as a value: its written text if parsing would change that, or else the number.
+///
 /// Envoy reads a decimal in YAML as text, so a header with the value `1.10` must not become `1.1`
 /// when it is copied.
 fn decimal(text: &str, at: Location, number: Number) -> Value {

@@ -1,5 +1,8 @@
 //! `latchkey check --against`: compares two configurations, and reports changes after which a retry
 //! no longer finds its stored idempotency key, so that it runs again or is rejected.
+//!
+//! A `Version` is one Latchkey filter's configuration, old or new. `filter` is a file with the new
+//! configuration, which replaces those that are embedded in Envoy's new file, `envoy`.
 
 mod naming;
 mod orders;
@@ -46,6 +49,8 @@ pub(crate) fn check(
     compare(filter, envoy, source.as_ref().map_or(Old::Filter(old), Old::Envoy), found)
 }
 
+/// [`check`] for an `old` whose kind is known. Sets `found.keeps_keys` if the comparison adds no
+/// error and no warning.
 pub(crate) fn compare(
     filter: Option<&Document>,
     envoy: Option<&Source>,
@@ -86,6 +91,7 @@ pub(crate) fn compare(
         found.add(Lint::ChangeNotJudged, gateway.place("", None), what, instead);
     }
 
+    // Findings with a suggested fix wait here, one list for each new filter, until all are known.
     let mut remedies: Vec<_> = news.iter().map(Remedies::new).collect();
     for old in &olds {
         let successors = old.successors(&news, gateway.as_ref());

@@ -35,7 +35,8 @@ pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
 
     let mut namings = vec![present];
     for mut entry in previous {
-        // The filter reads orders only if the rule has `once_per`, and then under each entry.
+        // The filter reads orders only if the rule itself has `once_per`. It then looks under each
+        // entry, and an entry without its own `once_per` takes the rule's.
         if rule.once_per.is_none() || entry.once_per.is_none() {
             entry.once_per.clone_from(&rule.once_per);
         }
@@ -61,8 +62,8 @@ pub(super) fn before(config: &Config, moved: &Move) -> Vec<Previous> {
 }
 
 /// The worst result under the namings `new` for retries of keys stored under `old` with the
-/// fingerprint `recipe`. Running again is worse than being rejected. `None` if all retries are
-/// still recognised.
+/// fingerprint `recipe`. Running again (`KeysForgotten`) is worse than being rejected
+/// (`KeysRefused`). `None` if all retries are still recognised.
 pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
     // Sample keys for each way in which `key.syntax` or `key.length_max` can make a difference:
     // bare, in quotes, with an unclosed quote, and of the greatest length.
@@ -97,11 +98,13 @@ fn differing<const N: usize>(fields: [(&'static str, bool); N]) -> Vec<&'static 
 /// One way in which a client can have sent its key.
 struct Retry<'a> {
     old: &'a Previous,
+    /// The header with the key. `None` if the key is in `key.body` or `key.parts`.
     header: Option<&'a String>,
     value: &'a str,
 }
 
 impl Retry<'_> {
+    /// Whether `rule` looks for a key where this retry has it.
     fn is_seen_by(&self, rule: &KeyRule) -> bool {
         self.header
             .map_or(has_same_source(&self.old.key, rule), |header| rule.headers.contains(header))
@@ -135,6 +138,9 @@ impl Retry<'_> {
         owner_changes(old, new).into_iter().chain(differing(fields)).collect()
     }
 
+    /// What goes wrong for this retry, or `None`. It must pass three tests under the namings `new`:
+    /// one looks under the stored name, one can read the key, and one knows the fingerprint's
+    /// `recipe`.
     fn loss(&self, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
         let stored = self.key(&self.old.key)?;
         let present = new.first()?;
@@ -209,7 +215,8 @@ impl Retry<'_> {
     }
 }
 
-/// Whether `key.parts` still gives old requests the same key. `new` may only append fallbacks.
+/// Whether `key.parts` still gives old requests the same key. `forms` has the lists of parts from
+/// which a key can be made, in the order in which they are tried, so `new` may only append to it.
 fn keeps_parts(old: &KeyRule, new: &KeyRule) -> bool {
     old.forms.is_empty() == new.forms.is_empty() && new.forms.starts_with(&old.forms)
 }
@@ -219,7 +226,8 @@ fn has_same_source(old: &KeyRule, new: &KeyRule) -> bool {
 }
 
 /// Whether `new` goes back to a naming in the old rule's `previous`. Under that naming, the old
-/// rule has stored marks: pointers to the names that hold the keys' records.
+/// rule has stored *marks*: pointers to the names that hold the keys' records. A mark is found by
+/// its name alone, so another fingerprint does not matter.
 pub(super) fn finds_marks(previous: &[Previous], new: &[Previous]) -> bool {
     let is_found =
         |old, recipe| loss(old, recipe, new).is_none_or(|loss| loss.field == "fingerprint");

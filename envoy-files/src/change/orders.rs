@@ -11,7 +11,8 @@ use super::report::retention;
 use super::requests::Move;
 use super::{Lint, Report, naming, protections};
 
-/// Compares the old rule of `moved` with the new rule `to`.
+/// Compares the orders of two rules. `moved` is a group of requests that had the old rule at index
+/// `moved.from`, and now get the new rule at index `to`.
 pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
     let old = &report.old.config.rules[moved.from];
     let new = &report.new.config.rules[to];
@@ -23,6 +24,8 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
     let olds = naming::before(&report.old.config, moved);
     let news = naming::all(&report.new.config, new);
     if old.mode == RuleMode::Observe {
+        // A rule that observes protects no order, so none can reopen. But it records them, and the
+        // new rule covers those earlier orders if it finds them.
         if old.once_per.is_none() || !finds(&news, &olds[0]) {
             not_covered(to, &moved.example, report);
         }
@@ -82,7 +85,8 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
 /// Whether the orders of `old` now belong to another rule than `new`. If `match.when` splits a rule
 /// `pay` without `orders` into `pay` and `refund`, the stored orders stay with `pay`.
 fn stays_with_namesake(moved: &Move, old: &Rule, new: &Rule, config: &Config) -> bool {
-    // An example begins like "`POST host/path`".
+    // `is_foreign_order` needs "POST /path". Cut that from the example's text for messages, which
+    // begins like "`POST host/path`".
     let target = moved.example.split('`').nth(1).and_then(|target| target.split_once(' '));
     let request =
         target.and_then(|(method, rest)| Some(format!("{method} /{}", rest.split_once('/')?.1)));

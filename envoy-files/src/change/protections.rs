@@ -17,6 +17,7 @@ pub(crate) fn drops_protection(finding: &Finding) -> bool {
         Lint::ProtectionDropped,
         Lint::SessionsOverlap,
     ];
+    // A switch from `enforce` to `observe` is reported with this lint, at the field `mode`.
     let ends_enforcing =
         finding.lint == Lint::KeysForgotten && finding.place.path.ends_with(".mode");
     ends_enforcing || LINTS.contains(&finding.lint)
@@ -50,6 +51,7 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
         );
     }
 
+    // Reports a weakened `field`, and advises its old `value`.
     let mut dropped = |field: &str, value: Value, what: &str| {
         let instead = restore(new, field, &value);
         report.add(Lint::ProtectionDropped, &format!("rules[{to}].{field}"), what, &instead);
@@ -118,7 +120,8 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
         ("ttl_s", old.terms.ttl_us, new.terms.ttl_us),
         ("held_ttl_s", old.terms.held_ttl_us, new.terms.held_ttl_us),
     ] {
-        // `once_per` has a longer default, which returns with it.
+        // A rule with `once_per` keeps its keys longer by default. If it has lost `once_per`, that
+        // is reported already, and restoring it restores the time too.
         if new_us < old_us && !loses_orders {
             dropped(field, json!(old_us / 1_000_000), "keys expire sooner, so a late retry runs");
         }

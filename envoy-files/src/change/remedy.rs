@@ -1,5 +1,8 @@
 //! `latchkey check --against`: suggests the `previous` setting with which a changed rule still
 //! finds its stored keys.
+//!
+//! `previous` lists a rule's earlier settings, under which the filter also looks for keys. If only
+//! the namespace has changed, the top-level `previous_namespace` is enough.
 
 use latchkey_core::config::Config;
 use serde_json::{Map, Value};
@@ -17,6 +20,7 @@ const ORDER_FIELDS: [&str; 2] = ["once_per", "orders"];
 /// Findings wait here until all fixes are known: a rule that replaces several needs an entry for
 /// each.
 pub(super) struct Remedies {
+    /// The new configuration as the user wrote it.
     written: Value,
     /// The new configuration with all fixes so far.
     fixed: Value,
@@ -37,8 +41,9 @@ impl Remedies {
         }
     }
 
-    /// Makes the new rule `to` find the keys of the old rule of `moved`. The fix goes in front of
-    /// the finding's `instead`.
+    /// Adds the entry to `fixed` with which the new rule `to` finds the keys of the old rule
+    /// `moved.from`, and holds `finding` back until [`Self::finish`]. The entry has the old values
+    /// of the changed fields.
     pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, moved: &Move, to: usize) {
         // An entry of `previous` has no paths of its own, so it cannot read a path parameter by its
         // old name.
@@ -83,6 +88,8 @@ impl Remedies {
         self.findings.push((finding, Some(to)));
     }
 
+    /// Adds all findings to `found`, each with its fix in front of its advice, `instead`. If the
+    /// filter would reject the fixed configuration, the advice says so, and there is no fix.
     pub(super) fn finish(self, found: &mut Findings) {
         for finding in self.without_fix {
             found.push(finding);

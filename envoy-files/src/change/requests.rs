@@ -1,5 +1,9 @@
 //! `latchkey check --against`: matches example requests against the old and the new configuration,
 //! to learn which new rule, if any, gets the requests of each old rule. Each such pair is a `Move`.
+//!
+//! A `Handling` is what the filter does with a request: a rule's index, pass, or reject. An array
+//! of two always has the old side first, and the new side second. A route can *name* a rule in its
+//! metadata, which then applies whatever its paths are.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,7 +31,9 @@ struct Request<'a> {
 pub(super) struct Move {
     pub(super) from: usize,
     pub(super) to: Handling,
+    /// One of these requests, as a text for messages.
     pub(super) example: String,
+    /// The path parameters, such as `{cart}`, that have another name in the new rule.
     pub(super) renamed: Renamed,
 }
 
@@ -42,6 +48,7 @@ pub(super) struct Moves {
 /// An example for each pair of old and new handling, and each way to rename the path's pieces.
 type Examples = BTreeMap<([Handling; 2], Renamed), String>;
 
+/// Finds where the requests of each old rule go, and reports what it cannot compare.
 pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let old = report.old;
     let new = report.new;
@@ -59,8 +66,8 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     }
 
     let examples = by_request(configs, routings);
-    let is_decided = examples.is_some();
-    if !is_decided {
+    let has_examples = examples.is_some();
+    if !has_examples {
         let what = "the paths or conditions are too complex, so rules are only compared by name";
         let instead =
             "check that each request keeps its rule, or simplify `path_regex` and `match.when`";
@@ -72,9 +79,9 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
         let is_reached = examples.keys().any(|([from, _], _)| *from == Handling::Rule(index));
         // A rule without paths gets only the requests of routes that name it. Without the old
         // routes, no example may have reached it.
-        if !is_decided || (before.is_none() && rule.matches.paths.is_empty() && !is_reached) {
+        if !has_examples || (before.is_none() && rule.matches.paths.is_empty() && !is_reached) {
             by_name(configs, rule, &mut examples);
-            if is_decided && after.is_some() {
+            if has_examples && after.is_some() {
                 let what = format!("no route names the old rule `{}` now", rule.name);
                 let instead =
                     "pass Envoy's old configuration to `--against`, which has the old routes";
@@ -102,7 +109,8 @@ fn post_first<'a>(methods: impl IntoIterator<Item = &'a String>) -> Vec<&'a Stri
     methods
 }
 
-/// Adds examples for a route that names `rule`, without regard to hosts and paths.
+/// The fallback if examples cannot be built: adds one for each method of the old `rule`, as if a
+/// route named that rule, without regard to hosts and paths.
 fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
     for method in post_first(&rule.matches.methods) {
         let target = Target::new(vec![method.as_bytes()], b"", b"/");
@@ -113,8 +121,7 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
     }
 }
 
-/// Tries each kind of host, path and method. Here and below, an array of two has the old side first
-/// and the new side second. `None` if there are too many kinds.
+/// Tries each kind of host, path and method on both sides. `None` if there are too many kinds.
 fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
     let matches = || configs.iter().flat_map(|config| &config.rules).map(|rule| &rule.matches);
     let choices = || routings.iter().flatten().flat_map(|routing| &routing.choices);
@@ -145,6 +152,7 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
                 continue;
             }
 
+            // Try each condition of these routes, and also a request that meets none of them.
             let conditions = routes.iter().flatten().map(|route| route.condition.as_deref());
             for condition in conditions.collect::<BTreeSet<_>>().union(&[None].into()).copied() {
                 for method in &methods {
@@ -172,6 +180,8 @@ impl Request<'_> {
             .iter()
             .flat_map(|(config, all)| all.iter().filter_map(|candidate| candidate.when(config)));
 
+        // For each combination of values, the first handling whose `match.when` fits wins on each
+        // side. Keep one combination for each pair of winners.
         let mut pairs = BTreeMap::new();
         for values in parts::examples(&conditions.collect::<Vec<_>>())? {
             let [from, to] = sides.each_ref().map(|(config, all)| {

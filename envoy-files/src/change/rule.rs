@@ -12,6 +12,7 @@ use super::requests::Move;
 use super::{Lint, Report, naming, orders, protections, sessions};
 use crate::read::Handling;
 
+/// Appended to the advice if the new rule has a fingerprint that the old rule does not know.
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which \
                        lack the new fingerprint";
 
@@ -73,6 +74,7 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
 /// Notes the first rule that older servers refuse, unless the old rules needed such new servers
 /// too.
 pub(super) fn servers_first(report: &mut Report<'_>) {
+    // Releases compare as texts, and `None`, for rules that every server accepts, sorts first.
     let newest = |config: &Config| config.rules.iter().filter_map(last_refusing_release).max();
     let before = newest(&report.old.config);
     let after = newest(&report.new.config);
@@ -170,6 +172,9 @@ impl RuleChange<'_, '_> {
         // The first result is about the old rule's current naming (`olds[0]`) and fingerprint. The
         // others are about its `previous` settings, and are reported below.
         if let Some(Loss { lint, field, mut what }) = losses.next().flatten() {
+            // Refine the text in two cases. The new rule may still find the orders of `once_per`,
+            // which stop a second payment. Or it finds the pointers (*marks*) that the old rule
+            // stored under its `previous` settings, which block retries at first.
             if lint == Lint::KeysForgotten && orders::finds(&news, &olds[0]) {
                 what = format!(
                     "retries of declined keys may run again, but no order is paid twice. You \

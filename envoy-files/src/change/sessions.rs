@@ -8,7 +8,8 @@ use super::protections::restore;
 use super::requests::Move;
 use super::{Lint, Report, naming};
 
-/// Compares the old rule of `moved` with the new rule `to`. At least one of them has sessions.
+/// Compares the old rule `moved.from` with the new rule `to`, which gets its requests. At least one
+/// of them has `one_at_a_time` (`key.is_session`). `keys` describes the stored keys, for findings.
 pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>) {
     let old = &report.old.config.rules[moved.from];
     let new = &report.new.config.rules[to];
@@ -26,6 +27,8 @@ pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>
     let before = &naming::before(&report.old.config, moved)[0];
     let after = &naming::all(&report.new.config, new)[0];
 
+    // If the new rule no longer guards sessions, requests can overlap for good. If it only stores
+    // them under another name, old and new gateways miss each other's requests during the rollout.
     let (when, instead) = if new.mode == RuleMode::Observe {
         ("from now on", restore(new, "mode", &"enforce".into()))
     } else if !new.key.is_session && new.once_per.is_none() {

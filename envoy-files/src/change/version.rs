@@ -16,7 +16,9 @@ pub(crate) struct Version<'a> {
     pub(crate) written: Value,
     /// The place of a field.
     pub(crate) place: Box<dyn Fn(&str) -> Place + 'a>,
+    /// The filter's place in Envoy's configuration. `None` for a file that stands alone.
     pub(crate) guard: Option<Guard<'a>>,
+    /// Its listener's routes. `None` if the input does not have them.
     pub(crate) routing: Option<Routing<'a>>,
 }
 
@@ -55,7 +57,9 @@ impl<'a> Version<'a> {
         gateway.guards().into_iter().filter(|guard| gateway.may_run(guard)).map(read).collect()
     }
 
-    /// The indexes of the filters in `news` that get this old filter's requests.
+    /// The indexes of the filters in `news` that get this old filter's requests: those in the most
+    /// similar connection manager of the new `gateway`, and among them those of the same name, if
+    /// there are any. All of them if either side lacks Envoy's file.
     pub(crate) fn successors(&self, news: &[Self], gateway: Option<&Gateway<'_>>) -> Vec<usize> {
         let (Some(old), Some(gateway)) = (&self.guard, gateway) else {
             return (0..news.len()).collect();

@@ -1,6 +1,9 @@
 //! `latchkey check`: finds routes by which a request that no rule covers (*unguarded*) reaches the
 //! same upstream and path as a guarded request. For example, a rule has `/payments`, and a route
 //! rewrites `/old/payments` to that path.
+//!
+//! It works on the example requests that each route has taken (`Probed::taken`). `open` is a route
+//! that lets some examples pass without a rule, and `guarded` one on which some have a rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +40,8 @@ struct Bypass<'r> {
     unguarded: Request<'r>,
 }
 
+/// Reports each open route that shares a service and an upstream path with a guarded route. Stops
+/// silently when the `budget` of work is spent, which the caller reports.
 pub(super) fn check(
     gateway: &Gateway<'_>,
     listeners: &[Listener<'_>],
@@ -53,6 +58,7 @@ pub(super) fn check(
         if !budget.spend(guarded.len()) {
             return;
         }
+        // Skip the pairs that cannot collide, before the costly search for a common path.
         let start = open.rewrite.start(open.route);
         let mut alike = guarded.iter().filter(|forwarding| {
             !forwarding.decides_like(open)
@@ -103,6 +109,7 @@ fn shown(host: &str) -> &str {
     if host == "*" { "" } else { host }
 }
 
+/// All forwarding routes, except those with a path matcher or a rewrite that we cannot follow.
 fn forwardings<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Forwarding<'r>> {
     let clusters = gateway.clusters().iter();
     let addresses: BTreeMap<_, _> =
@@ -162,6 +169,8 @@ fn bypass<'r>(
     open: &Forwarding<'r>,
     budget: &Budget,
 ) -> Option<Bypass<'r>> {
+    // The paths to try are those that the service gets for the examples of both routes.
+    // `of_guarded` maps such a path back to the one that the client sent.
     let with_rule = guarded.route.taken.iter().filter(|(_, verdict)| verdict.rule().is_some());
     let with_rule: Vec<_> = with_rule.map(|(request, _)| request).collect();
     let of_guarded: BTreeMap<_, _> = with_rule
@@ -177,6 +186,7 @@ fn bypass<'r>(
         .map(|request| (request.method != "POST", request.method, &request.host))
         .collect();
     let open_hosts: BTreeSet<_> = open.route.passed().map(|request| &request.host).collect();
+    // The cost of trying one upstream path: how many routes must be compared with a request.
     let scans =
         kinds.len() * (guarded.host.routes.len() + open_hosts.len() * open.host.routes.len());
 
@@ -185,6 +195,7 @@ fn bypass<'r>(
             return None;
         }
 
+        // Undo each route's rewrite, to learn what a client must send to reach `upstream`.
         let mut guarded_paths = guarded.rewrite.sources(guarded.route, upstream);
         guarded_paths.extend(of_guarded.get(upstream).map(|path| (*path).clone()));
         let open_paths = open.rewrite.sources(open.route, upstream);
@@ -200,7 +211,8 @@ fn bypass<'r>(
                 continue;
             };
 
-            // `hosts-open` reports a virtual host that accepts any host.
+            // Leave out a virtual host for `*` next to a rule with `hosts`. The lint `hosts-open`
+            // reports that.
             let is_reported = |host: &str| {
                 host == "*" && !rule.matches.hosts.is_empty() && open.listener.has_filter()
             };

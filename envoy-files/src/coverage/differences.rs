@@ -20,6 +20,7 @@ pub struct Difference {
     pub id: &'static str,
     /// What changes. The commands print only this line.
     pub what: &'static str,
+    /// Whether this difference applies to a rule in its Envoy.
     concerns: fn(&Guarded<'_>) -> bool,
 }
 
@@ -132,6 +133,7 @@ struct Guarded<'a> {
     settings: Vec<Node<'a>>,
     /// Whether its internal listener has an access log.
     logs_calls: bool,
+    /// Whether one of its routes [`loses_ejection`].
     loses_ejection: bool,
 }
 
@@ -153,6 +155,7 @@ impl<'a> Guarded<'a> {
         Self { rule, settings, logs_calls, loses_ejection }
     }
 
+    /// Whether any of the `settings` has this field.
     fn has(&self, field: &str) -> bool {
         self.settings.iter().any(|node| node.at(field).is_some())
     }
@@ -174,6 +177,9 @@ impl<'a> Guarded<'a> {
 }
 
 /// Whether a cluster of the route may have outlier detection that learns of no timeout.
+///
+/// Under a detached rule, the filter's timeout replaces the route's. Envoy then sees a timeout only
+/// through a hedging header that `--into` adds, which needs `may_hedge`.
 fn loses_ejection(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     let clusters = gateway.clusters_of(route);
     let ejects = clusters.iter().any(|cluster| cluster.get("outlier_detection").is_some());

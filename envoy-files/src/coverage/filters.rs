@@ -1,5 +1,8 @@
 //! Gives `latchkey check --requests` and `--production` the Latchkey filters of an Envoy, with
 //! their rules and routes.
+//!
+//! A `Filter` borrows from the parsed files, so the functions here hand it to a callback, `read`,
+//! instead of returning it.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +20,7 @@ use crate::source::Source;
 /// One filter's configuration, with the routes around it.
 pub struct Filter<'a> {
     version: Version<'a>,
-    /// The addresses that its cluster lists. A name can stand for several servers.
+    /// The Latchkey servers that the filter's `state.cluster` lists. A name can stand for several.
     pub servers: Vec<Endpoint>,
 }
 
@@ -61,7 +64,8 @@ pub fn with_filters_of_files<T>(
     })?
 }
 
-/// Gives the filters in `envoy` and their findings to `read`. Standard input can be read only once.
+/// Checks `envoy`, also against the `old` configuration, and gives its filters and the findings to
+/// `read`. One call does both, because standard input can be read only once.
 ///
 /// # Errors
 /// If a file is unreadable or invalid.
@@ -119,7 +123,7 @@ impl Filter<'_> {
         Some(self.version.guard.as_ref()?.embedded()?.1)
     }
 
-    /// The name of its listener, or nothing.
+    /// The name of its listener. Empty if the configuration comes without Envoy's file.
     #[must_use]
     pub fn listener(&self) -> &str {
         self.version.guard.as_ref().map_or("", |guard| guard.manager.listener_name())
@@ -128,6 +132,7 @@ impl Filter<'_> {
     /// What the routes say about a request. `path` has no query.
     #[must_use]
     pub fn named_rule(&self, method: &str, host: &str, path: &str) -> NamedRule<'_> {
+        // Without Envoy's file, no route names a rule. With a file that lacks the routes, one may.
         let Some(routing) = &self.version.routing else {
             return NamedRule { rule: None, is_uncertain: self.version.guard.is_some() };
         };

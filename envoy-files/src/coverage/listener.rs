@@ -1,5 +1,10 @@
 //! `latchkey check`: simulates which route of a listener and which Latchkey rule each example
 //! request gets.
+//!
+//! The *examples* are made from the patterns of all routes and rules: one request for each kind
+//! that they can tell apart. Nothing is sent over a network. A route's *condition* is whatever it
+//! matches besides path and method, such as a header. Examples have no headers, so each one takes
+//! every route with a condition that it could take.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +29,7 @@ const LOWER_CASE: &str = "[^A-Z]*";
 /// A connection manager that clients reach.
 pub(super) struct Listener<'a> {
     pub(super) manager: &'a Manager<'a>,
+    /// Its Latchkey filters: each one's place in the listener, and its configuration.
     pub(super) filters: Vec<(&'a Guard<'a>, &'a Version<'a>)>,
     pub(super) hosts: Vec<VirtualHost<'a>>,
     /// Whether the document shows all of its routes.
@@ -42,9 +48,11 @@ pub(super) struct VirtualHost<'a> {
 /// A route, and the examples that it took.
 pub(super) struct Probed<'a> {
     pub(super) route: Route<'a>,
+    /// The route's matcher: its path, methods and condition.
     pub(super) choice: Choice<'a>,
     /// How all its paths begin.
     pub(super) start: &'a str,
+    /// The examples that took this route, each with what the filters do with it.
     pub(super) taken: Vec<(Request<'a>, RouteVerdict<'a>)>,
     /// Whether earlier routes take all its requests.
     pub(super) is_shadowed: bool,
@@ -67,6 +75,7 @@ pub(super) enum RouteVerdict<'a> {
     Pass,
     /// It passes, because its route says so.
     Off,
+    /// It is rejected, because no rule matches and `on_unmatched` says so.
     Reject,
     /// Its route names a rule that does not exist.
     UnknownRule,
@@ -83,6 +92,7 @@ impl<'a> RouteVerdict<'a> {
         if let Self::Rule(rule) = self { Some(rule) } else { None }
     }
 
+    /// Whether the request passes for lack of a rule. `Off` does not count, because it is intended.
     pub(super) const fn passes(self) -> bool {
         matches!(self, Self::Pass)
     }
@@ -147,6 +157,7 @@ impl<'a> Listener<'a> {
             methods.chain(["GET", "POST", "PUT", "PATCH", "DELETE"]).collect();
         let named_hosts = self.named_hosts(&rules);
 
+        // Take the hosts out, so that `self.send` can borrow `self` while it changes them.
         let mut hosts = std::mem::take(&mut self.hosts);
         for host in &mut hosts {
             let (paths, is_exact) = host.example_paths(&patterns, budget);
@@ -304,7 +315,8 @@ impl VirtualHost<'_> {
         takers
     }
 
-    /// The examples, and whether they have every combination of routes and rules.
+    /// The example paths, and whether they have every combination of routes and rules. `of_rules`
+    /// has the regular expressions of the rules' paths.
     fn example_paths(&self, of_rules: &BTreeSet<String>, budget: &Budget) -> (Vec<String>, bool) {
         let search = |routes: &[Probed<'_>]| {
             let of_routes =

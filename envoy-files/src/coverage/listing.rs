@@ -1,5 +1,8 @@
 //! Builds the route list of `latchkey check`: which rules cover each route, judged by the example
 //! requests it matched.
+//!
+//! `Probed` is a route with the examples that took it. A rule either *enforces*, or only
+//! *observes*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +43,8 @@ fn rules<'a>(route: &Probed<'a>) -> Vec<&'a Rule> {
     by_name.into_values().collect()
 }
 
+/// How much of the route's traffic has a rule. Only the rules' own methods count, so a rule for
+/// `POST` can guard a whole route that also takes `GET`.
 pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
     if route.taken.is_empty() {
         return if route.is_shadowed { Coverage::Shadowed } else { Coverage::NotJudged };
@@ -55,7 +60,8 @@ pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
         counted.iter().copied().filter(|rule| rule.matches.when.is_none()).collect();
     let is_whole = !certain.is_empty() && left_out(route, &certain).is_empty();
 
-    match (enforcing.is_empty(), is_whole) {
+    let only_observes = enforcing.is_empty();
+    match (only_observes, is_whole) {
         _ if rules.is_empty() => Coverage::Unguarded,
         // The check cannot tell which paths an unknown matcher takes.
         (_, false) if route.choice.path.is_none() => Coverage::NotJudged,

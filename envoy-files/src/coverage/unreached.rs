@@ -1,5 +1,9 @@
 //! `latchkey check`: finds rules, and paths of rules, that no request reaches through Envoy's
 //! routes.
+//!
+//! It works on example requests. `Probed` is a route with the examples that took it, and a
+//! `Version` is one Latchkey filter's configuration. A route can also *name* a rule in its
+//! metadata.
 
 use latchkey_core::config::{PathMatch, Rule};
 
@@ -42,6 +46,8 @@ pub(super) fn check(
             let earlier_rules = &filter.config.rules[..index];
             let is_shadowed =
                 earlier_rules.iter().any(|earlier| covers(&earlier.matches, &rule.matches));
+            // Another lint reports a shadowed rule. And without all examples, a rule only seems
+            // unreached.
             if is_shadowed || !listeners.iter().all(|listener| listener.is_complete()) {
                 continue;
             }
@@ -75,7 +81,9 @@ fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Ve
         let named = route.route.node.text(RULE);
         let is_named = named == Some(rule.name.as_str());
 
-        // This is `route-names-no-rule`, or `filter-off-on-route`.
+        // Whether another lint explains this example: `route-names-no-rule` or
+        // `filter-off-on-route`. The second is silent if the filter is off unless a route enables
+        // it.
         let is_reported = |(request, verdict): &(Request<'_>, RouteVerdict<'_>)| match verdict {
             RouteVerdict::UnknownRule => true,
             RouteVerdict::Off => {
@@ -88,6 +96,7 @@ fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Ve
             }
             RouteVerdict::Rule(_) | RouteVerdict::Pass | RouteVerdict::Reject => false,
         };
+        // A rule that a route names gets that route's requests, whatever paths it lists.
         if (is_named && !guarded.is_empty()) || route.taken.iter().any(is_reported) {
             return None;
         }
@@ -126,6 +135,7 @@ fn explain(listeners: &[&Listener<'_>], rule: &Rule, unreached: &[&PathMatch]) -
             && has_path(rule, first, request)
     });
     let taken: Vec<_> = taken.collect();
+    // An example that the rule matches, but did not get. Its verdict says where it went.
     let other = taken.iter().find(|(request, _)| rule.matches.matches(&request.target()));
 
     let instead = match other {
@@ -199,14 +209,17 @@ fn rewritten<'r>(
     None
 }
 
-/// A route such as `/` reaches every rule. So the rule `/payments` has requests although the route
-/// for payments is `/v1/payments`, which rewrites its path to `/payments`.
+/// Reports a rule that lists a path after its rewrite, although some route reaches that path.
+///
+/// Say that the route for payments is `/v1/payments`, and rewrites its path to `/payments`. A rule
+/// for `/payments` misses these requests, yet looks reached, because a route for `/` matches it.
 fn reached_by_chance(
     gateway: &Gateway<'_>,
     listeners: &[&Listener<'_>],
     rule: &Rule,
     found: &mut Findings,
 ) {
+    // A rule's own routes are those that are wholly guarded or observed, unlike a route for `/`.
     let is_own =
         |route: &&Probed<'_>| matches!(coverage(route), Coverage::Guarded | Coverage::Observed);
     let own: Vec<_> = forwarding(listeners)
@@ -220,8 +233,9 @@ fn reached_by_chance(
         .iter()
         .filter(|path| !own.iter().any(|request| has_path(rule, path, request)))
     {
-        // A wider route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to
-        // another service.
+        // Count only a route that is made for this path: its first example is that path. A wider
+        // route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to another
+        // service.
         let is_whole = |rewritten: &Rewritten<'_>| {
             rewritten.route.passed().next().is_some_and(|first| first.path == rewritten.from)
         };

@@ -11,7 +11,8 @@ use crate::read::examples;
 /// How a route changes paths.
 pub(super) enum Rewrite<'a> {
     None,
-    /// It replaces this many bytes at the start, or else the whole path.
+    /// `prefix_rewrite`: how many bytes it replaces at the start (`None` for the whole path), and
+    /// the text that it puts there.
     Start(Option<usize>, &'a str),
     /// A pattern, its substitution, and some texts that it matches.
     Regex(Regex, String, OnceCell<Vec<String>>),
@@ -28,7 +29,8 @@ impl<'a> Rewrite<'a> {
         }
 
         if let Some(pattern) = action.text("regex_rewrite.pattern.regex") {
-            // Envoy writes a group as `\1`.
+            // Envoy writes a group as `\1`, and our library as `${1}`, for which a plain `$` is
+            // `$$`.
             let mut substitution =
                 action.text("regex_rewrite.substitution").unwrap_or_default().replace('$', "$$");
             for group in 0..=9 {
@@ -100,7 +102,8 @@ impl<'a> Rewrite<'a> {
         for (head, end) in
             (0..=upstream.len()).filter_map(|offset| upstream.split_at_checked(offset))
         {
-            // `/orders` to `/` makes `/payments` of `/orderspayments`, which no client sends.
+            // Skip guesses that glue two words together. A rewrite of `/orders` to `/` does turn
+            // `/orderspayments` into `/payments`, but no client sends that.
             let joins_words = |start: &str| {
                 head.ends_with('/')
                     && !start.ends_with('/')

@@ -10,7 +10,8 @@ use crate::read::GIVEN_ROUTE_NAME;
 /// The fields that tell the items of a list apart, the best first.
 const IDENTITIES: [&str; 5] = ["name", "match", "address", "filter_chain_match", "filter"];
 
-/// The name of each field on the way. An item is `{ "name": "edge" }`, or else its index.
+/// The way from the root to a value. A field is its name. A list's item is an identifying field
+/// such as `{ "name": "edge" }`, or else its index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Address(Vec<Value>);
 
@@ -28,7 +29,9 @@ impl Address {
         Self(address)
     }
 
-    /// The steps to this place, and its value. `None` if its parent is missing.
+    /// Follows this address in `root`. Returns its steps, with today's indexes, and the value
+    /// there, which is `None` if only the last field or index is missing. Returns `None` if a
+    /// parent or a named item is missing.
     pub(super) fn find<'v>(&self, root: &'v Value) -> Option<(Vec<Step>, Option<&'v Value>)> {
         let mut value = Some(root);
         let mut steps = Vec::new();
@@ -87,7 +90,7 @@ fn identity(list: &Value, index: usize) -> Value {
     let is_unique = |field: &&str| {
         let own = &list[index][field];
         let mut all = list.as_array().into_iter().flatten();
-        // Removing Latchkey also removes the names that it gave to routes.
+        // A name that `--into` gave to a route identifies nothing, because removal takes it away.
         !own.is_null()
             && !own.as_str().is_some_and(|name| name.starts_with(GIVEN_ROUTE_NAME))
             && all.position(|item| item[field] == *own) == Some(index)

@@ -32,6 +32,7 @@ pub(crate) fn remove(source: &Source, listener: Option<&str>) -> Result<Removal,
     let record = Record::read(&gateway)?;
     let has_record = record.is_some();
     let record = record.unwrap_or_default();
+    // The callback spares the parts that look like ours, but that the user had before.
     let changes = parts::removals(&gateway, &source.yaml.value, listener, &mut |address, _| {
         record.keeps(address)
     });
@@ -40,7 +41,8 @@ pub(crate) fn remove(source: &Source, listener: Option<&str>) -> Result<Removal,
     Ok(Removal { source, has_record, left })
 }
 
-/// `new` with a record of what it has replaced in the user's part of `old`.
+/// Adds the undo record to `new`, which `--into` has made from `old`. Returns `new` as it is if
+/// nothing has changed, or if it has no cluster that could hold the record.
 pub(crate) fn with_record(old: &Source, new: Source) -> Result<Source, InputError> {
     let gateway = Gateway::new(&new.file().name, &new.yaml);
     let Some(path) = record::path(&gateway) else { return Ok(new) };
@@ -53,7 +55,8 @@ pub(crate) fn with_record(old: &Source, new: Source) -> Result<Source, InputErro
     let is_own = old_gateway.guards().is_empty() && Record::read(&old_gateway)?.is_none();
     let own = if is_own { old.clone() } else { remove(old, None)?.source };
 
-    // The record's own field counts among the changes.
+    // Add the record's field first, still empty. It is one of our changes, so the trial removal
+    // below must see it.
     let has_field = Record::read(&gateway)?.is_some();
     let field = Change::set(&path, "").with_comment(record::COMMENT);
     let new = if has_field { new } else { new.changed(&[field])? };

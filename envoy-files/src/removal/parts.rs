@@ -39,6 +39,8 @@ pub(super) fn removals(
     search.within(root, "").changes
 }
 
+/// Latchkey's parts in one connection manager: its filters, header removals and reply mappers, and
+/// the names, metadata and per-filter settings that it gave to routes.
 fn in_manager<'a>(gateway: &Gateway<'a>, manager: &Manager<'a>) -> Vec<Node<'a>> {
     let upgrades = manager.upgrades.iter().flat_map(|upgrade| &upgrade.filters);
     let filters = manager.filters.iter().chain(upgrades);
@@ -85,6 +87,7 @@ fn shared<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
     let has_own_internal = users
         .filter(|listener| !is_generated(listener))
         .any(|listener| listener.get("internal_listener").is_some());
+    // The extension for internal listeners goes too, unless the user has such a listener.
     if !ours.is_empty() && !has_own_internal {
         let extensions =
             gateway.bootstrap.iter().flat_map(|bootstrap| bootstrap.items("bootstrap_extensions"));
@@ -99,6 +102,7 @@ fn shared<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
     let of_state = record::state_clusters(gateway);
     for cluster in gateway.clusters() {
         let name = cluster.text("name").unwrap_or_default();
+        // The cluster of Latchkey's servers stays if one of the user's routes leads to it.
         let is_state = of_state.iter().any(|state| state == name) && !routed.contains(&name);
         if is_state || is_generated(cluster) {
             ours.push(cluster.clone());
@@ -110,13 +114,16 @@ fn shared<'a>(gateway: &Gateway<'a>) -> Vec<Node<'a>> {
         if let Some(filter) =
             filters.iter().find(|filter| filter.text("name") == Some(NOT_INTERNAL))
         {
-            // Without other filters, Envoy needs no `upstream_codec` either.
+            // Two filters are ours and the `upstream_codec` that must end each list. Envoy needs no
+            // codec without other filters, so both go.
             ours.extend(if filters.len() == 2 { filters.clone() } else { vec![filter.clone()] });
         }
     }
     ours
 }
 
+/// Walks the configuration, and turns the paths in `ours` into removals. A list or map that would
+/// be left empty is removed as a whole, unless the user had it before.
 struct Search<'s, 'f> {
     root: &'s Value,
     ours: &'s [&'s str],

@@ -3,6 +3,10 @@
 //!
 //! The record is a text in the metadata of the state's cluster, with one JSON object on each line.
 //! So it stays with the file, also in JSON and after a formatter has dropped the comments.
+//!
+//! A removal first deletes Latchkey's own parts, which gives the `stripped` configuration. The
+//! record then turns that into `own`, the user's configuration from before. A *spelling* is how a
+//! value is written in YAML, such as `*alias`.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -21,10 +25,12 @@ pub(super) const COMMENT: &str =
 
 const DEFAULT_STATE_CLUSTER: &str = "latchkey";
 
-/// The user's filters can start to read what this field stores.
+/// The field with which `--into` makes `jwt_authn` store a token's payload under a name. The user's
+/// filters may start to read that name, and the field must then stay.
 const PAYLOAD: &str = "payload_in_metadata";
 
-/// Spellings change no value, so we can leave out the long ones. Each one parses the whole file.
+/// Limits on the recorded spellings. Restoring one parses the whole file, and leaving one out
+/// changes no value.
 const SPELLING_BYTES_MAX: usize = 16 * 1024;
 const SPELLINGS_MAX: usize = 64;
 
@@ -38,14 +44,16 @@ pub(super) struct Record {
 enum Entry {
     /// A part that looks like Latchkey's, but was there before.
     Keep(Address),
-    /// A value that `--into` has set. A missing side is a missing field.
+    /// A value that `--into` has changed from `was` into `to`. `None` means that the field is
+    /// missing.
     Set {
         at: Address,
         #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
         to: Option<Value>,
         #[serde(default, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
         was: Option<Value>,
-        /// How often the user's file named the stored payload before it existed.
+        /// Only for [`PAYLOAD`]: how often the user's listener had the payload's name before. More
+        /// mentions at the time of removal mean that the user has begun to read it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         mentions: Option<usize>,
     },
@@ -126,6 +134,7 @@ impl Record {
         let values = [&stripped.yaml.value, &own.yaml.value];
         self.compare_values(values, &[], values.map(Some));
 
+        // With the values restored, what still differs is only spelling.
         let (restored, _) = self.restore(stripped, None)?;
         let mut spellings = restored.spellings(own);
         spellings.retain(|spelling| spelling.text.len() <= SPELLING_BYTES_MAX);
@@ -176,6 +185,7 @@ impl Record {
         for entry in &self.entries {
             let Entry::Set { at, to, was, mentions: before } = entry else { continue };
             let found = at.find(root);
+            // Skip other listeners, and values that are already back at `was`.
             if !is_meant(at) || found.as_ref().is_some_and(|(_, now)| *now == was.as_ref()) {
                 continue;
             }

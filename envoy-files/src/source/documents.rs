@@ -1,5 +1,6 @@
-//! Finds Envoy's configuration in a file: the whole file, some of its documents, or entries of a
-//! ConfigMap.
+//! Finds Envoy's configuration in a file, for `latchkey check` and `envoy-config`: the whole file,
+//! some of its YAML documents, or entries of a ConfigMap. Each find is a `Part`, which remembers
+//! its place and its quoting, so that an edited text can be written back.
 
 use std::ops::Range;
 
@@ -33,6 +34,7 @@ pub(super) struct Part {
     wrapping: Wrapping,
 }
 
+/// How a part's text is embedded in its file.
 #[derive(Clone, Copy)]
 enum Wrapping {
     /// The file or one of its documents.
@@ -62,7 +64,9 @@ impl Contents {
         for range in documents(&file.text) {
             let text = &file.text[range.clone()];
             let unread_part = || Part::new(file, range.clone(), Wrapping::None);
-            // Only a part needs the empty lines. A file can have thousands of other documents.
+            // Parse the bare text first. Padding it with empty lines, for true line numbers, is
+            // only worth it for an error or for Envoy's documents: a file can have thousands of
+            // others.
             let yaml = Yaml::read(text).or_else(|_| unread_part().read())?;
             if let Some(kind) = Kind::of(&yaml.value) {
                 let part = Part { kind, ..unread_part() };
@@ -78,7 +82,8 @@ impl Contents {
         Ok(contents)
     }
 
-    /// Adds the entry of a ConfigMap in the document at `outer`, if it is Envoy's.
+    /// Adds the entry of a ConfigMap, if it is Envoy's. `outer` is the byte range of its YAML
+    /// document, `steps` lead from there to the entry, and `entry` is its parsed string.
     fn add_entry(
         &mut self,
         file: &Document,
@@ -89,6 +94,8 @@ impl Contents {
         // An alias has no place of its own, and changes with its anchor.
         let Some(place) = string_at(&file.text[outer.clone()], steps) else { return Ok(()) };
         let range = outer.start + place.range.start..outer.start + place.range.end;
+        // A block after `|` is edited in place, from the line after the `|`. Any other string is
+        // replaced as a whole.
         let header = if place.is_literal { file.text[range.clone()].find('\n') } else { None };
 
         let (mut part, yaml) = if let Some(length) = header {
@@ -123,6 +130,7 @@ impl Part {
         Self { kind, ..Self::new(file, 0..file.text.len(), Wrapping::None) }
     }
 
+    /// The part at `range`. Its `kind` is a placeholder, which the caller sets once it is known.
     fn new(file: &Document, range: Range<usize>, wrapping: Wrapping) -> Self {
         let line = file.text[..range.start].matches('\n').count() + 1;
         let own = &file.text[range.clone()];

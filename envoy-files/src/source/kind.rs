@@ -42,7 +42,8 @@ impl Kind {
     }
 }
 
-/// The error for a text that the parser has rejected for this reason.
+/// The error for a text that the YAML parser has rejected for this `reason`. If a line of an
+/// unrendered template is the likely cause, the error says that instead.
 pub(super) fn unparsable(document: &Document, reason: String) -> InputError {
     let is_template = |line: &str| {
         // Quotes and comments hide a placeholder from the parser.

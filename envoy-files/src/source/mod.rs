@@ -4,6 +4,10 @@
 //! Users keep a bootstrap alone, among other documents, or in a ConfigMap, and its listeners can
 //! have a file of their own. Everything above this module sees the bootstrap, with the other parts
 //! in the field `files`. Changes to that value go back into the right place of the right file.
+//!
+//! A *part* is one such configuration: the bootstrap, or a file for discovery (`Kind::Resources`)
+//! such as `lds.yaml`. A *spelling* is how a value is written in YAML, such as `*alias` or in
+//! quotes.
 
 mod documents;
 mod kind;
@@ -38,7 +42,7 @@ impl Source {
         Self::of_files([std::slice::from_ref(envoy), resources].concat())
     }
 
-    /// A document as it is, whatever it has.
+    /// Takes the whole document for a bootstrap, without checking that it is Envoy's.
     pub(crate) fn whole(envoy: &Document) -> Result<Self, InputError> {
         let parts = vec![(0, Part::whole(envoy, Kind::Bootstrap))];
         Ok(Self { files: vec![envoy.clone()], parts, yaml: envoy.yaml()?, statistics: None })
@@ -54,7 +58,8 @@ impl Source {
             found.extend(parts.into_iter().map(|(part, yaml)| ((index, part), yaml)));
         }
 
-        // Files for discovery go last. So a second part of another kind is a second Envoy.
+        // Sort the files for discovery last. If the second part then is a bootstrap or a dump, the
+        // input has two Envoys.
         found.sort_by_key(|((_, part), _)| part.kind == Kind::Resources);
         let (mut parts, yamls): (Vec<_>, Vec<_>) = without_unused(found).into_iter().unzip();
         if let [(_, first), (_, second), ..] = &mut parts[..]
@@ -101,6 +106,7 @@ impl Source {
             return error;
         }
 
+        // An error within the filter's embedded JSON has the path `ENVOY_FIELD: JSON_FIELD`.
         let field = error.path.split(": ").next().unwrap_or_default();
         let document = self.yaml.file_of(field).unwrap_or(&error.document).to_owned();
         let line = self.yaml.line(field).or(error.line);
@@ -137,6 +143,7 @@ impl Source {
         let mut all = Vec::new();
         for (index, ((_, own), (_, wanted))) in self.parts.iter().zip(&wanted.parts).enumerate() {
             for mut spelling in edit::spellings(&own.document.text, &wanted.document.text) {
+                // Part 0 is the root of the joined value, and part 1 is at `files[0]`.
                 if let Some(file) = index.checked_sub(1) {
                     spelling.steps.splice(..0, [Step::Field(FILES.to_owned()), Step::Item(file)]);
                 }
@@ -165,6 +172,7 @@ impl Source {
         self.with_texts(&texts)
     }
 
+    /// Writes one new text for each part back into its file, and parses the files again.
     fn with_texts(&self, texts: &[String]) -> Result<Self, InputError> {
         let mut changed: Vec<_> = self.parts.iter().zip(texts).collect();
         changed.retain(|((_, part), text)| part.document.text != **text);
@@ -199,6 +207,7 @@ fn without_unused(mut found: Vec<((usize, Part), Yaml)>) -> Vec<((usize, Part), 
     }
 
     let texts: Vec<String> = found.iter().map(|(_, yaml)| yaml.value.to_string()).collect();
+    // An entry is loaded if some part has a string that is its name, or a path that ends in it.
     let is_loaded = |key: &String| {
         let paths = [format!("/{key}\""), format!("\"{key}\"")];
         texts.iter().any(|text| paths.iter().any(|path| text.contains(path)))

@@ -77,7 +77,9 @@ fn loaded_path<'a>(root: &Node<'a>, config: &str) -> Option<&'a str> {
     config.text("path_config_source.path").or_else(|| config.text("path"))
 }
 
-/// The longest end of Envoy's path that exists in the folder of `file`.
+/// Finds the local copy of the file that Envoy loads from the path `loaded`. For
+/// `/etc/envoy/lds.yaml`, it tries `etc/envoy/lds.yaml`, `envoy/lds.yaml` and `lds.yaml` in the
+/// folder of `file`.
 fn next_to(file: &Path, loaded: &str) -> Option<PathBuf> {
     if !file.is_file() {
         return None;
