@@ -1,4 +1,8 @@
-//! Takes a recorded request and its response apart, and tells words from ids.
+//! Takes a browser's recorded request and its response apart, for `latchkey check --requests`.
+//!
+//! Its output may show what a programmer has chosen, such as `checkout` in a path, but no id,
+//! secret or detail of the buyer. The functions here guess which is which. They build on the
+//! filter's `is_words`, which tells a name from an id.
 
 use latchkey_core::request::misses::is_words;
 
@@ -110,7 +114,8 @@ pub(crate) fn template(path: &str, secrets: &Secrets) -> PathTemplate {
 /// Whether a segment of a path is a name, and neither an id nor a secret.
 fn is_fixed_segment(segment: &str, secrets: &Secrets) -> bool {
     let decoded = decoded(segment);
-    // Capitals alone are an order's code, and only people write spaces.
+    // A segment in capitals alone is taken for an order's code, and one with a space for a buyer's
+    // text.
     let is_name = reads_like_words(&decoded)
         && !decoded.contains(' ')
         && !secrets.are_in(segment)
@@ -119,9 +124,12 @@ fn is_fixed_segment(segment: &str, secrets: &Secrets) -> bool {
     (is_name || is_words(segment.as_bytes())) && !secrets.are_in(&decoded)
 }
 
-/// `/rates/{id}` for `/rates/York`, if the buyer has typed that name. A path like
-/// `/Checkout/Confirm` stays, although a form may have sent such a word as its button.
+/// Hides a buyer's details in `path`: `/rates/York` gives `/rates/{id}` if `York` is among the
+/// words that were `typed` into request bodies. Whatever follows a segment such as `users` is
+/// hidden too.
 pub(crate) fn without_typed(path: &str, typed: &Typed) -> String {
+    // If even the first segment looks like a proper name, as in `/Checkout/Confirm`, the site
+    // writes all paths that way. They stay, although a form may have sent `Confirm` as its button.
     let has_lower_case = path.split('/').nth(1).is_some_and(is_identifier);
 
     let mut segments = Vec::new();
@@ -152,7 +160,8 @@ fn reads_like_one_word(word: &str) -> bool {
         [start @ .., b'a'..=b'z', b'0'..=b'9'] if start.len() > 2 => is_words(start),
         bytes if bytes.iter().all(u8::is_ascii_uppercase) => is_words(&bytes.to_ascii_lowercase()),
         bytes if bytes.iter().any(u8::is_ascii_digit) => is_words(bytes),
-        // German has longer words than `is_words` accepts, and Russian has other letters.
+        // Also accept a word without inner capitals that `is_words` would refuse: German has longer
+        // words, and Russian has other letters.
         bytes if bytes.len() <= 24 && !word.chars().skip(2).any(char::is_uppercase) => true,
         bytes => is_words(bytes),
     }
@@ -167,8 +176,8 @@ pub(crate) fn is_identifier(text: &str) -> bool {
     reads_like_words(text) && text.bytes().all(|byte| byte.is_ascii_graphic()) && !is_proper_name
 }
 
-/// In lower case, a buyer's town looks like an identifier. Only the name of its part can then give
-/// it away.
+/// Whether `value` is safe to print as a programmer's word. A buyer's town in lower case looks like
+/// one too, so the name of its `part` must not suggest an address or a person.
 pub(crate) fn is_public(part: &str, value: &str) -> bool {
     is_identifier(value) && !has_any(part, "addr billing shipping city town street first last user")
 }

@@ -4,6 +4,11 @@
 //! Calls on one path are told apart by what differs in them: `POST /rpc (body:method=invoice.pay)`.
 //! A value can be a password or a buyer's name. So it gets a number, unless something shows that a
 //! programmer has chosen it.
+//!
+//! A *part* is a named piece of a request, such as `body:method`, and an *entry* is a request's
+//! position in the recording. Requests are grouped by their address, and each comparison then
+//! divides a group further, by giving each request a *label*. The names serve `latchkey check
+//! --requests`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,39 +33,50 @@ const SELECTORS: &str = "action soapaction act do op operation operationname met
 #[derive(Clone, Default)]
 pub(crate) struct Name {
     pub(crate) text: String,
-    /// The text without what may be only the buyer's choice, such as `body:pay_by=invoice`.
-    /// Requests for one action are compared with each other. It is never printed.
+    /// What the request does: the name without labels that may be only the buyer's choice, such as
+    /// `body:pay_by=invoice`. Requests with one action are compared. It is never printed.
     pub(crate) action: String,
 }
 
 #[derive(Default)]
 pub(crate) struct Names {
     pub(crate) by_entry: BTreeMap<usize, Name>,
+    /// The words in the bodies of all requests, which may be the buyer's details.
     pub(crate) typed: Typed,
+    /// The entries whose response has an error's status, or reads like a failure.
     pub(crate) failed: BTreeSet<usize>,
 }
 
 struct Request {
     entry: usize,
+    /// A suffix for its name, such as its GraphQL operation. Usually empty.
     operation: String,
     /// The parts that can choose an action. A secret's value is empty.
     parts: BTreeMap<String, String>,
     has_failed: bool,
 }
 
-/// Says for each request how it differs from the others.
+/// Returns a label for each request of a group, which says how it differs from the others. It is
+/// empty if there is nothing to say.
 type Comparison = fn(&[&Request]) -> Vec<String>;
 
 /// The ways to divide a group, in order. Values are compared three times, because an RPC call can
 /// name a service, a model and its method in three parts.
 const COMPARISONS: [Comparison; 6] = [
     |group| own_parts(group, "header:"),
-    |group| own_values(group, true),
-    |group| own_values(group, false),
-    |group| own_values(group, false),
+    |group| own_values(group, Round::First),
+    |group| own_values(group, Round::Later),
+    |group| own_values(group, Round::Later),
     |group| own_parts(group, "body:"),
     |group| own_parts(group, ""),
 ];
+
+/// Which of the comparisons of values is running.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Round {
+    First,
+    Later,
+}
 
 impl Names {
     pub(crate) fn of(recording: &mut Recording) -> Result<Self, HarError> {
@@ -109,6 +125,8 @@ impl Names {
             let mut name = name.clone();
             if !label.is_empty() {
                 name.text += &format!(" ({label})");
+                // The label means another action, unless the group may be the few payments of one
+                // recording, which differ only in the buyer's choices.
                 if are_steps || label.starts_with("header:") || group.len() > PAYMENTS_MAX {
                     name.action += &label;
                 }
@@ -172,7 +190,7 @@ fn own_parts(group: &[&Request], prefix: &str) -> Vec<String> {
     labels
 }
 
-/// Most of what lies deep in a body is data.
+/// Whether the part lies deep in a body, where most fields are a call's data and choose no action.
 fn is_argument(part: &str) -> bool {
     part.starts_with("body:") && part.matches('.').count() > 1 && !is_selector(part)
 }
@@ -190,9 +208,9 @@ fn spelled_out(part: &str, value: &str) -> Option<String> {
     (is_chosen && is_text).then(|| format!("{part}={value}"))
 }
 
-/// Each request's value of the part that most likely chooses the action. Arguments and ids would
-/// fill the list, so they count less in a group without a decline.
-fn own_values(group: &[&Request], is_first: bool) -> Vec<String> {
+/// Labels each request with its value of the one part that most likely chooses the action. All
+/// labels are empty if no part qualifies.
+fn own_values(group: &[&Request], round: Round) -> Vec<String> {
     let has_failure = group.iter().any(|request| request.has_failed);
 
     let mut candidates = Vec::new();
@@ -207,7 +225,11 @@ fn own_values(group: &[&Request], is_first: bool) -> Vec<String> {
         let are_steps =
             alternate(&values) && (distinct.len() <= STEPS_MAX || (has_failure && !is_id));
         let selects = is_selector(part) && (2..values.len()).contains(&distinct.len());
-        let may_be_argument = (is_first || has_failure) && 2 * values.len() > group.len();
+        // Arguments would split the list into too many names. So one counts only if most requests
+        // have it, and only in the first round or in a group with a failure, which may be a
+        // decline.
+        let may_be_argument =
+            (round == Round::First || has_failure) && 2 * values.len() > group.len();
 
         if (are_words || are_steps || selects) && (may_be_argument || !is_argument(part)) {
             candidates.push(Candidate {
@@ -253,8 +275,8 @@ impl Candidate<'_> {
     }
 }
 
-/// The steps of a checkout come again with the second purchase: A, B, A, B. Cards and orders go A,
-/// B, B or A, A, B.
+/// Whether values change more often than there are different ones. The steps of a checkout do, as
+/// they come again with the second purchase: A, B, A, B. Cards and orders go A, B, B or A, A, B.
 fn alternate(values: &[impl Ord]) -> bool {
     let changes = values.array_windows().filter(|[value, next]| value != next).count();
     changes > BTreeSet::from_iter(values).len()

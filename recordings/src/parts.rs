@@ -174,7 +174,8 @@ pub(crate) fn is_standard_header(part: &str) -> bool {
     header == "te" || STANDARD_HEADERS.split(' ').any(|start| header.starts_with(start))
 }
 
-/// Whether `text` has one of these `words`, in any case.
+/// Whether `text` contains one of the `words`, in any case. `words` is a list in lower case, with
+/// spaces between its entries.
 pub(crate) fn has_any(text: &str, words: &str) -> bool {
     let text = text.to_ascii_lowercase();
     words.split(' ').any(|word| text.contains(word))

@@ -3,6 +3,9 @@
 //!
 //! Two receipts differ too, in their numbers and products. So only the parts that usually hold a
 //! result count.
+//!
+//! A *part* is a named piece of a response, such as `status` or `body:result`. Its *feature* is the
+//! text that is compared. `typed` has the words that the buyer may have entered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +36,8 @@ pub(crate) struct ResponseKind {
 impl ResponseKind {
     pub(crate) fn of(exchange: &Exchange, call: &Call, typed: &Typed) -> Self {
         let mut kind = Self { has_body: exchange.response.body.is_some(), ..Self::default() };
-        // From the end, so that the status and the headers come before a large body.
+        // Parts are sorted by name. Going backwards, `status` and `header:…` come before `body:…`,
+        // so a large body cannot crowd them out.
         for (part, value) in call.response.0.iter().rev() {
             let Some(feature) = feature(part, value, call, typed) else { continue };
             kind.reads_like_failure |= reports_failure(part, value, &feature);
@@ -51,7 +55,8 @@ impl ResponseKind {
         kind
     }
 
-    /// The names of the parts in which the two responses differ.
+    /// The names of the parts in which the two responses differ. Bodies count only if the recording
+    /// has both.
     pub(crate) fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a str> {
         let names: BTreeSet<_> =
             self.features.keys().chain(other.features.keys()).map(String::as_str).collect();
@@ -72,7 +77,8 @@ fn reports_failure(part: &str, value: &str, feature: &str) -> bool {
     is_set && (is_error || has_any(feature, FAILURE_WORDS))
 }
 
-/// What is compared of a part: its value, only its presence (an empty text), or nothing.
+/// What is compared of a part: its value, an empty text if only its presence counts, or `None` if
+/// the part is ignored.
 fn feature(part: &str, value: &str, call: &Call, typed: &Typed) -> Option<String> {
     let is_outermost = !part.contains('.');
     // In capitals, a word can be an order's code.
@@ -101,16 +107,17 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
         return is_named || has_any(value, FAILURE_WORDS);
     }
 
+    // The value is no word, so it may be a numeric code. It may also be an order's number, so the
+    // longer it is, the more the name must say: `code` for three digits, `response_code` for more.
     match value.len() {
-        // Digits in a plain `result`, or many digits in a plain `code`, can be an order's number.
         1..=3 => has_any(name, "code status error success"),
         4..=24 => is_named && has_any(name, "code"),
         _ => false,
     }
 }
 
-/// An address without what differs between two orders. In capitals alone, a word can be an order's
-/// code.
+/// The words of a URL, joined, without what differs between two orders. A word in capitals alone
+/// can be an order's code, so it stays only if it names a failure.
 fn page_of(address: &str, call: &Call) -> String {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let template = template(path, &call.secrets).path;

@@ -1,5 +1,8 @@
-//! Keeps cookies, credentials, cards and the buyer's details out of the output, which people paste
-//! into tickets.
+//! Keeps cookies, credentials, cards and the buyer's details out of the output of `latchkey check
+//! --requests`, which people paste into tickets.
+//!
+//! A *part* is a named piece of a recorded message, such as `cookie:sessionid` or
+//! `body:card.number`.
 
 use std::collections::BTreeSet;
 
@@ -40,12 +43,14 @@ impl Secrets {
         Self(values)
     }
 
+    /// Whether `text` has one of these secrets, or what looks like an email address or a card's
+    /// number.
     pub(crate) fn are_in(&self, text: &str) -> bool {
         let has_email = text.split_once('@').is_some_and(|(_, domain)| domain.contains('.'));
         has_email || has_card_number(text) || self.0.iter().any(|secret| text.contains(secret))
     }
 
-    /// `text`, if it is safe to print.
+    /// `text` made printable, or [`HIDDEN`] if it has a secret.
     pub(crate) fn shown(&self, text: &str) -> String {
         if self.are_in(text) { HIDDEN.to_owned() } else { printable(text) }
     }
@@ -65,6 +70,7 @@ impl Typed {
         }
     }
 
+    /// Whether any word of `text` was in a request's body.
     pub(crate) fn is_in(&self, text: &str) -> bool {
         words(text).any(|word| self.0.contains(&word))
     }

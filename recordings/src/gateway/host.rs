@@ -1,5 +1,8 @@
 //! A fake Envoy for playing a browser's recorded requests in memory. It hands messages to the real
 //! filter, and notes what the filter does. It decides nothing.
+//!
+//! A *stream* is one client's request, and its id is also the filter's *context* for it. A *token*
+//! identifies a call that the filter makes, to Latchkey's *server* or to the shop's *service*.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -13,7 +16,8 @@ use super::results::{ClientResult, ResponseMeaning};
 /// The name of a client that only Envoy's authentication would know.
 pub(super) const STAND_IN: &str = "recorded-customer";
 
-/// This header has a request's stream, so that the call to the service finds its recorded response.
+/// We add this header, with the stream's id, to each request. The filter copies it into its call to
+/// the service, which tells us whose recorded response to return.
 pub(super) const STREAM_HEADER: &str = "x-recorded-stream";
 
 /// The id of the filter's root context, which belongs to no request.
@@ -47,6 +51,7 @@ pub(crate) struct Handling {
 pub(super) struct StreamData {
     pub(super) request: WireMessage,
     pub(super) response: WireMessage,
+    /// The rule that the request's route names in its metadata.
     pub(super) route_rule: Option<String>,
     pub(super) code_details: &'static str,
     pub(super) filter_state: BTreeMap<String, Vec<u8>>,
@@ -71,9 +76,11 @@ pub(super) enum Outgoing {
 pub(super) struct MemoryHost {
     pub(super) configuration: Vec<u8>,
     pub(super) now_us: Cell<u64>,
+    /// The stream on which the filter's calls to the host act, or [`ROOT`].
     pub(super) context: Cell<u32>,
     pub(super) streams: RefCell<BTreeMap<u32, StreamData>>,
     pub(super) outgoing: RefCell<Vec<Outgoing>>,
+    /// The response to one of the filter's calls, while the filter reads it.
     pub(super) call_response: RefCell<WireMessage>,
     /// Whether the filter has written to its queue, and so waits for `on_queue_ready`.
     pub(super) is_woken: Cell<bool>,
@@ -119,7 +126,8 @@ impl Host for MemoryHost {
     fn answer(&self, answer: &HttpResponse) -> bool {
         self.stream(|StreamData { handling, .. }| {
             handling.detail = answer.problem.as_ref().map(|problem| problem.detail.clone());
-            // It counts as replayed, but has got a failure that it shares with the first request.
+            // The filter also counts a duplicate as replayed if it has waited, and got the first
+            // request's failure. Only a true replay has the outcome `REPLAYED`.
             if handling.result == ClientResult::Replayed && answer.outcome != REPLAYED {
                 handling.result = ClientResult::SharedFailure;
             }
@@ -158,6 +166,7 @@ impl Host for MemoryHost {
         self.stream(|stream| match path {
             ["xds", "cluster_name"] => Some("service".into()),
             ["xds", "route_metadata", ..] => stream.route_rule.clone().map(Vec::from),
+            // "connection" | Any claim of a token, and any name in a certificate.
             ["metadata" | "connection", ..] => Some(STAND_IN.into()),
             ["response", "code_details"] => Some(stream.code_details.into()),
             ["upstream", "request_attempt_count"] => Some(1_u64.to_le_bytes().into()),

@@ -1,6 +1,8 @@
 //! Runs the real filter and a server in memory, so that `latchkey check --requests` can try rules
 //! on a browser's recorded requests. The clock follows the recording, and a fake service repeats
 //! the recorded responses.
+//!
+//! A *stream* is one client's request, known by its id.
 
 mod host;
 mod results;
@@ -22,31 +24,34 @@ pub use self::rules::{Route, Rules};
 pub use self::server::{MemoryServer, at_once};
 use crate::har::{Exchange, Message};
 
-/// As in Envoy.
+/// The period of the filter's timer, as in Envoy.
 const TICK_US: u64 = 50_000;
 
 /// A slower response is played with this duration. Leases and locks of sessions end within this
 /// time too.
 const BUSY_US_MAX: u64 = 10 * 60 * SECOND_US;
 
-/// A server distrusts a clock that jumps by an hour.
+/// The longest step of the clock. A server distrusts a clock that jumps by an hour.
 const LEAP_US: u64 = 30 * 60 * SECOND_US;
 
-/// Time stands still from then on.
+/// How far the clock follows a recording. Later requests are all played at this time.
 const PLAYED_US_MAX: u64 = 400 * 24 * 3_600 * SECOND_US;
 
 pub(crate) struct Gateway<'a> {
     rules: &'a Rules<'a>,
     host: Rc<MemoryHost>,
+    /// The filter's root context, which has its timer and gets the responses to its calls.
     root: Root,
     server: MemoryServer,
+    /// The streams whose clients still wait.
     open: BTreeMap<u32, Stream>,
-    /// For each stream that may reach the service.
+    /// The recorded response for each stream that may still reach the service.
     responses: BTreeMap<u32, RecordedResponse>,
-    /// By the time of the response and by stream.
+    /// The requests at the service, by the time at which their response is due, and by stream.
     running: BTreeMap<(u64, u32), RunningRequest>,
     ended: BTreeMap<u32, Handling>,
     began_us: u64,
+    /// When the filter last had a request in flight.
     last_busy_us: u64,
 }
 
@@ -227,6 +232,7 @@ impl<'a> Gateway<'a> {
         }
     }
 
+    /// Gives the filter the response to its call `token`.
     fn end_call(&mut self, token: u32, response: WireMessage) {
         let headers = response.headers.len();
         let size = response.body.len();
@@ -235,7 +241,8 @@ impl<'a> Gateway<'a> {
         self.root.on_http_call_response(token, headers, size);
     }
 
-    /// Under an attached rule, the response comes on the client's own stream.
+    /// Gives the filter a response on the client's own stream. That is the way under an *attached*
+    /// rule, where Envoy's router has sent the request.
     fn respond(&mut self, id: u32, response: WireMessage) {
         let Some(stream) = self.open.get_mut(&id) else { return };
         let size = response.body.len();

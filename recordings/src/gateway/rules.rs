@@ -52,6 +52,8 @@ impl<'a> Rules<'a> {
         Some(self.config.rule_named(name?.as_bytes())?.1)
     }
 
+    /// The request as the filter would get it from Envoy, with a made-up client name where needed,
+    /// and with the id of its `stream`.
     pub(super) fn request(&self, exchange: &Exchange, stream: u32) -> WireMessage {
         let Exchange { method, scheme, host, target, .. } = exchange;
         let stream = stream.to_string();
@@ -75,8 +77,9 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// Whether the client's name would come from Envoy's authentication. A credential comes from the
-/// browser itself.
+/// Whether the request needs a made-up client name, because the real one comes from Envoy's
+/// authentication, which a browser's recording lacks. A missing credential gets none, because the
+/// browser itself would have sent it.
 pub(crate) fn needs_stand_in(rule: &Rule, exchange: &Exchange) -> bool {
     match &rule.client.name {
         ClientName::Header(name) => {
@@ -87,7 +90,8 @@ pub(crate) fn needs_stand_in(rule: &Rule, exchange: &Exchange) -> bool {
     }
 }
 
-/// A response with the marks by which the filter knows, in each mode, that the service has made it.
+/// A response with the headers that Envoy adds when the service has answered. Without them, the
+/// filter would take it for Envoy's own error.
 pub(super) fn response(status: u16, message: &Message) -> WireMessage {
     let head = [
         (":status", &*status.to_string()),

@@ -80,8 +80,8 @@ struct RawPair<'a> {
     file_name: Scalar<'a>,
 }
 
-/// `None` if no gateway would have seen the request, as with a `data:` URL or a page from the
-/// browser's cache.
+/// Parses the entry at position `number` of the file. `None` if no gateway would have seen the
+/// request, as with a `data:` URL or a page from the browser's cache.
 pub(super) fn read(
     json: &[u8],
     number: usize,
@@ -188,8 +188,11 @@ impl RawMessage<'_> {
         has_text.then_some(200)
     }
 
-    /// Members such as `cookies` and `mimeType` repeat headers, and count only if those are
-    /// missing.
+    /// The message's headers, without a body. `cookie_header` is `cookie` for a request, and
+    /// `set-cookie` for a response.
+    ///
+    /// HAR's members `cookies`, `redirectURL` and `mimeType` repeat headers, and fill in for
+    /// missing ones.
     fn head(&self, cookie_header: &str) -> Message {
         let mut message = Message::default();
         for header in &self.headers.0 {
@@ -207,7 +210,9 @@ impl RawMessage<'_> {
 
         let lines = message.headers.extract_if(.., |(name, _)| name == cookie_header);
         let mut cookies: Vec<_> = lines.map(|(_, line)| line).collect();
-        // Safari joins all `Set-Cookie` with commas, which dates have too.
+        // Use the member `cookies` if the headers have none, or too few. Safari joins all
+        // `Set-Cookie` lines with commas, and they cannot be split again, because dates have commas
+        // too.
         if cookies.is_empty()
             || (cookie_header == "set-cookie" && cookies.len() < self.cookies.0.len())
         {
@@ -227,6 +232,7 @@ impl RawMessage<'_> {
         message
     }
 
+    /// Sets the body of `message`, and removes the headers that no longer describe it.
     fn add_body(&self, message: &mut Message) {
         let empty = RawBody::default();
         let raw = self.content.as_ref().unwrap_or(&empty);
@@ -262,7 +268,8 @@ fn from_base64(mut text: Vec<u8>) -> Option<Vec<u8>> {
     STANDARD_NO_PAD.decode(text).ok()
 }
 
-/// The body of a form of which the recording has only the fields.
+/// Rebuilds the body of a form of which the recording has only the fields. For a multipart form, it
+/// also sets the new boundary in the `content-type` of `message`.
 fn form(fields: &[RawPair<'_>], message: &mut Message) -> Vec<u8> {
     if !message.content_type().starts_with("multipart/") {
         let pairs = fields.iter().map(|field| (field.name.text(), field.value.text()));

@@ -68,8 +68,8 @@ impl Exchange {
         self.method == "OPTIONS" || (self.method == "GET" && is_file)
     }
 
-    /// Whether the request seems to do more than fetch a page. The others are listed too, but
-    /// rarely fail a rule.
+    /// Whether the request seems to do more than fetch a page, and so may be a payment. A `GET`
+    /// counts too, unless it got an HTML page, a 304, a 404 or no response.
     pub(crate) fn is_action(&self) -> bool {
         let is_fetch = self.is_page() || matches!(self.status, None | Some(304 | 404));
         self.method != "HEAD" && !(self.method == "GET" && is_fetch)
@@ -89,8 +89,11 @@ impl Message {
         self.headers.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
     }
 
-    /// Compares the body with its `Content-Length`: repairs its encoding, and sets `is_cut`.
-    /// Firefox and mitmproxy write a binary body as Latin-1, which only its `length` shows.
+    /// Compares the body with `length`, its `Content-Length`: repairs its encoding, and sets
+    /// `is_cut`.
+    ///
+    /// Firefox and mitmproxy write each byte of a binary body as one Latin-1 character. The sign of
+    /// that is a body with too many bytes, but exactly `length` characters.
     pub(super) fn compare_with(&mut self, length: usize) {
         let text = String::from_utf8_lossy(self.bytes());
         if self.bytes().len() > length

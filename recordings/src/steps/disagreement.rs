@@ -1,4 +1,5 @@
-//! Finds the lists of a rule's `outcomes` whose conditions disagree about a recorded response.
+//! For `latchkey check --requests`: finds a recorded response that fits several lists of a rule's
+//! `outcomes`, such as both `succeeded` and `declined`. The filter takes it for unknown.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +8,14 @@ use latchkey_core::http::classify::{Described, OUTCOME_HEADER, Statuses, Word};
 
 use crate::har::Exchange;
 
-/// The names of these lists, or none if the conditions that fit agree.
+/// The names of the lists that the response fits, if they contradict each other. Otherwise empty.
 pub(super) fn lists(
     rule: &Rule,
     exchange: &Exchange,
     status: u16,
     headers: &[(String, Vec<u8>)],
 ) -> Vec<&'static str> {
-    // The service's own word wins over all conditions.
+    // If the service names the outcome in its own header, the filter ignores all conditions.
     let outcome = exchange.response.header(OUTCOME_HEADER);
     if outcome.is_some_and(|outcome| Word::read(outcome.as_bytes()).is_some()) {
         return Vec::new();
@@ -27,6 +28,7 @@ pub(super) fn lists(
         return Vec::new();
     }
 
+    // The filter does not say which conditions disagree, so try each one alone.
     let mut names = BTreeSet::new();
     for condition in &rule.statuses.conditions {
         let alone = Statuses { conditions: vec![condition.clone()], ..Statuses::default() };
@@ -37,8 +39,8 @@ pub(super) fn lists(
     Vec::from_iter(names)
 }
 
-/// The request's host and the rule's hosts, with spaces between them. A browser names only one
-/// host, because no proxy has forwarded its request yet.
+/// The hosts at which a path in a condition on `Location` matches: the request's and the rule's,
+/// with spaces between them. A browser names only one, because no proxy has forwarded its request.
 fn own_hosts(rule: &Rule, exchange: &Exchange) -> String {
     let mut hosts = String::from_utf8_lossy(&plain_host(exchange.host.as_bytes())).into_owned();
     for host in &rule.matches.hosts {

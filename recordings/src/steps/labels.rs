@@ -54,6 +54,8 @@ impl Numbering {
         labels
     }
 
+    /// A stand-in such as `#2` for a secret `value`. Equal values of one `kind` get the same
+    /// number.
     fn number(&mut self, kind: &str, value: &str) -> String {
         let numbers = self.0.entry(kind.to_owned()).or_default();
         let hash = numbers.hasher().hash_one(value);

@@ -20,11 +20,12 @@ pub(crate) struct Miss {
     pub(crate) why: String,
     #[serde(skip)]
     pub(crate) remedy: String,
-    /// Whether the request has all that the rule says about its payments, but for a detail.
+    /// Whether the request is surely the rule's payment: the rule matches it, and it only lacks
+    /// something such as its key.
     #[serde(skip)]
     pub(crate) is_payment: bool,
-    /// Whether it is the rule's payment if the rule guards no other request. The GET of a checkout
-    /// page is not.
+    /// Whether the request may be the rule's payment, which is assumed if the rule guards no other
+    /// request. False for the GET of a checkout page.
     #[serde(skip)]
     pub(crate) is_candidate: bool,
     /// Whether the rule's condition excludes the request, which makes it another call.
@@ -32,6 +33,7 @@ pub(crate) struct Miss {
     pub(crate) is_excluded: bool,
 }
 
+/// One `Miss` for each reason that the filter has given for letting the request pass.
 pub(super) fn describe(
     rules: &Rules<'_>,
     handling: &Handling,
@@ -89,7 +91,8 @@ fn add_other_target(miss: &mut Miss, rule: &Rule, reason: Reason, exchange: &Exc
     }
 }
 
-/// Many GraphQL clients name their operation only in `query`.
+/// The request has failed `match.when`. Says so if it lacks a tested part altogether. For a GraphQL
+/// mutation, suggests a condition on `query`, since many clients name their operation only there.
 fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
     let mut wanted = rule.matches.when.iter().flat_map(|when| &when.parts);
     let unsent = wanted.find(|(part, choices)| {
@@ -112,6 +115,7 @@ fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
     }
 }
 
+/// The request lacks the session that the rule's `one_at_a_time` reads.
 fn add_session(miss: &mut Miss, rule: &Rule, exchange: &Exchange, call: &Call) {
     let part = rule.one_at_a_time().map(ToString::to_string).unwrap_or_default();
     miss.why = format!("{}, because the request has no `{part}`", miss.why);

@@ -1,5 +1,8 @@
 //! Plays a browser's recording of a purchase through the filter. Each relevant request becomes a
 //! `Step`, with the facts by which `latchkey check --requests` judges the rules.
+//!
+//! An `Exchange` is a recorded request with its response. The `Gateway` runs the real filter in
+//! memory, and a `Handling` is what the filter has done with one request.
 
 mod disagreement;
 mod labels;
@@ -69,6 +72,7 @@ impl Player<'_> {
         }
     }
 
+    /// The session that the request carries for each rule with `one_at_a_time`, by the rule's name.
     fn sessions(&mut self, exchange: &Exchange, call: &Call) -> BTreeMap<String, SentSession> {
         let mut sessions = BTreeMap::new();
         for rule in &self.rules.config.rules {
@@ -83,8 +87,12 @@ impl Player<'_> {
         sessions
     }
 
+    /// Builds the step for a request. `stream` is its id in the gateway, and `None` if the
+    /// recording has no response for it.
     fn step(&mut self, exchange: &Exchange, stream: Option<u32>, handling: Handling) -> Step {
         let call = &Call::of(exchange);
+        // A request has an identity once the filter has found its key, order or session. An error
+        // without one means that the filter has rejected the request as invalid.
         let is_guarded = handling.identity.is_some();
         let is_refused = !is_guarded && matches!(handling.result, ClientResult::Error(_));
         let (rule, result) = if is_guarded || is_refused {
@@ -132,6 +140,8 @@ impl Player<'_> {
         step
     }
 
+    /// Adds what a guarded request's response means under its rule, and what a retry and a double
+    /// click would get. Each of these is tried in a gateway of its own.
     fn add_response(&self, step: &mut Step, rule: &Rule, exchange: &Exchange) {
         let Some(status) = exchange.status else {
             step.result = ClientResult::Executed;
@@ -154,6 +164,8 @@ impl Player<'_> {
         step.double_click = Some(repeats::double_click(self.rules, exchange).result);
     }
 
+    /// Waits for all responses, and gives each guarded step its final result. The results of
+    /// repeats are kept only for requests that ran.
     fn finish(mut self) -> Vec<Step> {
         self.gateway.finish();
 

@@ -1,4 +1,5 @@
-//! What the filter has done with one recorded request, and the facts that the verdict reads.
+//! What the filter has done with one request of a browser's recording, for `latchkey check
+//! --requests`. The *verdict* then judges the user's rules by these steps.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +9,19 @@ use super::{Labels, Miss};
 use crate::gateway::{ClientResult, ResponseMeaning};
 use crate::response_kind::ResponseKind;
 
-/// A request that is no asset, or that a rule takes.
+/// A recorded request. An asset, such as a picture or a script, is a step only if a rule takes it.
 #[derive(Default, Serialize)]
 pub(crate) struct Step {
     /// Its position in the file, from 1.
     pub(crate) entry: usize,
     pub(crate) host: String,
+    /// Its name for people, such as `POST /orders/{id}/pay`.
     pub(crate) request: String,
     pub(crate) status: Option<u16>,
     pub(crate) rule: Option<String>,
+    /// Why it has passed unguarded.
     pub(crate) missed: Vec<Miss>,
+    /// Its key, order and session, in a form that is safe to print.
     #[serde(flatten)]
     pub(crate) labels: Labels,
     /// What its recorded response means.
@@ -59,10 +63,13 @@ pub(crate) struct Facts {
     /// Whether its client got a made-up name, because only Envoy's authentication knows the real
     /// one.
     pub(crate) has_stand_in: bool,
+    /// Whether the browser has lost the status, so that we have guessed it.
     pub(crate) is_status_assumed: bool,
+    /// Whether Envoy may give it a route that names another rule.
     pub(crate) is_route_uncertain: bool,
 }
 
+/// The session that a request carries. `label` stands for its secret value, such as `#1`.
 pub(crate) struct SentSession {
     pub(crate) label: String,
     /// Whether the response replaces the session.
@@ -80,8 +87,8 @@ impl Step {
         self.rule.is_some() || self.missed.iter().any(|miss| miss.rule.is_some())
     }
 
-    /// Many shops answer a payment with a redirect, and the gateway stops a repeat of it as it
-    /// would after a success.
+    /// Whether the gateway treats the response as a payment. That includes a redirect, because many
+    /// shops answer a payment with one, and the gateway stops a repeat as it would after a success.
     pub(crate) fn counts_as_paid(&self) -> bool {
         matches!(
             self.meaning,

@@ -1,6 +1,8 @@
 //! Compares the samples of one action: what their requests share, and how their responses differ.
 //!
-//! An *action* is all recorded requests for one purpose, and a *sample* is one of them.
+//! An *action* is all recorded requests for one purpose, and a *sample* is one of them. A *part* is
+//! a named piece of a message, such as `body:order.id`, and an *entry* is a request's position in
+//! the browser's recording. `latchkey check --requests` prints the results, to help write a rule.
 
 use std::cmp::Reverse;
 use std::iter::repeat;
@@ -21,6 +23,8 @@ pub(super) struct SameParts {
     pub(super) parts: Vec<String>,
 }
 
+/// Finds the parts that have one value in several requests, such as an order's number in entries 3
+/// and 5. Those shared by the most requests, in their first group, come first.
 pub(super) fn same_parts(samples: &[Sample]) -> Vec<SameParts> {
     // For each part, find the groups of entries in which it has one value.
     let values =
@@ -44,12 +48,16 @@ pub(super) fn same_parts(samples: &[Sample]) -> Vec<SameParts> {
     all
 }
 
-/// Gives each sample a condition with the parts in which the responses differ. Returns no samples
-/// if all responses are alike.
+/// Gives each sample a condition, for a rule's `outcomes`, with the parts in which the responses
+/// differ. Returns no samples if all responses are alike.
+///
+/// In `Sample::response`, a value that must not be printed is `{"present": …}`, with a hash or
+/// null.
 pub(super) fn differing(mut samples: Vec<Sample>) -> Vec<Sample> {
     let mut do_differ = false;
     for (name, values) in grouped(samples.iter().flat_map(|sample| sample.response.clone())) {
         let is_field = name.starts_with("body:");
+        // If the recording lacks a response's body, a field of it is unknown, and not absent.
         let is_known = |sample: &Sample| !(sample.lacks_body && is_field);
         let known = samples.iter().filter(|sample| is_known(sample)).count();
         let is_always_present = values.len() == known;
@@ -59,7 +67,8 @@ pub(super) fn differing(mut samples: Vec<Sample>) -> Vec<Sample> {
         }
         do_differ = true;
 
-        // What each receipt repeats can be the buyer's town or state.
+        // A value that is the same wherever it appears, as in each receipt, can be the buyer's town
+        // or state. So show only that it is present.
         let is_private = is_constant && !is_about_outcome(&name, &values[0]);
         for sample in &mut samples {
             let condition = match sample.response.get(&name) {

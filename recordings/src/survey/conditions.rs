@@ -13,7 +13,10 @@ use crate::secrets::{Secrets, Typed, is_secret_part, printable};
 /// Bounds the memory for each part of a recording.
 const COMPARED_CHARACTERS_MAX: usize = 512;
 
-/// `None` if only the presence of the part may be shown.
+/// The condition that matches `value` in the response's `part`: the value itself, `{"prefix": …}`
+/// or `{"contains": …}`. `None` if nothing of the value is safe to show.
+///
+/// `typed` has the words in the bodies of all requests, which may be the buyer's details.
 pub(super) fn on(
     part: &str,
     value: &str,
@@ -46,7 +49,8 @@ pub(super) fn on(
         return Some(json!({"contains": failure_word}));
     }
 
-    // A GET can read the buyer's profile, and a receipt has it in nested fields.
+    // Show a word only if it is unlikely to describe the buyer. So be stricter with nested fields,
+    // where a receipt has such details, and with a GET, which can read the buyer's profile.
     let is_word = is_public(part, value) || (!part.contains('.') && reads_like_words(value));
     let is_shown = matches!(value, "" | "0" | "00")
         || is_result
@@ -68,13 +72,14 @@ pub(super) fn compared_text(part: &str, value: &str, exchange: &Exchange) -> Str
     text.chars().take(COMPARED_CHARACTERS_MAX).collect()
 }
 
-/// In `Location`, a path means the request's own host.
+/// Shortens a URL at the request's own `host` to its path, as a condition on `Location` writes it.
 fn on_own_host<'a>(address: &'a str, host: &str) -> &'a str {
     let path = address.split_once("//").and_then(|(_, rest)| rest.strip_prefix(host));
     path.filter(|path| path.starts_with('/')).unwrap_or(address)
 }
 
-/// The address up to its first id.
+/// The condition for a URL or a path: all of it, or a prefix that ends before its first id or
+/// private parameter. `None` if no prefix is safe to show.
 fn address(address: &str, secrets: &Secrets, typed: &Typed) -> Option<Value> {
     let (page, query) = address.split_once('?').unwrap_or((address, ""));
     // The third slash ends the origin, as in `https://shop.example/`.

@@ -1,7 +1,8 @@
-//! Chooses the condition that the list of calls offers for each response.
+//! `latchkey check --requests` without rules: chooses a short condition to *offer* for each
+//! recorded response of one call, such as a decline and a receipt.
 //!
-//! Users paste these into different lists of `outcomes`, and a response that fits two lists is
-//! unknown. So no offer may fit a response that has another offer.
+//! Users paste these offers into different lists of a rule's `outcomes`, and a response that fits
+//! two lists has an unknown outcome. So no offer may fit a response that has another offer.
 //!
 //! A *mark* is one part of such a condition, such as `"body:result": "Refused"`.
 
@@ -33,6 +34,7 @@ pub(super) fn offers(responses: &[Sample]) -> Vec<String> {
     offers
 }
 
+/// The first marks, which decide whether two responses are of one kind.
 fn kind<'a>(marks: &'a [Mark<'a>]) -> &'a [Mark<'a>] {
     &marks[..marks.len().min(USUAL_PARTS)]
 }
@@ -70,6 +72,7 @@ fn marks<'a>(response: &'a Sample, responses: &[Sample]) -> Vec<Mark<'a>> {
         (value.to_string().contains(HIDDEN), is_absent, !is_result, name.len())
     });
 
+    // Add each mark that sets `response` apart from one of the responses that are still `alike`.
     let mut marks = vec![("status", &response.condition["status"])];
     let mut alike = Vec::from_iter(responses);
     for (name, value) in parts {

@@ -1,5 +1,9 @@
 //! `latchkey check --requests` without rules helps a user to write a rule. It lists the calls in a
 //! browser's recording, what their requests share, and how their responses differ.
+//!
+//! Requests with one printed name are a *call*. Calls that differ only in the buyer's choices, such
+//! as the payment method, are one *action*, and are compared together. A `Sample` is a request that
+//! is kept for this comparison, and an *entry* is a request's position in the recording.
 
 mod comparison;
 mod conditions;
@@ -21,8 +25,8 @@ use crate::names::{Names, grouped};
 use crate::parts::COMPARED_PARTS_MAX;
 use crate::secrets::printable;
 
-/// How many requests of an action are compared. New responses get as much room again, and so do new
-/// failures.
+/// How many requests of an action are always compared. Unusual ones get more room: see
+/// `Action::has_room_for`.
 const COMPARED_MAX: usize = 12;
 
 const NO_DECLINE: &str = "No responses differ in their status, a header or a JSON field. A rule \
@@ -130,7 +134,8 @@ impl Action {
         self.samples.len() < shares * COMPARED_MAX
     }
 
-    /// One call for each name. The call with the decline gets all samples.
+    /// One call for each name. Only one of them shows the comparison of all samples: the call that
+    /// seems to have the declined payment.
     fn into_calls(mut self, host: &str, failed: &BTreeSet<usize>) -> Vec<SurveyedCall> {
         // If no response reads like a failure, guess the last sample but one: a decline is followed
         // by the good card. Entries count from 1, so 0 stands for no decline.

@@ -1,4 +1,8 @@
-//! Reduces a recorded request and its response to what the list of calls compares.
+//! Reduces a recorded request and its response to what `latchkey check --requests` compares when it
+//! lists a recording's calls.
+//!
+//! A *part* is a named piece of a message, such as `body:result`. A *condition* says what parts
+//! must be, as in a rule's `outcomes`: `{"status": 402, "body:result": "Refused"}`.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -17,12 +21,13 @@ use crate::secrets::{Secrets, Typed};
 #[derive(Serialize)]
 pub(super) struct Sample {
     pub(super) entry: usize,
-    /// The parts in which its response differs from another, as a condition. Without its status,
-    /// that fits no error.
+    /// The parts in which its response differs from the others. It always has the status too,
+    /// because a condition without one would not recognise a decline with an error's status.
     pub(super) condition: Map<String, Value>,
     /// The entries with another `condition` whose responses fit this one too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) also_fits: Vec<usize>,
+    /// Whether the recording lacks the response's body. That does not matter for a redirect.
     pub(super) lacks_body: bool,
     /// The response's own values, which may be private.
     #[serde(skip)]
@@ -78,6 +83,7 @@ impl Sample {
             || wanted["contains"].as_str().is_some_and(|word| text.contains(word))
     }
 
+    /// Whether this condition also fits the response of `other`, which has another condition.
     pub(super) fn is_too_wide_for(&self, other: &Self) -> bool {
         self.condition != other.condition
             && self.condition.iter().all(|(part, wanted)| other.fits(part, wanted))

@@ -51,6 +51,8 @@ impl Survey {
             let mut shared_path = None;
             for call in calls {
                 let is_compared = compared.iter().any(|other| other.entries == call.entries);
+                // `rest` is the query or the label after the path. On a shared line, a call with
+                // the same path as the one before shows only that.
                 let path_end = call.request.find(['?', '(']).unwrap_or(0);
                 let (path, rest) = call.request.split_at(path_end);
 
@@ -90,6 +92,7 @@ impl Survey {
                 _ => false,
             };
             let is_get = call.request.starts_with("GET");
+            // The smallest comes first, and `false` is less than `true`. Later calls win a tie.
             (!has_two_receipts, call.responses.is_empty(), is_get, requests.abs_diff(3))
         });
         calls.truncate(COMPARED_CALLS_MAX);
@@ -98,6 +101,8 @@ impl Survey {
 }
 
 impl SurveyedCall {
+    /// The lines below a call: the parts that its requests share, and a condition for each kind of
+    /// response, with the rarest kind first.
     fn comparison(&self) -> String {
         let mut text = String::new();
         for SameParts { entries, parts } in self.same_parts.iter().take(SHOWN_MAX) {

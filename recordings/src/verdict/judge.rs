@@ -1,6 +1,10 @@
 //! Finds mistakes in a user's rules, such as an unguarded payment or a decline that counts as paid.
 //! It reads the steps: what the filter did to each request of a purchase that a browser has
 //! recorded.
+//!
+//! Users are asked to record a declined card, a good card, and the same purchase again. Nothing
+//! says which request is which, so the checks guess from the responses. `guarded` has the steps
+//! that one rule has guarded, and steps with the same `action` are the same call, such as "pay".
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +56,7 @@ pub(super) fn findings(rules: &Rules<'_>, recording: &Recording, steps: &[Step])
 }
 
 impl Findings {
+    /// Warns if the rule has not seen the decline or the second purchase.
     fn missing_steps(&mut self, rule: &Rule, guarded: &[&Step]) {
         let payments = guarded.iter().filter(|step| step.may_have_paid()).count();
         let has_decline = payments < guarded.len() || responses_differ(guarded);
@@ -68,10 +73,12 @@ impl Findings {
         self.entry(RecordingIncomplete, &rule.name, what, Some(instead));
     }
 
+    /// Reports requests that narrowly miss the rule, and that seem to be payments.
     fn unguarded_payments(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
         let mut paying = BTreeSet::from_iter(guarded.iter().map(|step| &step.facts.action));
-        // If the guarded calls show no decline, then a call that follows them with one is the
-        // payment.
+        // If the guarded calls show no decline, the rule may guard a step before the payment. Then
+        // a call counts as paying if it both fails and succeeds, and comes after the rule's last
+        // request.
         if !responses_differ(guarded) {
             let is_other = |step: &&Step| step.rule.as_ref() != Some(&rule.name);
             let declining = calls_that_fail_and_succeed(steps.iter().skip_while(is_other));
@@ -85,7 +92,8 @@ impl Findings {
                 let is_payment = miss.is_payment
                     || paying.contains(&step.facts.action)
                     || (miss.is_candidate && guarded.is_empty());
-                // An excluded request fails no rule. It can only explain why nothing is guarded.
+                // A request that `match.when` excludes is meant to pass. Report it only to explain
+                // why nothing is guarded.
                 if is_payment && (!miss.is_excluded || is_nothing_guarded) {
                     let what = format!("misses the rule {}: {}", rule.name, miss.why);
                     self.add(PaymentUnguarded, step, &what, Some(&miss.remedy));
@@ -103,9 +111,9 @@ impl Findings {
         let mut renewed_by_pages = Vec::new();
         let mut renewed_by_calls = Vec::new();
         let mut values = BTreeSet::new();
-        // A sign-in changes the session once. Between two purchases, a receipt or a sign-out may
-        // change it too.
+        // How many different sessions may have appeared so far. A sign-in changes the session once.
         let mut values_max = 2;
+        // Other parts, such as a field of the body, may have unrelated values in other requests.
         let is_on_each_page = matches!(part, Part::Cookie(_) | Part::Header(_));
         let what = format!("has its session in `{part}`, which keeps changing during a purchase");
 
@@ -132,7 +140,8 @@ impl Findings {
             }
         }
 
-        // Two calls are no proof, because they may be a sign-in and a payment.
+        // The other sign is that no page keeps the session. With fewer than two pages, all calls
+        // must renew it too. Two calls are no proof, because they may be a sign-in and a payment.
         let calls_prove_it = renewed_by_calls.len() > 2 && !renewed_by_calls.contains(&false);
         if !renewed_by_pages.contains(&false) && (renewed_by_pages.len() > 1 || calls_prove_it) {
             self.add(SessionChanges, first, &what, None);
@@ -164,7 +173,9 @@ impl Findings {
                 return;
             }
 
-            // All calls of a session share its cooldown, so an earlier step would stop the payment.
+            // Compare each success with the first one of the same call. With a cooldown, compare
+            // all calls: they share it, so an earlier call that counts as paid would stop the
+            // payment.
             let action = &step.facts.action;
             let group = if rule.cooldown_s == 0 { Some(action) } else { None };
             let first = *firsts.entry(group).or_insert(step);
@@ -229,6 +240,7 @@ impl Findings {
         }
     }
 
+    /// Reports a payment that a double click, or a retry after a lost response, would run again.
     fn unstopped_repeat(&mut self, step: &Step) {
         if !step.counts_as_paid() {
             return;
@@ -257,6 +269,7 @@ fn responses_differ(steps: &[&Step]) -> bool {
     steps.iter().any(|step| !step.facts.response.differences(&steps[0].facts.response).is_empty())
 }
 
+/// The actions that have both a response that reads like a failure, and one that does not.
 fn calls_that_fail_and_succeed<'a>(steps: impl Iterator<Item = &'a Step>) -> BTreeSet<&'a String> {
     let mut failing = BTreeSet::new();
     let mut others = BTreeSet::new();

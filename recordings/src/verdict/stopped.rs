@@ -1,4 +1,9 @@
-//! Explains the requests that reached the shop, but that the gateway would refuse or replay.
+//! `latchkey check --requests`: explains the recorded requests (*steps*) that reached the shop, but
+//! that the gateway would *stop*, that is, refuse or replay.
+//!
+//! Users record a declined card, a good card, and the same purchase again, so none should be
+//! stopped. Steps with the same `action` are the same call. A *cooldown* refuses a session's
+//! requests for some seconds after one that may have paid.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +18,12 @@ use crate::steps::Step;
 use crate::survey::list;
 
 impl Findings {
+    /// Adds a finding for each stopped step, and blames the earlier request that caused it, if any.
     pub(super) fn stopped_steps(&mut self, rules: &Rules<'_>, steps: &[Step]) {
         // For each key, order and session: the request that ran last.
         let mut last_runs = BTreeMap::<&str, &Step>::new();
-        // The entries that follow an unpaid request, and do not read like a failure themselves.
+        // The entries that seem to be the good card: they follow an unpaid request for the same
+        // key, order or session, and do not read like a failure themselves.
         let mut good_cards = BTreeSet::new();
         let last_guarded = steps.iter().rfind(|step| step.is_guarded()).map(|step| step.entry);
 
@@ -65,13 +72,15 @@ impl Findings {
         self.add(StepStopped, step, &format!("would get {}", step.result), instead);
     }
 
-    /// A cooldown refuses both the next card and the next purchase. The responses tell them apart:
-    /// two purchases get the same kind of response, and a decline and a good card do not. But the
-    /// good card after a known decline is no decline, even if the next purchase has another payment
-    /// method and thus another response.
+    /// Reports that `step` is stopped because of `earlier`, with advice for the likeliest cause.
+    /// `buys_again` says that `earlier` was the good card after a known decline, so that `step`
+    /// begins the next purchase.
     fn stopped_after(&mut self, rule: &Rule, earlier: &Step, step: &Step, buys_again: bool) {
         let differences = earlier.facts.response.differences(&step.facts.response);
         let is_same_call = earlier.facts.action == step.facts.action;
+        // Whether `earlier` seems to be a decline that the rule takes for a payment. Two purchases
+        // get the same kind of response, while a decline and a good card do not. With `buys_again`,
+        // responses differ for another reason, such as the payment method.
         let follows_decline = is_same_call
             && !buys_again
             && !differences.is_empty()
@@ -84,6 +93,7 @@ impl Findings {
             format!("would get {} because of entry {}", step.result, earlier.entry)
         };
 
+        // A cooldown that only delays a second purchase works as intended, and gets a mere warning.
         let is_in_cooldown =
             rule.cooldown_s > 0 && step.result == ClientResult::Error(Kind::MayHavePaid);
         if is_in_cooldown && (is_same_call || buys_again) && !follows_decline {
