@@ -7,8 +7,8 @@
 //!
 //! A *part* is a named piece of a request, such as `body:method`, and an *entry* is a request's
 //! position in the recording. Requests are grouped by their address, and each comparison then
-//! divides a group further, by giving each request a *label*. The names serve `latchkey check
-//! --requests`.
+//! divides a group further, by giving each request a *label*. The names serve
+//! `latchkey check --requests`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
-//! Keeps cookies, credentials, cards and the buyer's details out of the output of `latchkey check
-//! --requests`, which people paste into tickets.
+//! Keeps cookies, credentials, cards and the buyer's details out of the output of
+//! `latchkey check --requests`, which people paste into tickets.
 //!
 //! A *part* is a named piece of a recorded message, such as `cookie:sessionid` or
 //! `body:card.number`.

@@ -180,6 +180,7 @@ impl<'a> Listener<'a> {
                 }
             }
 
+            // If examples match a route, but none has reached it, earlier routes took them all.
             for route in
                 host.routes.iter_mut().filter(|route| host.is_complete && !route.is_reached)
             {

@@ -1,5 +1,5 @@
-//! What the filter has done with one request of a browser's recording, for `latchkey check
-//! --requests`. The *verdict* then judges the user's rules by these steps.
+//! What the filter has done with one request of a browser's recording, for
+//! `latchkey check --requests`. The *verdict* then judges the user's rules by these steps.
 
 use std::collections::BTreeMap;
 

@@ -22,8 +22,8 @@ const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-re
 
 /// The advice for an internal listener that may retry. It must set `x-envoy-max-retries` again,
 /// because the router that carries the filter's call consumes the filter's header.
-const ADD_HEADER_ADVICE: &str = "the header_mutation filter that `latchkey envoy-config` prints, which \
-                         sets `x-envoy-max-retries: 0`. No route may change that header";
+const ADD_HEADER_ADVICE: &str = "the header_mutation filter that `latchkey envoy-config` prints, \
+    which sets `x-envoy-max-retries: 0`. No route may change that header";
 
 const SEPARATE_ROUTE_ADVICE: &str = "a separate route for guarded requests, without this policy";
 
@@ -161,7 +161,7 @@ fn check_unlimited_hedges(
 
     let mut may_exclude = limits_retries_by_header(route.inherited("retry_policy"));
     each_cluster(case, route, |options, _| {
-        may_exclude |= limits_retries_by_header(options.get("retry_policy"))
+        may_exclude |= limits_retries_by_header(options.get("retry_policy"));
     });
     if may_exclude {
         let what = "Envoy hedges guarded requests that `retriable_request_headers` exclude";
