@@ -68,42 +68,29 @@ fn lets_request_run(record: &Record) -> bool {
 pub enum MovePlan {
     /// The target has everything, so the source is only marked as moved.
     CloseSource,
+    /// The same, but the target has released or deleted keys that the source protects. Only a
+    /// person knows whether that was meant, or was practice on a trial copy.
+    CloseSourceIfConfirmed,
     /// The target is an old copy of the source, and can be emptied.
     RefillTarget,
 }
 
-/// Why a move must change neither store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MoveRefusal {
-    /// Each store may have something that the other lacks.
-    Diverged,
-    /// The target has released or deleted keys, and may only have done so for practice.
-    FreedKeys,
-}
-
-/// Decides which store survives a move.
-///
-/// # Errors
-/// If the move could lose a key or a decision, or let a request run again.
-pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Result<MovePlan, MoveRefusal> {
-    // The target may already have everything. If it has released or deleted keys, accept that only
-    // if it is in real use: on a trial copy, somebody may only have practised.
+/// Decides which store survives a move. `None` if each store may have something that the other
+/// lacks, so that neither may change.
+#[must_use]
+pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Option<MovePlan> {
+    // If the target has received everything, the source only needs to be closed.
     if !source.has_own_audit_entry && has_received(&target.found, source) {
-        let target_is_live = target.is_prepared && !source.is_prepared;
         match source.keys {
-            Keys::None | Keys::AllInOther => return Ok(MovePlan::CloseSource),
-            Keys::SomeFreedInOther if target_is_live => return Ok(MovePlan::CloseSource),
-            Keys::SomeFreedInOther => return Err(MoveRefusal::FreedKeys),
+            Keys::None | Keys::AllInOther => return Some(MovePlan::CloseSource),
+            Keys::SomeFreedInOther => return Some(MovePlan::CloseSourceIfConfirmed),
             Keys::SomeOnlyHere => {}
         }
     }
 
     // Otherwise the target can be overwritten, if it has nothing that the source lacks.
     let is_old_copy = source.found.includes(&target.found) || is_unused_copy(target, source);
-    if is_old_copy && target.keys != Keys::SomeOnlyHere {
-        return Ok(MovePlan::RefillTarget);
-    }
-    Err(MoveRefusal::Diverged)
+    (is_old_copy && target.keys != Keys::SomeOnlyHere).then_some(MovePlan::RefillTarget)
 }
 
 /// Whether `copy` is a copy of `original` that was never in real use.
@@ -114,7 +101,9 @@ fn is_unused_copy(copy: &MoveSide, original: &MoveSide) -> bool {
     let (Some(own), Some(theirs)) = (&copy.found.stamp, &original.found.stamp) else {
         return false;
     };
-    own.id == theirs.id && !copy.is_prepared && !copy.has_own_audit_entry
+    // A store that has lost its own keys may look unused, and its loss must stay known.
+    let was_used = copy.is_prepared || copy.has_own_audit_entry || own.open_loss().is_some();
+    own.id == theirs.id && !was_used
 }
 
 /// Whether a copy or a merge has brought the latest state of `source` into `target`.
@@ -134,10 +123,9 @@ fn has_received(target: &Found, source: &MoveSide) -> bool {
 #[cfg(test)]
 mod tests {
     use super::Keys::{AllInOther, SomeFreedInOther, SomeOnlyHere};
-    use super::MovePlan::{CloseSource, RefillTarget};
-    use super::MoveRefusal::{Diverged, FreedKeys};
+    use super::MovePlan::{CloseSource, CloseSourceIfConfirmed, RefillTarget};
     use super::*;
-    use crate::data_loss::StoreStamp;
+    use crate::data_loss::{Cause, Loss, StoreStamp};
     use crate::time::StoreTime;
 
     fn store(id: u64, writes: impl IntoIterator<Item = u64>, keys: Keys) -> MoveSide {
@@ -156,12 +144,12 @@ mod tests {
     #[test]
     fn the_store_that_includes_the_other_one_survives() {
         let old = store(7, [10], AllInOther);
-        assert_eq!(plan_move(&old, &old), Ok(CloseSource));
+        assert_eq!(plan_move(&old, &old), Some(CloseSource));
 
         for keys in [AllInOther, SomeOnlyHere] {
             let live = store(7, [10, 20], keys);
-            assert_eq!(plan_move(&live, &old), Ok(RefillTarget));
-            assert_eq!(plan_move(&old, &live), Ok(CloseSource));
+            assert_eq!(plan_move(&live, &old), Some(RefillTarget));
+            assert_eq!(plan_move(&old, &live), Some(CloseSource));
         }
     }
 
@@ -171,35 +159,30 @@ mod tests {
         let long = store(7, (10..1_000).step_by(10), SomeOnlyHere);
         assert!(long.found.includes(&short.found));
 
-        assert_eq!(plan_move(&long, &short), Err(Diverged));
-        assert_eq!(plan_move(&short, &long), Err(Diverged));
+        assert_eq!(plan_move(&long, &short), None);
+        assert_eq!(plan_move(&short, &long), None);
     }
 
     #[test]
     fn another_installation_is_never_emptied_and_only_takes_over_after_a_merge() {
         let other = store(8, [10], Keys::None);
-        for (keys, plan) in [
-            (Keys::None, Err(Diverged)),
-            (SomeOnlyHere, Err(Diverged)),
-            (AllInOther, Ok(CloseSource)),
-        ] {
+        for (keys, plan) in
+            [(Keys::None, None), (SomeOnlyHere, None), (AllInOther, Some(CloseSource))]
+        {
             assert_eq!(plan_move(&store(7, [10, 20], keys), &other), plan);
         }
     }
 
     #[test]
-    fn only_the_prepared_store_keeps_its_releases() {
-        for (source_is_prepared, target_is_prepared, plan) in [
-            (false, true, Ok(CloseSource)),
-            (true, false, Err(FreedKeys)),
-            (true, true, Err(FreedKeys)),
-            (false, false, Err(FreedKeys)),
-        ] {
+    fn only_a_person_decides_whether_the_releases_in_a_copy_count() {
+        for (source_is_prepared, target_is_prepared) in
+            [(false, true), (true, false), (true, true), (false, false)]
+        {
             let source =
                 MoveSide { is_prepared: source_is_prepared, ..store(7, [10], SomeFreedInOther) };
             let target =
                 MoveSide { is_prepared: target_is_prepared, ..store(7, [10, 20], AllInOther) };
-            assert_eq!(plan_move(&source, &target), plan);
+            assert_eq!(plan_move(&source, &target), Some(CloseSourceIfConfirmed));
         }
     }
 
@@ -208,14 +191,17 @@ mod tests {
         let live = store(7, [10, 20], SomeOnlyHere);
         let copy = store(7, [10, 30], AllInOther);
         assert!(!live.found.includes(&copy.found));
-        assert_eq!(plan_move(&live, &copy), Ok(RefillTarget));
+        assert_eq!(plan_move(&live, &copy), Some(RefillTarget));
 
+        let mut with_loss = copy.clone();
+        with_loss.found.stamp.as_mut().unwrap().loss = Some(Loss::new(7, Cause::Older, 10, 30));
         for used in [
+            with_loss,
             MoveSide { keys: SomeOnlyHere, ..copy.clone() },
             MoveSide { has_own_audit_entry: true, ..copy.clone() },
             MoveSide { is_prepared: true, ..copy },
         ] {
-            assert_eq!(plan_move(&live, &used), Err(Diverged));
+            assert_eq!(plan_move(&live, &used), None);
         }
     }
 }

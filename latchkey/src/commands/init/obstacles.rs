@@ -200,8 +200,9 @@ fn advice(old: &StoreUrl, target: &Target, settings: &Settings, has_own_data: bo
     if has_own_data {
         return format!(
             "The new store has data too, so do not empty it.{separate}To join the two, stop the old store's servers, \
-             and add its keys with `latchkey store backup` and `latchkey store restore --merge`. A trial copy needs \
-             no merge. Next, to close the old store, {how_to_move}\nThen {}, and run `latchkey init` again",
+             and add its keys with `latchkey store backup` and `latchkey store restore --merge`. A trial copy on \
+             which nobody has paid needs no merge. Next, to close the old store, {how_to_move}\nThen {}, and run \
+             `latchkey init` again",
             how_to_leave(old, settings)
         );
     }

@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_admin_api::setup;
-use latchkey_core::data_loss::{Found, MovePlan, MoveRefusal, StoreStamp, plan_move};
+use latchkey_core::data_loss::{Found, MovePlan, StoreStamp, plan_move};
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
@@ -27,9 +27,22 @@ use crate::data_loss;
 use crate::output::print_aside;
 use crate::text::time;
 
-/// Copies the store at the URL `from` into `to`, and with `moves` closes `from`. Fails if a server
-/// uses the source before or during the copy.
-pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Result<(), Failure> {
+#[derive(Clone, Copy)]
+pub(super) struct CopyOptions {
+    /// Whether the source is closed afterwards.
+    pub(super) moves: bool,
+    /// The operator confirms that the destination's releases and deletions were no practice.
+    pub(super) keep_releases: bool,
+}
+
+/// Copies the store at the URL `from` into `to`. Fails if a server uses the source before or during
+/// the copy.
+pub(super) async fn copy(
+    from: &str,
+    to: &str,
+    options: CopyOptions,
+    json: bool,
+) -> Result<(), Failure> {
     let from = parse_url("FROM", from)?;
     let to = parse_url("TO", to)?;
     announce(&from);
@@ -50,7 +63,7 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     let stamp = from.stamp().await?;
 
     let to = Opened::at(to).await?;
-    let filling = prepare_target(&from, &stamp, &to, moves).await?;
+    let filling = prepare_target(&from, &stamp, &to, options).await?;
     let needs_copy = filling.is_some();
     let keys = if needs_copy { fill(&from, &to).await? } else { total_keys(&to).await? };
 
@@ -61,7 +74,7 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
         to.name_in_error(filling.finish(&stamp)).await?;
     }
 
-    if moves {
+    if options.moves {
         from.name_in_error(mark_as_moved(&*from.store, &stamp, to.url.address())).await?;
         print_aside(&format!("From now on, servers and commands refuse {}.\n", from.url));
     } else {
@@ -87,7 +100,7 @@ async fn prepare_target<'a>(
     from: &Opened,
     stamp: &StoreStamp,
     to: &'a Opened,
-    moves: bool,
+    options: CopyOptions,
 ) -> Result<Option<Filling<'a>>, Failure> {
     // `to` may be a second address of the source. No server writes there, so the two would then
     // show the same stamp.
@@ -97,13 +110,13 @@ async fn prepare_target<'a>(
     }
 
     // If `to` has moved away earlier, only the store that has its keys today may fill it again.
-    let moves_back = moves && is_successor(from, stamp, to).await?;
+    let moves_back = options.moves && is_successor(from, stamp, to).await?;
     let filling =
         to.name_in_error(Filling::begin_from(&*to.store, moves_back.then_some(&source))).await?;
     if filling.is_some() {
         return Ok(filling);
     }
-    if !moves {
+    if !options.moves {
         return Err(not_empty(to));
     }
 
@@ -112,22 +125,27 @@ async fn prepare_target<'a>(
     let source = side(from, to).await?;
     let target = side(to, from).await?;
     match plan_move(&source, &target) {
-        Ok(MovePlan::CloseSource) => Ok(None),
-        Ok(MovePlan::RefillTarget) => {
+        Some(MovePlan::CloseSource) => Ok(None),
+        Some(MovePlan::CloseSourceIfConfirmed) if options.keep_releases => Ok(None),
+        Some(MovePlan::CloseSourceIfConfirmed) => Err(has_freed_keys(from, to)),
+        Some(MovePlan::RefillTarget) => {
             let filling = to.name_in_error(Filling::replace(&*to.store, &target.found)).await?;
             let filling = filling.ok_or_else(|| still_served(to))?;
             print_aside(&format!("{} was an old copy, and is filled again.\n", to.url));
             Ok(Some(filling))
         }
-        Err(MoveRefusal::Diverged) => Err(not_empty(to)),
-        Err(MoveRefusal::FreedKeys) => Err(Failure::NotDone(format!(
-            "{} has released or deleted keys that {} protects, so their retries would run again. \
-             Nothing was changed. If that was only practice, name an empty store. If your clients \
-             pay through that store already, run this command in the folder in which \
-             `latchkey init` has prepared its server.",
-            to.url, from.url
-        ))),
+        None => Err(not_empty(to)),
     }
+}
+
+fn has_freed_keys(source: &Opened, target: &Opened) -> Failure {
+    Failure::NotDone(format!(
+        "{} has released or deleted keys that {} protects, so their retries would run again. \
+         Nothing was changed. If that was only practice, name an empty store. If your clients pay \
+         through that store already, and `latchkey audit` shows only real decisions, add \
+         --keep-releases.",
+        target.url, source.url
+    ))
 }
 
 fn still_served(store: &Opened) -> Failure {

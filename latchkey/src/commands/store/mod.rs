@@ -15,6 +15,7 @@ use latchkey_core::wire::is_placeholder;
 use latchkey_state::{Collection, Entry};
 use serde_json::Value;
 
+use self::copy::CopyOptions;
 use super::shared::failure::Failure;
 use super::shared::open_store::StoreArguments;
 use crate::output::{print, print_json};
@@ -38,6 +39,9 @@ pub enum StoreCommand {
         /// Then mark the source, so that servers and commands refuse it and name the new store
         #[arg(long = "move")]
         moves: bool,
+        /// Move although the destination has released or deleted keys that the source protects. Their retries can run again
+        #[arg(long, requires = "moves")]
+        keep_releases: bool,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -113,7 +117,10 @@ More: docs/store-details.md.";
 
 pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
     match command {
-        StoreCommand::Copy { from, to, moves, json } => copy::copy(from, to, *moves, *json).await,
+        StoreCommand::Copy { from, to, moves, keep_releases, json } => {
+            let options = CopyOptions { moves: *moves, keep_releases: *keep_releases };
+            copy::copy(from, to, options, *json).await
+        }
         StoreCommand::Backup { file, store } => copy::backup(file, store).await,
         StoreCommand::Restore { file, merge, store } => restore::restore(file, *merge, store).await,
         StoreCommand::Check(store) => inspect::check(store).await,

@@ -201,7 +201,7 @@ async fn a_move_adopts_no_practice_decision_although_the_trial_server_runs() -> 
 }
 
 #[tokio::test]
-async fn a_move_keeps_the_decisions_of_the_prepared_store() -> anyhow::Result<()> {
+async fn a_move_keeps_the_decisions_of_a_copy_only_if_it_is_told_to() -> anyhow::Result<()> {
     run("second_stores.py", "live_decision").await
 }
 

@@ -115,7 +115,8 @@ def live_decision():
         site.serve(**site.secrets())
         until("the key is deleted", lambda: site.run("keys delete a --client acme --reason refunded --yes", None).returncode == 0, pause_s=0.5)
 
-        assert "has the whole copy already" in site.run(f"store copy --move {OLD} {REDIS}").stdout
+        site.run(f"store copy --move {OLD} {REDIS}", 1, "--keep-releases")
+        assert "has the whole copy already" in site.run(f"store copy --move --keep-releases {OLD} {REDIS}").stdout
         site.expect_closed(OLD)
 
 
