@@ -16,7 +16,7 @@ Exit codes:
   3  Envoy's admin endpoint is unavailable
 
 Examples:
-  latchkey drain --envoy http://127.0.0.1:9901 --stop && sudo systemctl restart envoy";
+  latchkey drain --envoy http://127.0.0.1:9901 --stop";
 
 const NO_SERVER: &str = "This gateway reaches no server. Start one with the address, token and TLS \
     settings that the gateway has now, and run this command again.";
@@ -46,7 +46,7 @@ pub(crate) async fn run(arguments: &DrainArguments) -> Result<(), Failure> {
 
     match outcome {
         Outcome::Drained { .. } if arguments.stop => {
-            print("Drained and stopped. Start Envoy now.\n")
+            print("Drained and stopped. Start Envoy now, unless its supervisor does that.\n")
         }
         Outcome::Drained { has_connections: false } => {
             print("Drained. Stop or restart Envoy now.\n")

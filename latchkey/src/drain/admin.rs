@@ -43,3 +43,9 @@ impl EnvoyAdmin {
         body.with_context(|| format!("Cannot use Envoy's admin endpoint at {}", self.url))
     }
 }
+
+/// Whether the connection was refused or closed. After a timeout or an error status, the endpoint
+/// may still be there.
+pub(super) fn is_disconnected(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(ureq::Error::Io(_) | ureq::Error::ConnectionFailed))
+}

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use self::activity::{Activity, GAUGES, Heartbeat};
 pub(crate) use self::admin::EnvoyAdmin;
+use self::admin::is_disconnected;
 
 /// The longest time that load balancers and idle connections get to leave.
 const LEAVING_MAX: Duration = Duration::from_secs(60);
@@ -90,17 +91,26 @@ impl Drain {
         self.wait_until_quiet(Listeners::Closed).await
     }
 
-    /// Ends Envoy, and waits until a new one can take its admin port.
+    /// Ends Envoy, and waits until it is gone, or until its supervisor has started a new one.
     pub(crate) async fn stop_envoy(&self) -> Result<()> {
         // Envoy may exit before it responds.
         let _may_be_gone = self.admin.post("quitquitquit").await;
 
         let deadline = Instant::now() + EXIT_TIMEOUT;
-        while self.admin.get("server_info").await.is_ok() {
+        while self.is_still_draining().await? {
             ensure!(Instant::now() < deadline, "Envoy is drained, but has not stopped");
             sleep(POLL_INTERVAL).await;
         }
         Ok(())
+    }
+
+    /// Envoy has the state `DRAINING` from its failed health check until its end. A new one does not.
+    async fn is_still_draining(&self) -> Result<bool> {
+        match self.admin.get("server_info").await {
+            Ok(info) => Ok(info.contains("\"DRAINING\"")),
+            Err(error) if is_disconnected(&error) => Ok(false),
+            Err(error) => Err(error.context("Envoy is drained, but may not have stopped")),
+        }
     }
 
     /// Polls Envoy's gauges until they have shown no work for a while, or until the time is up.

@@ -3,7 +3,9 @@
 import json
 import socket
 import sys
+import threading
 from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from machine import Call, expect, until
 from shop import APPLY, Shop
@@ -130,6 +132,43 @@ def stopping():
         idle.sock.settimeout(120)
         expect(idle.sock.recv(1), b"")
         expect(gateway.processes["envoy"].wait(120), 0)
+
+
+def admin_proxy(gateway, stop_envoy):
+    """Passes calls on to Envoy, but lets `stop_envoy` handle the one that stops it."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def forward(self):
+            if self.path == "/quitquitquit":
+                stop_envoy()
+            if self.server.refuses or self.path == "/quitquitquit":
+                return self.send_error(403)
+            response = Call(gateway.admin, f"{self.command} {self.path}").response()
+            self.send_response(response.status)
+            self.end_headers()
+            return self.wfile.write(response.text.encode())
+
+        do_GET = do_POST = forward
+
+        def log_message(self, *_):
+            pass
+
+    proxy = HTTPServer(("127.0.0.1", 0), Handler)
+    proxy.refuses = False
+    threading.Thread(target=proxy.serve_forever, daemon=True).start()
+    return proxy
+
+
+def supervised():
+    with Gateway("enforce") as gateway:
+        gateway.restart_envoy()
+        proxy = admin_proxy(gateway, stop_envoy=gateway.restart_envoy)
+        drain = f"drain --envoy 127.0.0.1:{proxy.server_port} --stop"
+        assert "Drained and stopped" in gateway.run(drain).stdout
+        expect(gateway.pay("after-the-restart"), 201)
+
+        proxy = admin_proxy(gateway, stop_envoy=lambda: setattr(proxy, "refuses", True))
+        gateway.run(f"drain --envoy 127.0.0.1:{proxy.server_port} --stop", 3, "may not have stopped")
 
 
 def without_gauges():

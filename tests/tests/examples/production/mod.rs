@@ -149,6 +149,11 @@ async fn a_drain_that_stops_envoy_leaves_no_idle_connection_open() -> anyhow::Re
 }
 
 #[tokio::test]
+async fn a_drain_says_stopped_for_a_replaced_envoy_but_not_for_a_refusal() -> anyhow::Result<()> {
+    run("drain.py", "supervised").await
+}
+
+#[tokio::test]
 async fn a_drain_tells_hidden_gauges_from_an_envoy_without_the_filter() -> anyhow::Result<()> {
     run("drain.py", "without_gauges").await
 }
