@@ -1,4 +1,8 @@
-//! The audit log: who did what, why, and the result. Filters are in the URL.
+//! The dashboard's page of the audit log: who did what, why, and the result. Filters are in the
+//! URL.
+//!
+//! The log has one entry before an action (its intent) and one after it (its outcome). A row shows
+//! the pair as one `Act`.
 
 use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, AuditPage, AuditQuery};
 use latchkey_api::{Named as _, PREFIX};
@@ -23,6 +27,7 @@ use crate::logic::route::{Route, start};
 use crate::logic::words::Tone;
 use crate::logic::{filters, time, words};
 
+/// How many pages one load asks for at most, while they come back empty.
 const EMPTY_PAGES_MAX: usize = 20;
 
 /// The page.
@@ -53,11 +58,14 @@ pub(crate) fn AuditLogPage(app: App) -> impl IntoView {
 
 /// The first page that has entries, with the query that it is for.
 async fn load_page(query: AuditQuery) -> fetch::ApiResult<(AuditQuery, AuditPage)> {
+    // Grouping lists a change to many keys as one entry. It is the default, except in a search for
+    // one key or token.
     let grouped = query.grouped.or(Some(query.subject.is_none()));
     let mut request = AuditQuery { grouped, ..query.clone() };
     let mut page = AuditPage { entries: Vec::new(), next: None };
 
-    // The server looks at a limited number of entries for each page.
+    // The server looks at a limited number of entries for each page. If none of them matches the
+    // filters, the page is empty although older pages may have matches.
     for _ in 0..EMPTY_PAGES_MAX {
         page = fetch::get(&format!("/audit{}", filters::write(&request))).await?;
         request.before = page.next;
@@ -131,6 +139,7 @@ fn Filters(app: App, query: Memo<AuditQuery>) -> impl IntoView {
     }
 }
 
+/// The table with a link to older entries, or the reason why there is nothing to show.
 fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
     let acts = acts(&page.entries, query);
     if acts.is_empty() && *query == AuditQuery::default() {
@@ -184,6 +193,7 @@ fn row(app: App, act: &Act) -> AnyView {
 
 /// The key or token that `entry` is about. A group of keys links to the entries of its keys.
 fn subject(entry: &AuditEntry) -> AnyView {
+    // Only a grouped entry has `outcomes`: each result, with its number of keys.
     let key_count = entry.outcomes.iter().map(|(_, keys)| keys).sum();
     if key_count > 1 {
         let ungrouped = AuditQuery {
@@ -210,7 +220,8 @@ fn subject(entry: &AuditEntry) -> AnyView {
     view! { <a href=href(&Route::Key(id), "")>{name}</a> }.into_any()
 }
 
-/// What an auditor needs besides the reason.
+/// What an auditor needs besides the reason: the safety warnings (doubts) that the operator
+/// overrode, how long a key was kept, and how to find an expired key at the payment provider.
 fn details(entry: &AuditEntry) -> AnyView {
     let overridden = (!entry.despite.is_empty())
         .then(|| view! { <div class="faint">"Overridden:"{doubts::list(&entry.despite)}</div> });
@@ -230,6 +241,7 @@ fn details(entry: &AuditEntry) -> AnyView {
     view! { {overridden}{kept}{expired} }.into_any()
 }
 
+/// The badge for how `act` ended. A change to many keys gets a badge for each of its results.
 fn result(act: &Act) -> AnyView {
     let badge = |text, tone| view! { <Badge text tone /> }.into_any();
     let counted = |(outcome, keys): &(_, usize)| {
@@ -250,10 +262,12 @@ fn result(act: &Act) -> AnyView {
         (End::Known, None) if act.entry.action == Action::Expire => {
             badge("Outcome unknown", Tone::Warn)
         }
+        // An action that changes no key, such as signing in, records no outcome when it succeeds.
         (End::Known, None) if !act.entry.action.known().is_none_or(words::changes_a_key) => {
             badge("Done", Tone::Calm)
         }
         (End::Known | End::Unknown, None | Some(_)) => badge("Result unknown", Tone::Warn),
+        // This page has only the intent. Its outcome may be on a newer page.
         (End::Elsewhere, _) => badge("See newer entries", Tone::Calm),
     }
 }

@@ -30,6 +30,7 @@ pub(crate) fn DataLossBanner(app: App) -> impl IntoView {
 #[component]
 fn LossNotice(app: App, loss: StoreLoss) -> impl IntoView {
     let from = date_and_time(loss.from_us);
+    // Times are shown in whole seconds. Round the end up, so that they cover the whole loss.
     let until = date_and_time(loss.until_us.saturating_add(999_999));
     let title = format!("The store has lost keys from {from} to {until}");
     app.announce(title.clone());

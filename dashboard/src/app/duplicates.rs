@@ -24,7 +24,8 @@ use crate::logic::time::count;
 use crate::logic::words::Tone;
 use crate::logic::{filters, words};
 
-/// The server reads a limited number of entries for each page, so a page can be empty.
+/// How many pages one load asks for at most. The server reads a limited number of entries for each
+/// page, so a page can be empty although older ones have matches.
 const EMPTY_PAGES_MAX: usize = 20;
 
 /// The page.
@@ -129,6 +130,7 @@ fn Filters(app: App, query: Memo<DuplicateQuery>) -> impl IntoView {
     }
 }
 
+/// The table with its buttons, or the reason why there is nothing to show.
 fn entries(confirming: Confirming, query: &DuplicateQuery, page: &DuplicatePage) -> AnyView {
     if page.entries.is_empty() && page.next.is_none() && page.unreadable == 0 {
         if *query == DuplicateQuery::default() {
@@ -212,6 +214,7 @@ fn row(confirming: Confirming, entry: &DuplicateEntry) -> AnyView {
     .into_any()
 }
 
+/// The confirmation that marks the entries with these `ids` as checked.
 fn question(action: &'static str, title: String, ids: Vec<String>) -> Question {
     Question {
         action,

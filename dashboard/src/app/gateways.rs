@@ -1,4 +1,8 @@
-//! The gateways that have called this server.
+//! The dashboard's "Gateways" page: the Envoy proxies with Latchkey's filter that have called this
+//! server.
+//!
+//! Each worker thread of an Envoy calls on its own, so the API lists workers, and `node` names
+//! their gateway. A worker is *live* if it has called in the last minute.
 
 use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use leptos::prelude::*;
@@ -15,6 +19,12 @@ use super::widgets::{icons, page};
 use crate::logic::gateways::{Fleet, fleet};
 use crate::logic::time;
 use crate::logic::words::Tone;
+
+/// How much of a configuration's hash the table shows.
+const HASH_DIGITS: usize = 12;
+
+/// `time::span` takes microseconds.
+const US_PER_S: u64 = 1_000_000;
 
 /// The page.
 #[component]
@@ -45,6 +55,7 @@ fn no_gateways() -> AnyView {
 fn table(list: page::Data<GatewayList>) -> AnyView {
     let heads = ["Gateway", "Last seen", "Running", "Filter version", "Configuration"];
     let rows = part(list, |list| {
+        // The server sorts workers by node, so each chunk is one gateway.
         list.workers.chunk_by(|one, next| one.node == next.node).map(row).collect_view()
     });
     view! {
@@ -79,7 +90,8 @@ fn modes(rules: &[GatewayRule]) -> Option<AnyView> {
     })
 }
 
-/// Workers that treat the same key differently are a problem.
+/// A warning if the live workers have different configurations or filter versions, because they may
+/// then treat the same key differently. `fleet` counts the distinct ones.
 fn differences(fleet: &Fleet) -> Option<AnyView> {
     let what = match (fleet.configurations > 1, fleet.versions > 1) {
         (false, false) => return None,
@@ -94,7 +106,8 @@ fn differences(fleet: &Fleet) -> Option<AnyView> {
     Some(view! { <Notice tone=Tone::Warn title detail /> }.into_any())
 }
 
-/// One gateway's `workers`. Those that a restart has left behind count only if no worker is live.
+/// The row of one gateway, summed over its `workers`. A restart leaves the old workers in the list,
+/// so silent workers count only if none is live.
 fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
     let latest = workers.iter().min_by_key(|worker| worker.silent_s)?;
 
@@ -106,12 +119,12 @@ fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
         add_once(&mut versions, worker.filter_version.as_str());
         add_once(
             &mut hashes,
-            worker.configuration_hash.get(..12).unwrap_or(&worker.configuration_hash),
+            worker.configuration_hash.get(..HASH_DIGITS).unwrap_or(&worker.configuration_hash),
         );
     }
 
     let (tone, text) = if latest.live { (Tone::Good, "Live") } else { (Tone::Warn, "Silent") };
-    let ago = format!(" {} ago", time::span(latest.silent_s.saturating_mul(1_000_000)));
+    let ago = format!(" {} ago", time::span(latest.silent_s.saturating_mul(US_PER_S)));
     let row = view! {
         <tr>
             <th scope="row">{latest.node.clone()}</th>
@@ -124,7 +137,7 @@ fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
     Some(row.into_any())
 }
 
-/// A set would be a lot of code for a page to load.
+/// Adds `text` unless `texts` has it. A `HashSet` would enlarge the dashboard's download.
 fn add_once<'a>(texts: &mut Vec<&'a str>, text: &'a str) {
     if !texts.contains(&text) {
         texts.push(text);

@@ -112,6 +112,7 @@ impl Tab {
         self.source.set_value(Some(source));
     }
 
+    /// Connects if no tab has the stream, or if this tab's stream has failed for good.
     fn retry(self, listener: Listener) {
         if self.is_free.get_value() || self.has_failed() {
             self.connect(listener);
@@ -128,8 +129,10 @@ impl Tab {
     fn on_event(self, event: &web_sys::Event) {
         let text = event.dyn_ref::<MessageEvent>().and_then(|message| message.data().as_string());
         match (event.type_().as_str(), text) {
+            // A "message" comes from another tab. "state", "open" and "error" come from the stream.
             ("message", Some(text)) if text == TAKEN => self.close(),
             ("message", Some(text)) if text == FREE => self.is_free.set_value(true),
+            // The server's state, from this tab's stream or passed on by another tab.
             (kind, Some(text)) => {
                 if kind == "state" {
                     self.broadcast(&text);
@@ -163,8 +166,10 @@ impl Tab {
     }
 }
 
+/// Takes the clock and the number of stuck keys from the JSON in `text`, and makes pages reload.
 fn apply_event(app: App, text: &str) {
     let Ok(event) = serde_json::from_str::<Event>(text) else { return };
+    // `store` says that the server can reach its store. Otherwise the numbers are old.
     if event.store {
         app.sync_clock(event.now_us);
         app.stuck.set(Some(StuckKeys { count: event.open.stuck, more: event.open.more }));

@@ -80,7 +80,7 @@ pub(crate) struct App {
     pub(crate) who: RwSignal<Who>,
     /// The announcement for screen readers.
     pub(crate) announcement: RwSignal<String>,
-    /// The browser's time, in ms, of the last full second.
+    /// The browser's time in ms since the Unix epoch, updated once a second.
     pub(crate) second: RwSignal<u64>,
     /// How far the store's clock is ahead of the browser's, in µs.
     pub(crate) ahead_us: RwSignal<i64>,
@@ -94,7 +94,7 @@ pub(crate) struct App {
     pub(crate) found_by: RwSignal<SearchHit>,
     /// What the server's events say.
     pub(crate) stream: live_updates::Stream,
-    /// What is about to be done to keys.
+    /// The state of the dialog that changes keys.
     pub(crate) acting: keys::actions::Acting,
     /// Whether the search dialog is open.
     pub(crate) search_open: RwSignal<bool>,
@@ -167,7 +167,8 @@ impl App {
         self.me().is_some_and(|me| barred(&me).is_none())
     }
 
-    /// The store's time now, in µs. It follows the clock.
+    /// The time now on the clock of the server's database (the store), in µs. A view that reads it
+    /// is redrawn every second.
     pub(crate) fn store_now(self) -> u64 {
         (self.second.get() * 1_000).saturating_add_signed(self.ahead_us.get())
     }
@@ -176,7 +177,7 @@ impl App {
     pub(crate) fn sync_clock(self, now_us: u64) {
         let ours = browser::dom::now_ms() * 1_000;
         let ahead = now_us.cast_signed().saturating_sub(ours.cast_signed());
-        // Ignore a few ms of network delay, so that ages do not flicker.
+        // Ignore up to half a second, which may be network delay, so that ages do not flicker.
         if self.ahead_us.get_untracked().abs_diff(ahead) > 500_000 {
             self.ahead_us.set(ahead);
         }

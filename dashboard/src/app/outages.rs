@@ -1,4 +1,5 @@
-//! The outages of the last day, with a card for each.
+//! The dashboard's "Outages" page: a card for each time in the last day in which a rule's service
+//! was down.
 
 use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::outages::{Outage, OutageList, WaitingClient};
@@ -21,6 +22,9 @@ use crate::logic::route::Route;
 use crate::logic::time::count;
 use crate::logic::words;
 use crate::logic::words::Tone;
+
+/// The linked chart begins this long before the outage.
+const CHART_LEAD_S: u64 = 120;
 
 /// The page.
 #[component]
@@ -57,8 +61,8 @@ fn OutageCards(app: App, data: page::Data<OutageList>, raising: Raising) -> impl
     })
 }
 
-/// Numbers change every few seconds, and must not redraw the links and the button, which may have
-/// the focus.
+/// One outage. Its numbers change every few seconds, so the links and the button, which may have
+/// the focus, are drawn separately.
 #[component]
 fn OutageCard(app: App, outage: Memo<Outage>, raising: Raising) -> impl IntoView {
     let actions = Memo::new(move |_| outage.with(Actions::of));
@@ -106,6 +110,7 @@ fn waiting_clients(app: App, Outage { rule, clients, from_s, .. }: Outage) -> Op
 struct Actions {
     rule: String,
     from_s: u64,
+    /// Whether a retry budget has rejected retries, so that the card offers to raise it.
     has_budget: bool,
 }
 
@@ -121,7 +126,7 @@ impl Actions {
         });
 
         let rule = Some(self.rule).filter(|rule| !rule.is_empty());
-        let from = Some(self.from_s.saturating_sub(120));
+        let from = Some(self.from_s.saturating_sub(CHART_LEAD_S));
         let keys = write(&KeyQuery { rule: rule.clone(), ..KeyQuery::default() });
         let chart = write(&ChartQuery { rule, from, ..ChartQuery::default() });
 

@@ -1,4 +1,8 @@
-//! The overview page: required actions, three key figures, a row for each rule, and one chart.
+//! The dashboard's overview page: findings (problems that need a person), three figures, a row for
+//! each rule, and one chart.
+//!
+//! A rule that *observes* only reports what it would have done. If all rules do, the page shows
+//! those reports instead of the usual figures and chart.
 
 use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::Finding;
@@ -35,6 +39,7 @@ pub(crate) fn OverviewPage(app: App) -> impl IntoView {
 fn Content(app: App, poll: Poll, data: page::Data<Overview>) -> impl IntoView {
     let findings_of = |find: fn(&Overview) -> Vec<Finding>| page::select(data, find);
     let findings = findings_of(listed_findings);
+    // Notes only inform. `notes` splits them into those about a lack of traffic, and the others.
     let idle_notes = findings_of(|overview| notes(overview).0);
     let past_outages = findings_of(|overview| notes(overview).1);
 
@@ -74,7 +79,8 @@ fn Content(app: App, poll: Poll, data: page::Data<Overview>) -> impl IntoView {
     }
 }
 
-/// Without traffic, "No problem seen" proves little. So the `idle` note stands next to it.
+/// The green "No problem seen". Without traffic that proves little, so the `idle` notes, which say
+/// so, stand next to it.
 fn calm(data: page::Data<Overview>, idle: &[Finding]) -> AnyView {
     let notes = idle.iter().map(|note| view! { <p id="idle">{note.text_with(clock)}</p> });
     view! {
@@ -89,6 +95,7 @@ fn calm(data: page::Data<Overview>, idle: &[Finding]) -> AnyView {
     .into_any()
 }
 
+/// A notice for each of `found`: red if it is urgent, and otherwise in the `usual` tone.
 fn finding_list(
     class: &'static str,
     label: &'static str,

@@ -84,6 +84,7 @@ fn own_access(me: Me) -> AnyView {
     view! { <p class="lead">"Signed in as "<strong>{me.actor}</strong>{text}</p> }.into_any()
 }
 
+/// The namespaces that a token or user may access. An empty list means all.
 fn namespaces(names: &[String]) -> String {
     if names.is_empty() { "all".to_owned() } else { names.join(", ") }
 }
@@ -106,7 +107,7 @@ fn token_row(confirming: Confirming, token: &TokenInfo) -> AnyView {
     let (role, may) = words::role(token.role);
     let bodies = if token.may_see_bodies { "Can view" } else { "No access" };
 
-    // The column "Expires" says that a token has expired.
+    // An expired token needs no badge here, because the column "Expires" has one.
     let warning = token.warning.filter(|warning| *warning != TokenWarning::Expired);
     let warning = warning.map(|warning| {
         view! { <Badge text=warning.text(TokenWarning::label) tone=Tone::Warn icon=icons::WARN /> }

@@ -1,4 +1,5 @@
-//! The sign-in form. The URL stays, so that you return to the same page.
+//! The dashboard's sign-in page: with a token, with single sign-on (SSO), or with the one-time link
+//! that a server without tokens prints. The URL stays, so that you return to the same page.
 
 use latchkey_api::access::{Me, SignIn};
 use leptos::prelude::*;
@@ -16,8 +17,9 @@ use crate::logic::words::Tone;
 /// The sign-in page.
 #[component]
 pub(crate) fn SignInPage(app: App) -> impl IntoView {
-    // The sample's Pay page passes the one-time link on, as `#once=CODE#find=KEY`. The server takes
-    // that link from no other site, so it needs a click here.
+    // The Pay page of the example shop links here with the one-time link's code, as
+    // `#once=CODE#find=KEY`. The server refuses that link if it is opened from another site, so
+    // offer it as a button on this site.
     let form = match location().hash().unwrap_or_default().strip_prefix("#once=") {
         Some(rest) => {
             let address = format!("{}/login?once={rest}", dom::base());
@@ -94,7 +96,7 @@ fn TokenForm(app: App) -> impl IntoView {
     }
 }
 
-/// Says why a one-time link led here.
+/// An alert if the server has refused a one-time link, and redirected here with `?link=used`.
 fn used_link(app: App) -> Option<AnyView> {
     let detail = "It was used already, is older than 10 minutes, or a token exists. Sign in with \
                   a token, or restart the server for a new link.";
@@ -106,7 +108,8 @@ fn alert(title: &'static str, detail: &'static str) -> AnyView {
     view! { <div role="alert"><Notice tone=Tone::Bad title detail /></div> }.into_any()
 }
 
-/// Single sign-on. It returns to this page, or with the reason why it failed.
+/// The button for single sign-on, which returns to the current page. After a failure the server
+/// redirects here with `?sso=REASON`, and an alert explains that.
 #[component]
 fn SingleSignOn(app: App) -> impl IntoView {
     let location = app.location.get_untracked();

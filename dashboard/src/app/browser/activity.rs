@@ -6,14 +6,17 @@ use leptos::prelude::*;
 
 use super::dom;
 
-/// You count as active for this long, in ms. Pages load more often.
+/// How long you count as active after an input, in ms. Pages poll more often than this, so some
+/// request reports each input.
 const ACTIVE_MS: u64 = 60_000;
 
 thread_local! {
+    /// When the last input was, in ms since the Unix epoch.
     static LAST_MS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Listens as long as the page is open. Screen readers may only move the focus, or click.
+/// Records the time of each input, as long as the page is open. Focus and clicks count, because a
+/// screen reader may cause no other events.
 pub(crate) fn follow() {
     LAST_MS.set(dom::now_ms());
     for event in ["click", "focusin", "keydown", "pointermove", "wheel"] {

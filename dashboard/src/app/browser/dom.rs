@@ -57,7 +57,7 @@ pub(crate) fn iso(at_us: u64) -> String {
     date(at_us as f64 / 1e6).to_iso_string().into()
 }
 
-/// A time as a field for local times has it: `2025-12-31T23:59:59`.
+/// A time in the browser's zone, in the format of a `datetime-local` field: `2025-12-31T23:59:59`.
 pub(crate) fn local_time(at_us: u64) -> String {
     iso(to_local(at_us / 1_000_000) * 1_000_000).get(..19).unwrap_or_default().to_owned()
 }
@@ -90,7 +90,7 @@ fn click_download_link(name: &str, text: &str) -> Result<(), JsValue> {
     link.set_attribute("download", name)?;
     link.unchecked_into::<HtmlElement>().click();
 
-    // The browser has looked the address up during the click.
+    // The click has already resolved the object URL, so the download no longer needs it.
     Url::revoke_object_url(&address)
 }
 
@@ -159,7 +159,8 @@ pub(crate) fn is_dialog_open() -> bool {
     document().query_selector("dialog[open]").ok().flatten().is_some()
 }
 
-/// Copies `text`. Browsers only allow it on secure pages and loopback.
+/// Copies `text` to the clipboard, and returns whether that worked. Browsers only allow it on
+/// secure pages and loopback.
 pub(crate) async fn copy(text: &str) -> bool {
     if !window().is_secure_context() {
         return false;

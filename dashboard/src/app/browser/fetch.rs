@@ -14,7 +14,7 @@ use crate::logic::failure::Failure;
 /// The timeout in ms. A server that hangs must not look healthy.
 const TIMEOUT_MS: u32 = 15_000;
 
-/// The same for a file, which is uploaded and then matched with all open keys.
+/// The timeout of [`upload`] in ms. The server has to match a whole file with all open keys.
 const FILE_TIMEOUT_MS: u32 = 120_000;
 
 /// The result of a request.
@@ -26,22 +26,22 @@ struct RawResponse {
     text: String,
 }
 
-/// Asks for `path`, which begins below the API's prefix.
+/// Sends a GET request for `path`, which begins below the API's prefix, and parses the JSON.
 pub(crate) async fn get<T: DeserializeOwned>(path: &str) -> ApiResult<T> {
     read(raw("GET", path, None, TIMEOUT_MS).await?)
 }
 
-/// Sends `body` to `path`.
+/// Posts `body` as JSON to `path`, and parses the response.
 pub(crate) async fn post<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
     read(raw("POST", path, Some(&json(body)), TIMEOUT_MS).await?)
 }
 
-/// Sends `body`, which holds a file, to `path`.
+/// Like [`post`] with a longer timeout, for a `body` that holds a file or many keys.
 pub(crate) async fn upload<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
     read(raw("POST", path, Some(&json(body)), FILE_TIMEOUT_MS).await?)
 }
 
-/// Texts, numbers and lists always serialise.
+/// `body` as JSON. Bodies consist of texts, numbers and lists, so this cannot fail.
 fn json(body: &impl Serialize) -> String {
     serde_json::to_string(body).unwrap_or_default()
 }
@@ -52,11 +52,15 @@ pub(crate) async fn sign_out() -> ApiResult<()> {
     if status == 204 { Ok(()) } else { Err(Failure::read(status, &text)) }
 }
 
-/// An operation's outcome is a valid response, even with an error status.
+/// Parses the body as `T`, whatever the status. Any other body is a failure.
+///
+/// The status does not count, because the server reports a refused change to a key with an error
+/// status and a regular result, which the page shows.
 fn read<T: DeserializeOwned>(RawResponse { status, text }: RawResponse) -> ApiResult<T> {
     serde_json::from_str(&text).map_err(|_| Failure::read(status, &text))
 }
 
+/// Sends a request, and reads the whole response. A network error or a timeout is `Unreachable`.
 async fn raw(
     method: &str,
     path: &str,
@@ -73,6 +77,7 @@ async fn raw(
     Ok(RawResponse { status: response.status(), text: text.as_string().unwrap_or_default() })
 }
 
+/// Calls the browser's `fetch`, and returns its `Response` as a JavaScript value.
 async fn send(
     method: &str,
     path: &str,
@@ -81,6 +86,8 @@ async fn send(
 ) -> Result<JsValue, JsValue> {
     let headers = Headers::new()?;
     headers.set("accept", "application/json")?;
+    // Requests keep a session alive, and pages poll all the time. This header exempts a request, so
+    // that the session of an unattended tab expires.
     if super::activity::is_idle() {
         headers.set(IDLE_HEADER, "1")?;
     }

@@ -19,7 +19,8 @@ pub(crate) fn follow(app: App) {
     let _clicked = window_event_listener(leptos::ev::click, move |event| {
         if let Some(address) = internal_link(&event) {
             event.prevent_default();
-            // A result of the search may be on the page that is open.
+            // A search result may link to the page that is already open. The route then stays, so
+            // `sync_location` would not close the search dialog.
             app.search_open.set(false);
             push(app, &address);
         }
@@ -44,6 +45,7 @@ fn internal_link(event: &MouseEvent) -> Option<String> {
     address.starts_with('/').then_some(address)
 }
 
+/// Adds `address` to the browser's history, and shows its page.
 fn push(app: App, address: &str) {
     if let Ok(history) = window().history()
         && history.push_state_with_url(&JsValue::NULL, "", Some(address)).is_ok()
@@ -52,6 +54,8 @@ fn push(app: App, address: &str) {
     }
 }
 
+/// Copies the browser's address into `app`. If that leads to another page, it also closes the
+/// dialogs and scrolls to the top.
 fn sync_location(app: App) {
     let location = dom::location();
     let moved = app.location.with_untracked(|before| before.route != location.route);

@@ -22,10 +22,12 @@ pub(crate) struct Poll {
     pub(crate) connection: RwSignal<Connection>,
 }
 
-/// One request and its handler. It hides the response's type, so the code below is compiled once.
+/// Sends one request, and passes its response to the page's handler. It hides the response's type,
+/// so [`run`] is compiled only once.
 type Round = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), Failure>>>>>;
 
-/// Calls `fetch` every `every_ms`, and `on_response` with each response. It ends with its owner.
+/// Calls `fetch` every `every_ms`, and `on_response` with each successful response. Polling ends
+/// when the calling component is removed.
 pub(crate) fn poll<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>(
     app: App,
     every_ms: u64,
@@ -60,7 +62,7 @@ pub(crate) fn poll<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>
     poll
 }
 
-/// Acts whenever the watched value changes.
+/// Calls `act` whenever the value of `watched` changes, but not for its first value.
 pub(crate) fn on_change<T: PartialEq + 'static>(
     watched: impl Fn() -> T + 'static,
     act: impl Fn() + 'static,
@@ -74,6 +76,8 @@ pub(crate) fn on_change<T: PartialEq + 'static>(
     });
 }
 
+/// The polling loop: runs a `round` whenever one is due, and records its result in `connection`. It
+/// ends once `alive` is false.
 async fn run(app: App, connection: RwSignal<Connection>, alive: Arc<AtomicBool>, round: Round) {
     while alive.load(Ordering::Relaxed) {
         let hidden = dom::is_hidden();
@@ -110,7 +114,8 @@ impl Poll {
         self.connection.update(Connection::ask_now);
     }
 
-    /// Polls sooner if the server reports a change.
+    /// Lets the server's event stream set the pace: poll less often while it is connected, and
+    /// sooner when it reports a change.
     fn follow(self, app: App) {
         let connection = self.connection;
         Effect::new(move |_| {
@@ -138,7 +143,7 @@ impl Poll {
         });
     }
 
-    /// Whether the page may be out of date, because requests fail.
+    /// Why the last request failed, if it did. The page may then be out of date.
     pub(crate) fn failure(self) -> Option<Failure> {
         self.connection.with(|state| match state.standing() {
             Standing::Stale(_, failure) => Some(failure),

@@ -26,6 +26,9 @@ use crate::logic::route::Route;
 use crate::logic::series::{percent, points, rate};
 use crate::logic::time::count;
 use crate::logic::words::{Tone, many};
+
+/// A budget is "Nearly used up" above this share of its quota.
+const NEARLY_USED_THOUSANDTHS: u64 = 800;
 pub(crate) use raise::{RaiseButton, RaiseDialog, Raising};
 
 /// Budgets on a page.
@@ -57,6 +60,7 @@ pub(crate) fn BudgetsPage(app: App) -> impl IntoView {
     }
 }
 
+/// Loads one `page` of budgets, and the statistics for the time window in `query`.
 async fn load(recent: Recent, query: StatisticsQuery, page: usize) -> fetch::ApiResult<Data> {
     let by_client = StatisticsQuery { by: Some(By::Client), spans: Some(false), ..query.clone() };
     let totals: Statistics = fetch::get(&format!("/statistics{}", write(&by_client))).await?;
@@ -147,6 +151,8 @@ fn pager(page_number: RwSignal<usize>, total: usize) -> AnyView {
     .into_any()
 }
 
+/// The table of `budgets`. It hides those of idle clients, unless the client is in `rejected`: the
+/// totals of each rule and client that had retries rejected in the chosen time window.
 fn table(app: App, budgets: &[BudgetView], rejected: &[Whole]) -> AnyView {
     if budgets.is_empty() {
         return view! {
@@ -190,7 +196,7 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
 
     let (tone, text) = if is_spent(budget) {
         (Tone::Bad, "Used up")
-    } else if rate(budget.spent, budget.quota) > 800 {
+    } else if rate(budget.spent, budget.quota) > NEARLY_USED_THOUSANDTHS {
         (Tone::Warn, "Nearly used up")
     } else {
         (Tone::Good, "OK")
@@ -207,6 +213,7 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
     .into_any()
 }
 
+/// A bar that shows how many of the allowed retries (the quota) have run.
 fn meter(budget: &BudgetView, tone: Tone) -> AnyView {
     if budget.quota == 0 {
         return "No retries earned yet".into_any();
@@ -228,8 +235,9 @@ fn meter(budget: &BudgetView, tone: Tone) -> AnyView {
     .into_any()
 }
 
+/// The budget's limit in words, such as `20 % + 10/s`, and its current raise.
 fn limit(budget: &BudgetView) -> String {
-    // A ratio is between 0 and a few.
+    // `percent` takes thousandths. The ratio is small and not negative, so the cast is safe.
     let share = percent((budget.ratio * 1_000.0).round() as u64);
     let mut text = format!("{share} + {}/s", count(budget.min_per_s.into()));
     if let Some(raise) = &budget.raise {

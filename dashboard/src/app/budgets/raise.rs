@@ -1,4 +1,5 @@
-//! Raises a rule's retry budgets for a while.
+//! The dashboard's dialog in which an operator raises a rule's retry budgets for some minutes. A
+//! retry budget limits how many retries reach the service.
 
 use latchkey_api::budgets::{BudgetRaise, RaiseBudget};
 use leptos::prelude::*;
@@ -11,7 +12,12 @@ use crate::app::widgets::fields::ReasonField;
 use crate::app::widgets::live::live;
 use crate::app::widgets::notices::ChangeFailureAlert;
 
-/// The dialog, and the rule that it is about.
+/// Sent for a field whose text is no `u32`. It is out of range for both fields, so the server
+/// rejects it. Zero would not do: a raise of 0 retries a second ends the current raise.
+const UNPARSABLE: u32 = u32::MAX;
+
+/// The state that a page's [`RaiseButton`]s share with its [`RaiseDialog`]: whether the dialog is
+/// open, and for which rule.
 #[derive(Clone, Copy)]
 pub(crate) struct Raising {
     app: App,
@@ -58,6 +64,7 @@ pub(crate) fn RaiseDialog(
     view! { <Dialog open=raising.open busy title><RaiseForm raising busy poll /></Dialog> }
 }
 
+/// The dialog's fields. Submitting sends the raise, and closes the dialog if the server accepts it.
 #[component]
 fn RaiseForm(raising: Raising, busy: RwSignal<bool>, poll: Poll) -> impl IntoView {
     let per_s = RwSignal::new("20".to_owned());
@@ -67,16 +74,17 @@ fn RaiseForm(raising: Raising, busy: RwSignal<bool>, poll: Poll) -> impl IntoVie
 
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        let per_s = per_s.get_untracked().parse().unwrap_or(u32::MAX);
-        let minutes = minutes.get_untracked().parse().unwrap_or(u32::MAX);
+        let per_s = per_s.get_untracked().parse().unwrap_or(UNPARSABLE);
+        let minutes = minutes.get_untracked().parse().unwrap_or(UNPARSABLE);
         let rule = raising.rule.get_untracked();
         let body = RaiseBudget { rule, per_s, minutes, reason: reason.get_untracked() };
 
         busy.set(true);
         leptos::task::spawn_local(async move {
             let raised = fetch::post::<BudgetRaise>("/budgets/raise", &body).await;
-            // You may have left the page.
-            if busy.try_set(false).is_some() {
+            // `try_set` hands the value back if the signal was dropped with its page.
+            let is_page_gone = busy.try_set(false).is_some();
+            if is_page_gone {
                 return;
             }
             if let Err(failure) = raised {

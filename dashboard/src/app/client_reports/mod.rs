@@ -1,4 +1,5 @@
-//! A report for each client, to send to its developer.
+//! The dashboard's "Client report" page: the errors that one client got, written for its developer.
+//! An operator copies the report, or creates a link that opens it without an account.
 
 pub(crate) mod report_links;
 
@@ -25,7 +26,7 @@ use super::widgets::times::date_and_time;
 use crate::logic::filters::{given, read, write};
 use crate::logic::route::Route;
 
-/// What the address asks for.
+/// The parameters in the page's URL. Without a client, the page asks for one.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Address {
@@ -69,7 +70,8 @@ pub(crate) fn ClientReportPage(app: App) -> impl IntoView {
     })
 }
 
-/// Tables link to a report. This finds that of a client without recent requests.
+/// A field for a client's name. Other pages link only to the reports of clients with recent
+/// requests.
 #[component]
 fn ClientSearch(app: App) -> impl IntoView {
     let open = move |client: String| {
@@ -128,7 +130,8 @@ async fn load(app: App, query: ReportQuery) -> fetch::ApiResult<ReportWithLinks>
 }
 
 fn report_card(report: &ClientReport) -> AnyView {
-    // New numbers must not fold the code that you are reading.
+    // Each update replaces the report's HTML. Keep its `<details>` open if the reader has opened
+    // one.
     let is_unfolded =
         document().query_selector(".report details[open]").is_ok_and(|open| open.is_some());
     let details = if is_unfolded { "<details open>" } else { "<details>" };
@@ -138,7 +141,8 @@ fn report_card(report: &ClientReport) -> AnyView {
     view! { <div class="card report" inner_html=html></div> }.into_any()
 }
 
-/// Clients with the same name in two namespaces may be two companies, so a link shows only one.
+/// A dropdown of namespaces, if the client's name occurs in several. These may be different
+/// companies, so a shared link shows only one.
 fn namespace_choice(app: App, query: Memo<ReportQuery>, names: &[String]) -> Option<AnyView> {
     if names.len() < 2 {
         return None;
@@ -173,8 +177,9 @@ fn ShareForm(
     let reason = RwSignal::new(String::new());
     let created = RwSignal::new(None::<fetch::ApiResult<ReportLink>>);
 
-    // The new link disappears when it is revoked, so that nobody sends it. The effect returns the
-    // link's id while the link is listed, because a new link is not listed at first either.
+    // Hide the new link once it is revoked, so that nobody sends it. Revoked means that it was in
+    // `links` and no longer is: a new link is also missing there until the next poll. So the effect
+    // returns the link's id while it is listed, and gets that back as `listed_before`.
     Effect::new(move |listed_before: Option<Option<String>>| {
         let id = created.get()?.ok()?.id;
         if links.get().iter().flatten().any(|link| link.id == id) {
@@ -193,8 +198,9 @@ fn ShareForm(
         let body = ShareReport { client, namespace, language, reason: reason.get_untracked() };
         leptos::task::spawn_local(async move {
             let response = fetch::post::<ReportLink>("/report/links", &body).await;
-            // You may have left the page.
-            if created.try_set(Some(response)).is_none() {
+            // `try_set` hands the value back if the signal was dropped with its page.
+            let is_page_open = created.try_set(Some(response)).is_none();
+            if is_page_open {
                 poll.refresh();
             }
         });

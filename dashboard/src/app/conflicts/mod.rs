@@ -1,4 +1,5 @@
-//! Conflicts, and the errors that clients got: how many, whose, and what to do.
+//! The dashboard's "Rejections" page: the errors that clients got, how many, and what to do. A
+//! conflict is a request that arrived while its key was still running.
 
 mod remedies;
 mod tables;
@@ -51,6 +52,7 @@ pub(crate) fn RejectionsPage(app: App) -> impl IntoView {
 
 async fn load(recent: Recent, query: StatisticsQuery) -> fetch::ApiResult<Data> {
     let by_client = StatisticsQuery { by: Some(By::Client), spans: Some(false), ..query.clone() };
+    // The server's list of rejected keys reaches back one day at most.
     let key_minutes = query.minutes.unwrap_or(60).min(DAY);
 
     Ok(Data {
@@ -70,7 +72,8 @@ fn Content(app: App, data: page::Data<Data>) -> impl IntoView {
     let rate = Memo::new(move |_| points.with(|points| points.as_ref().map(conflict_rate)));
 
     let rows = page::select(data, |data| error_rows(&data.whole.wholes));
-    // New counts must not redraw the remedy that you are reading.
+    // The error codes, sorted and each once. The remedies depend only on these, so new counts do
+    // not redraw the remedy that you are reading.
     let codes = Memo::new(move |_| {
         let mut codes = Vec::new();
         for row in rows.get() {

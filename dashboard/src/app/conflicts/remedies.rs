@@ -3,6 +3,7 @@
 use latchkey_api::results::{RequestResult, label, remedy};
 use leptos::prelude::*;
 
+/// Why a request arrives while its key is still running: each usual cause, and its remedy.
 const CONFLICT: [(&str, &str); 3] = [
     (
         "The client's timeout is too short",
@@ -20,6 +21,7 @@ const CONFLICT: [(&str, &str); 3] = [
     ),
 ];
 
+/// Why a key is reused for a different request: each usual cause, and its remedy.
 const MISMATCH: [(&str, &str); 4] = [
     (
         "One key is used for different requests",

@@ -21,7 +21,8 @@ use crate::logic::words;
 /// The most rows of a table. Further ones have very small numbers.
 const ROWS_MAX: usize = 20;
 
-/// Which clients' requests found their key running.
+/// Which clients had conflicts: requests that arrived while their key was still running. Each of
+/// `wholes` has the totals of one rule and client in the chosen time window.
 pub(super) fn conflicts(wholes: &[Whole]) -> AnyView {
     let title = "Conflicts by client";
     let clients = conflicting(wholes);
@@ -49,7 +50,8 @@ pub(super) fn errors(errors: &[ErrorRow]) -> AnyView {
     card(title, errors.len(), table.into_any())
 }
 
-/// The keys with the most rejections. Nothing if there are none.
+/// The keys with the most rejections: conflicts, and different requests with the same key
+/// (`mismatches`). Nothing if there are none.
 pub(super) fn keys(app: App, list: &ConflictList) -> Option<AnyView> {
     let number = |key: &&KeyConflicts| key.conflicts + key.mismatches;
     let keys = most_first(list.keys.iter().filter(|key| number(key) > 0).collect(), number);

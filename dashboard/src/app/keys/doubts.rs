@@ -20,12 +20,12 @@ pub(crate) fn other_key_link(doubt: &Doubt) -> Option<AnyView> {
     Some(view! { <a href=address>"Open the other key"</a> }.into_any())
 }
 
-/// The facts, each with its link.
+/// A list with each doubt's `fact` (the server's sentence), and its link to another key.
 pub(crate) fn list<'a>(doubts: impl IntoIterator<Item = &'a Doubt>) -> AnyView {
     list_with(doubts, |doubt| with_local_times(&doubt.fact).into_any())
 }
 
-/// The same for the doubts that `key` has now.
+/// Like [`list`], for the doubts that `key` has now. A doubt that ends by itself gets a countdown.
 pub(crate) fn of_key<'a>(
     app: App,
     key: &KeySummary,
@@ -34,7 +34,8 @@ pub(crate) fn of_key<'a>(
     list_with(doubts, |doubt| fact(app, doubt, key.may_run_until_us))
 }
 
-/// The fact of `doubt`. If it ends by itself at `may_run_until_us`, it says how long to wait.
+/// The sentence of `doubt`. "Still working" ends by itself at `may_run_until_us`, so until then it
+/// says how long to wait.
 pub(crate) fn fact(app: App, doubt: &Doubt, may_run_until_us: Option<u64>) -> AnyView {
     let fact = with_local_times(&doubt.fact);
     let until_us = match may_run_until_us {

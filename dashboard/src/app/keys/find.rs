@@ -21,7 +21,8 @@ use crate::logic::words::Tone;
 /// The dialog.
 #[component]
 pub(crate) fn SearchDialog(app: App) -> impl IntoView {
-    // The sample's Pay page links to its key like this. A fragment reaches no server's log.
+    // The Pay page of the example shop links to its key with `#find=NAME`, which opens this dialog.
+    // It uses a fragment, because a fragment reaches no server's log.
     let fragment = location().hash().unwrap_or_default();
     let linked = fragment.split_once("#find=").map(|(_, name)| name.to_owned());
     app.search_open.set(linked.is_some());
@@ -51,8 +52,9 @@ fn SearchForm(
         leptos::task::spawn_local(async move {
             let body = FindKeys { text: text.clone(), client: None, namespace: None };
             let result = fetch::post::<FoundKeys>("/keys/find", &body).await;
-            // You may have closed the dialog.
-            if busy.try_set(false).is_some() {
+            // `try_set` hands the value back if the signal was dropped with its dialog.
+            let is_dialog_closed = busy.try_set(false).is_some();
+            if is_dialog_closed {
                 return;
             }
 
@@ -109,11 +111,13 @@ fn SearchForm(
     }
 }
 
-/// The identity of the only result, if its page can open without the list of results.
+/// The identity of the key whose page opens at once. `None` if the list of results is needed: there
+/// is not exactly one key, or the list has more to say.
 fn key_to_open(found: &FoundKeys, text: &str) -> Option<String> {
     let [key] = found.keys.as_slice() else { return None };
 
-    // A key's page is about its current try, so the list first says that you named another request.
+    // A key's page shows its current request. If `text` names an earlier try of the order, or a
+    // rejected request, the list has to say so first.
     let names_other_request = key.is_earlier_try || is_rejected_request(found, text);
     if found.client.is_some() || names_other_request {
         return None;
@@ -128,7 +132,8 @@ fn open_key(app: App, identity: String, text: String) {
     app.go(&Route::Key(identity), "");
 }
 
-/// Whether `text` names neither the keys that were found, nor their client.
+/// Whether `text` is the id of a rejected request. The response does not say so, but that is the
+/// only match left if `text` names neither the keys that were found, nor their client.
 fn is_rejected_request(found: &FoundKeys, text: &str) -> bool {
     let mut names = found.keys.iter().flat_map(|key| [&key.label, &key.key, &key.client]);
     let is_named = names.any(|name| name.to_ascii_lowercase().contains(&text.to_ascii_lowercase()));

@@ -54,12 +54,14 @@ pub(super) fn MeaningStep(
     }
 }
 
+/// A text input for the `field` of the operator's choices.
 fn text_field(
     draft: Draft,
     label: &'static str,
     field: fn(&mut SettleChoices) -> &mut String,
 ) -> AnyView {
-    // A response must not replace what you are typing.
+    // Each preview sets all choices anew. The memo passes on only real changes, so that a preview
+    // does not replace what you are typing.
     let value = Memo::new(move |_| field(&mut draft.choices.get()).clone());
     let set = move |text| draft.choices.update(|choices| *field(choices) = text);
     view! { <TextField label value=move || value.get() on_change=set /> }.into_any()
@@ -77,7 +79,7 @@ fn SheetField(draft: Draft) -> impl IntoView {
     };
 
     let options = sheets.iter().map(|name| Choice::plain(name)).collect();
-    // The other choices name columns of the earlier sheet.
+    // Another sheet has other columns, so reset the choices that name columns.
     let choose = move |sheet| {
         let SettleChoices { exported_at, time_zone, .. } = draft.choices.get_untracked();
         draft.choices.set(SettleChoices { sheet, exported_at, time_zone, ..Default::default() });
@@ -90,7 +92,8 @@ fn SheetField(draft: Draft) -> impl IntoView {
     })
 }
 
-/// How a line of the file names its order.
+/// How a line of the file names its order. The choice is stored as a template, in which `{column}`
+/// stands for the line's cell in that column.
 #[component]
 fn OrderFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
     let mut options = vec![Choice::new("", "Choose\u{2026}")];
@@ -98,7 +101,8 @@ fn OrderFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
 
     let template = Memo::new(move |_| draft.choices.with(|choices| choices.template.clone()));
     let plain_templates: Vec<_> = options.iter().map(|option| option.value.clone()).collect();
-    // Such as `order-{order}`, which the server has guessed or a developer has written.
+    // A template that is more than one column, such as `order-{order}`, gets an extra option. The
+    // server has guessed it, or a developer has written it.
     let pattern =
         Memo::new(move |_| Some(template.get()).filter(|text| !plain_templates.contains(text)));
 
@@ -202,6 +206,7 @@ fn value_label(value: &str, lines: usize) -> String {
     format!("{shown}: {}", words::many(lines as u64, "line"))
 }
 
+/// The dropdown that says what `value` in the result column means, such as paid or not paid.
 fn meaning_field(draft: Draft, value: String, lines: usize) -> AnyView {
     let label = value_label(&value, lines);
     let name = value.clone();
@@ -262,6 +267,7 @@ fn TypeFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
     }
 }
 
+/// The checkbox that says whether lines with `value` in the type `column` are payments.
 fn type_box(draft: Draft, column: String, value: String, lines: usize) -> AnyView {
     let label = value_label(&value, lines);
     let name = value.clone();

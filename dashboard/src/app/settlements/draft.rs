@@ -20,6 +20,9 @@ use crate::logic::failure::Failure;
 use crate::logic::settlements::{Step, derived_file_name};
 use crate::logic::words::Tone;
 
+/// The HTTP status that is recorded for paid keys, unless the operator enters another.
+const DEFAULT_STATUS: &str = "201";
+
 /// The file, and what you have said about it.
 #[derive(Clone, Copy)]
 pub(super) struct Draft {
@@ -28,11 +31,13 @@ pub(super) struct Draft {
     pub(super) step: RwSignal<Step>,
     pub(super) file: StoredValue<ChosenFile>,
     pub(super) choices: RwSignal<SettleChoices>,
+    /// The status and the response to record for paid keys.
     pub(super) supplied: Supplied,
     pub(super) reason: RwSignal<String>,
     /// The last preview that succeeded.
     preview: RwSignal<Option<SettlementPreview>>,
-    /// The server makes one preview at a time, so more requests would only delay the last one.
+    /// The request for a preview that is under way, if any. There is only one: the server makes one
+    /// preview at a time, so more requests would only delay the last one.
     previewing: StoredValue<Option<Previewing>>,
     pub(super) busy: RwSignal<bool>,
     error: RwSignal<Option<DraftError>>,
@@ -47,9 +52,10 @@ pub(super) struct ChosenFile {
     pub(super) saved_at_us: u64,
 }
 
-/// A preview that is under way.
+/// Whether the preview that is under way is still wanted.
 #[derive(Clone, Copy, PartialEq)]
 enum Previewing {
+    /// It is for what the fields have now.
     Current,
     /// The fields have changed, so another has to follow.
     Outdated,
@@ -72,7 +78,7 @@ impl Draft {
             step: RwSignal::new(Step::File),
             file: StoredValue::default(),
             choices: RwSignal::default(),
-            supplied: Supplied::new("201"),
+            supplied: Supplied::new(DEFAULT_STATUS),
             reason: RwSignal::default(),
             preview: RwSignal::new(None),
             previewing: StoredValue::new(None),
@@ -124,8 +130,9 @@ impl Draft {
         self.error.set(None);
         self.preview.set(None);
         self.choices.set(SettleChoices::default());
-        // A response with the columns of the earlier file would fail before you can see its fields.
-        self.supplied.reset("201");
+        // The response to record can name columns of the earlier file. The first preview would then
+        // fail, before the step with that field is reachable.
+        self.supplied.reset(DEFAULT_STATUS);
 
         if file.size() > FILE_BYTES_MAX as f64 {
             return self.error.set(Some(DraftError::File("It is larger than 8 MiB. Split it.")));
@@ -139,8 +146,9 @@ impl Draft {
 
             let saved_at_us = (file.last_modified() * 1e3) as u64;
             let chosen = ChosenFile { name: file.name(), base64, saved_at_us };
-            // The page may be gone.
-            if self.file.try_set_value(chosen).is_none() {
+            // `try_set_value` hands the value back if the page is gone.
+            let is_page_open = self.file.try_set_value(chosen).is_none();
+            if is_page_open {
                 self.refresh_preview();
             }
         });
@@ -157,6 +165,8 @@ impl Draft {
         self.request_preview(true);
     }
 
+    /// Uploads the file with the choices, and shows the preview. `with_csv` also downloads the
+    /// whole table. If a preview is under way, another follows it, without a download.
     fn request_preview(self, with_csv: bool) {
         self.busy.set(true);
         if self.previewing.get_value().is_some() {
@@ -175,6 +185,7 @@ impl Draft {
             match self.previewing.try_update_value(Option::take).flatten() {
                 Some(Previewing::Current) => self.busy.set(false),
                 Some(Previewing::Outdated) => return self.refresh_preview(),
+                // `None`: the page is gone.
                 Some(Previewing::Unwanted) | None => return,
             }
 
@@ -197,7 +208,7 @@ impl Draft {
         });
     }
 
-    /// Makes the changes of the preview.
+    /// Starts the server's job that makes the changes of the last preview, and returns to step 1.
     pub(super) fn start(self) {
         let Some(SettlementPreview { choices, seen, .. }) = self.preview.get_untracked() else {
             return;

@@ -26,7 +26,7 @@ pub(super) fn Settlements(
 ) -> impl IntoView {
     let app = confirming.app;
 
-    // No event reports progress.
+    // The server's event stream does not report progress, so poll for it.
     let follow_progress = move || {
         let is_paused = poll.connection.with_untracked(|state| state.is_paused(Pause::Wanted));
         let settlements = untrack(|| all(data));
@@ -68,6 +68,7 @@ fn find(data: Data<SettlementList>, id: &str) -> Option<Settlement> {
     all(data).into_iter().find(|settlement| settlement.id == id)
 }
 
+/// One settlement's progress, with buttons to stop, continue or delete it, and to get its result.
 #[component]
 fn SettlementCard(
     confirming: Confirming,

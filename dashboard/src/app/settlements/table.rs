@@ -1,5 +1,11 @@
-//! Previews what an uploaded export of a payment provider will do to stuck keys: each line next to
-//! its key.
+//! The dashboard's preview of a settlement, which decides stuck keys from a payment provider's
+//! export.
+//!
+//! A row pairs a line of the file with the key that it names, and has an action: what confirming
+//! would do to that key. A line that names no key, and a stuck key that no line names, get rows
+//! too.
+
+use std::ops::Range;
 
 use latchkey_api::Open;
 use latchkey_api::settlements::{ActionCount, RowAction, SettlementPreview, SettlementRow};
@@ -15,6 +21,9 @@ use crate::logic::route::Route;
 use crate::logic::settlements::{action_words, has_match};
 use crate::logic::words::Tone;
 use crate::logic::{time, words};
+
+/// The index of "Line", the only column that is aligned as numbers.
+const LINE_COLUMN: Range<usize> = 1..2;
 
 /// How many rows have each action, and what the action means.
 pub(super) fn counts(preview: &SettlementPreview) -> AnyView {
@@ -50,7 +59,9 @@ pub(super) fn table(preview: &SettlementPreview) -> Option<AnyView> {
     let heads = ["Order", "Line", "The file says", "Client", "Rule", "Request sent", "Action"];
     let rows = preview.rows.iter().map(row).collect_view();
     let table = view! {
-        <Table id="settle-table" label="Lines and their keys" heads numbers=1..2>{rows}</Table>
+        <Table id="settle-table" label="Lines and their keys" heads numbers=LINE_COLUMN>
+            {rows}
+        </Table>
     }
     .into_any();
     let left_out = (preview.rows_left_out > 0).then(|| {
@@ -64,6 +75,8 @@ pub(super) fn table(preview: &SettlementPreview) -> Option<AnyView> {
     Some(view! { {table}{left_out} }.into_any())
 }
 
+/// The badge of an action. `Open` allows for actions of a newer server, which this build does not
+/// know. Those get the icon of `Check`.
 fn badge(action: Open<RowAction>) -> AnyView {
     let tone = action_words(action).tone;
     let shape = match action.known().unwrap_or(RowAction::Check) {
@@ -74,10 +87,13 @@ fn badge(action: Open<RowAction>) -> AnyView {
     view! { <Badge text=action.text(RowAction::label) tone icon=shape /> }.into_any()
 }
 
+/// One row. Its last cell has the action, and below it `row.doubt`: the server's sentence on what
+/// speaks against a change, or why there is none.
 fn row(row: &SettlementRow) -> AnyView {
     let key = row.key.as_ref();
     let order = match key {
-        // Another tab, because this one has your file and your choices.
+        // Open the key in a new browser tab. Leaving this page would lose the chosen file and the
+        // operator's choices.
         Some(key) => {
             let address = href(&Route::Key(key.identity.clone()), "");
             view! { <a href=address target="_blank">{row.order.clone()}</a> }.into_any()
@@ -86,6 +102,7 @@ fn row(row: &SettlementRow) -> AnyView {
         None => row.order.clone().into_any(),
     };
 
+    // Narrow screens show `data-label` before a cell's text, so an empty cell gets none.
     let cell = |label: &'static str, text: Option<String>| {
         view! { <td data-label=text.is_some().then_some(label)>{text.clone()}</td> }
     };

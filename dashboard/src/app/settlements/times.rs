@@ -78,7 +78,8 @@ fn ZoneField(draft: Draft) -> impl IntoView {
     }
 }
 
-/// There is no button "now": the file cannot know anything that happened after it was saved.
+/// The field for when the export was made, with a button that takes the file's save time. There is
+/// no button "now": the file cannot know anything that happened after it was saved.
 #[component]
 fn ExportTimeField(draft: Draft) -> impl IntoView {
     let stated = draft.choices.with_untracked(|choices| dom::parse_time(&choices.exported_at));
@@ -93,6 +94,7 @@ fn ExportTimeField(draft: Draft) -> impl IntoView {
     let use_saved_time = move |_| {
         let saved_at_us = draft.file.with_value(|file| file.saved_at_us);
         shown.set(dom::local_time(saved_at_us));
+        // The save time is on the browser's clock. Convert it to the store's, which times the keys.
         set_time(Some(saved_at_us.saturating_add_signed(draft.app.ahead_us.get_untracked())));
         draft.refresh_preview();
     };

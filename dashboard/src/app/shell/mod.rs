@@ -43,8 +43,9 @@ const STUCK_EVERY_MS: u64 = 10_000;
 /// The root of the dashboard.
 #[component]
 pub(crate) fn Shell(app: App) -> impl IntoView {
-    // A form must not be drawn again because another request found that you are signed out.
-    // Any other change of the user redraws everything, so components may read the user untracked.
+    // Several requests can each find that you are signed out. The memo ignores such repeats, which
+    // would redraw the sign-in form. Any real change of the user redraws everything, so components
+    // may read the user untracked.
     let who = Memo::new(move |_| app.who.get());
     let content = move || match who.get() {
         Who::Loading => view! { <main id="main"><Loading /></main> }.into_any(),
@@ -104,9 +105,11 @@ fn SignedIn(app: App) -> impl IntoView {
     }
 }
 
+/// Keeps the number of stuck keys (those that need an operator) up to date, for the sidebar and the
+/// tab's title.
 fn poll_stuck_keys(app: App) {
     let load = move || async move {
-        // Events have the number too.
+        // The server's event stream has the number too, so send no request while it is connected.
         if app.stream.connected.get_untracked() {
             return Ok(None);
         }

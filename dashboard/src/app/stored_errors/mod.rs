@@ -47,6 +47,8 @@ fn Content(app: App, rerunning: Rerunning, list: page::Data<ReplayedErrorList>) 
     })
 }
 
+/// A row for each rule and status. "In a run" counts the requests that got this status in a sudden
+/// burst within the last hour.
 #[component]
 fn ErrorTable(
     app: App,
@@ -72,6 +74,8 @@ fn ErrorTable(
     }
 }
 
+/// The part of `error` that identifies its row, which this file calls its name: all but the counts
+/// and times.
 fn without_numbers(error: &ReplayedError) -> ReplayedError {
     ReplayedError {
         replays: 0,
@@ -83,6 +87,7 @@ fn without_numbers(error: &ReplayedError) -> ReplayedError {
     }
 }
 
+/// The names of the rows, sorted by namespace, rule and status.
 fn sorted_without_numbers(errors: &[ReplayedError]) -> Vec<ReplayedError> {
     let mut sorted: Vec<ReplayedError> = Vec::new();
     for error in errors {
@@ -95,6 +100,7 @@ fn sorted_without_numbers(errors: &[ReplayedError]) -> Vec<ReplayedError> {
     sorted
 }
 
+/// The row of the error with this `name`. Only its numbers are redrawn when `errors` changes.
 fn row(
     app: App,
     rerunning: Rerunning,

@@ -24,6 +24,7 @@ pub(super) struct Rerunning {
     busy: RwSignal<bool>,
     /// The rule, the status and the namespace.
     errors: StoredValue<StoredErrors>,
+    /// Whether the form has to ask for the `Location` header of the stored responses.
     needs_location: StoredValue<bool>,
 }
 
@@ -199,13 +200,14 @@ impl Form {
         }
     }
 
-    /// Each input ends the preview, which was for another selection.
+    /// Drops the preview after an input, because it was for other keys.
     fn discard_preview(self) {
         self.change.set(None);
         self.next.set_value(None);
         self.sentences.set(Vec::new());
     }
 
+    /// Asks for a preview, or deletes the keys if a preview has found some.
     fn submit(self) {
         if self.dialog.busy.get_untracked() {
             return;
@@ -228,6 +230,7 @@ impl Form {
         });
     }
 
+    /// Which stored errors the fields select. "Until" includes its whole minute.
     fn selection(self) -> StoredErrors {
         const MINUTE_US: u64 = 60_000_000;
         let location = self.location.get_untracked().trim().to_owned();
@@ -240,6 +243,7 @@ impl Form {
         }
     }
 
+    /// Shows which keys match `errors`, and remembers them as the change to confirm.
     async fn preview(self, errors: StoredErrors) -> fetch::ApiResult<()> {
         let preview: RerunPreview = fetch::post("/stored-errors/preview", &errors).await?;
         self.sentences.try_set(preview.sentences(date_and_time));
@@ -249,8 +253,9 @@ impl Form {
         Ok(())
     }
 
+    /// Deletes the previewed keys, and shows the result.
     async fn rerun(self, change: Rerun) -> fetch::ApiResult<()> {
-        // A thousand keys can take longer than other requests may.
+        // `upload` has a longer timeout than `post`, which a thousand keys may need.
         let result: RerunResult = fetch::upload("/stored-errors/rerun", &change).await?;
         let mut sentences = result.sentences();
         if self.next.try_get_value().flatten().is_some() {
@@ -258,7 +263,9 @@ impl Form {
         }
 
         self.change.try_set(None);
-        if self.sentences.try_set(sentences).is_none() {
+        // `try_set` hands the value back if the signal was dropped with its form.
+        let is_form_open = self.sentences.try_set(sentences).is_none();
+        if is_form_open {
             self.poll.refresh();
         }
         Ok(())

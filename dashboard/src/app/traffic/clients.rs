@@ -37,6 +37,8 @@ async fn load(query: StatisticsQuery) -> fetch::ApiResult<Vec<Whole>> {
     Ok(statistics.wholes)
 }
 
+/// The clients with the most failed and declined requests first, and among equals the busiest. Each
+/// of `wholes` has the totals of one rule and client.
 fn table(app: App, wholes: &[Whole]) -> AnyView {
     let guarded = wholes
         .iter()

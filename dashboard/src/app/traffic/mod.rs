@@ -58,7 +58,7 @@ pub(crate) fn OutcomesChart(app: App, data: page::Data<Data>) -> impl IntoView {
 /// The chart of requests under rules that only observe.
 #[component]
 pub(crate) fn ObservedChart(app: App, data: page::Data<Data>) -> impl IntoView {
-    // The card of observe mode has the last day.
+    // The "Observe mode" card covers the last day, so only a longer window needs this table.
     let findings =
         part(data, move |data| (chart::minutes(app) > DAY).then(|| observations::by_rule(data)));
 

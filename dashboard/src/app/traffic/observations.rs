@@ -1,4 +1,5 @@
-//! The results of observe mode: what each rule would have done if it were enforced.
+//! The dashboard's card with the results of observe mode. A rule in that mode lets all requests
+//! pass, and reports what it would have done if it were enforced.
 
 use latchkey_api::observations::{
     ObservationList, ObservedClient, ObservedRequest, OrderPaidTwice, UnclearRequest,
@@ -67,6 +68,7 @@ pub(crate) fn ObservationsCard(app: App, data: page::Data<Data>) -> impl IntoVie
     })
 }
 
+/// The server's summary of the last day, with its first sentence as the title, and a bar per hour.
 fn summary(list: &ObservationList) -> AnyView {
     let summary = list.day.summary();
     let summary = summary.as_deref().unwrap_or("No request was observed in the last 24 hours.");
@@ -144,6 +146,7 @@ pub(super) fn by_rule(data: &Data) -> AnyView {
     .into_any()
 }
 
+/// One client's texts, in the order of [`HEADS`].
 fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 9] {
     let twice = day.ran_twice();
     [
@@ -159,6 +162,7 @@ fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 9] {
     ]
 }
 
+/// The summary, the clients and the orders that were paid twice, as Markdown to copy.
 fn markdown(list: &ObservationList) -> String {
     let summary = list.day.summary().unwrap_or_default();
     let mut text =
@@ -250,7 +254,8 @@ fn request_row(app: App, request: &ObservedRequest) -> AnyView {
     .into_any()
 }
 
-/// The requests of which observing cannot tell. Nothing if there are none.
+/// The requests for which observe mode cannot tell what enforcing would have done. Nothing if there
+/// are none.
 #[component]
 fn UnclearRequests(app: App, observations: Memo<ObservationList>) -> impl IntoView {
     let row = move |unclear: UnclearRequest| {

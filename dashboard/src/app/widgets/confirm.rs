@@ -1,4 +1,5 @@
-//! The dialog that ends something for good: a token, a session, a link, a proposal or a settlement.
+//! The dashboard's confirmation dialog for changes that need one request, such as revoking a token,
+//! declining a proposed change, or reopening an order so that it can be paid again.
 
 use latchkey_api::access::EndAccess;
 use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
@@ -43,7 +44,7 @@ pub(crate) enum RequestBody {
     Proposal { id: String },
     /// Your reason, and the entries of "May have run twice" that you have checked.
     Duplicates { ids: Vec<String> },
-    /// Your reason, an order, and its try that has failed.
+    /// Your reason, an order, and its try (one attempt to pay it) whose payment has failed.
     Reopen { identity: String, failed: OrderTry },
 }
 
@@ -99,6 +100,7 @@ pub(crate) fn ConfirmDialog(
     view! { <Dialog open=confirming.open busy title><ConfirmForm confirming busy poll /></Dialog> }
 }
 
+/// The dialog's content. Submitting sends the request, and closes the dialog unless that fails.
 #[component]
 fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl IntoView {
     let reason = RwSignal::new(String::new());
@@ -111,8 +113,9 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
         busy.set(true);
         leptos::task::spawn_local(async move {
             let ended = send(question, reason).await;
-            // You may have left the page.
-            if busy.try_set(false).is_none() {
+            // `try_set` hands the value back if the signal was dropped with its page.
+            let is_page_open = busy.try_set(false).is_none();
+            if is_page_open {
                 confirming.open.set(ended.is_err());
                 failure.try_set(ended.err());
                 poll.refresh();
@@ -145,8 +148,8 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
         </form>
     }
 }
-/// A customer who has only left the bank's page can come back. A reopened order would then be paid
-/// twice.
+/// Asks whether the payment can still succeed. Only "No" allows reopening: a customer who has only
+/// left the bank's page can come back, and a reopened order would then be paid twice.
 #[component]
 fn CanStillSucceed(
     /// `None` until you choose.
@@ -180,6 +183,7 @@ fn CanStillSucceed(
     }
 }
 
+/// Posts the confirmed request with the operator's `reason`.
 async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::ApiResult<Ended> {
     match body {
         RequestBody::Empty => fetch::post(&path, &()).await,
@@ -197,8 +201,8 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
     }
 }
 
-/// An operation that has changed nothing keeps the dialog open, with its reason. A proposal is on
-/// the key's page.
+/// Turns the result of a reopening into success or failure. A refusal keeps the dialog open, with
+/// its reason. "Needs approval" counts as success, because the key's page then shows the proposal.
 fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult<Ended> {
     let status = outcome.or_unknown().status();
     if status == 200 || outcome == OperationOutcome::NeedsApproval {
@@ -216,7 +220,8 @@ fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult
     })))
 }
 
-/// What has ended. A problem has no id.
+/// A successful response. Only its `id` is required: `fetch` ignores the HTTP status, so the `id`
+/// is what tells it from an error's body, which has none.
 #[derive(serde::Deserialize)]
 struct Ended {
     #[serde(rename = "id")]

@@ -8,6 +8,9 @@ use super::live::live;
 use crate::app::App;
 use crate::app::browser::dom;
 
+/// How long a button says "Copied" or "Not copied".
+const RESULT_SHOWN_MS: i32 = 1_600;
+
 /// A button that copies a text, and says so.
 #[component]
 pub(crate) fn CopyButton(
@@ -28,7 +31,7 @@ pub(crate) fn CopyButton(
             app.announce(if done { format!("Copied: {what}") } else { "Could not copy".into() });
             copied.set(Some(done));
 
-            dom::sleep(1_600).await;
+            dom::sleep(RESULT_SHOWN_MS).await;
             copied.set(None);
         });
     };

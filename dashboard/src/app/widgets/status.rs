@@ -93,6 +93,7 @@ pub(crate) fn PollStatus(app: App, poll: Poll) -> impl IntoView {
     }
 }
 
+/// The suffix that says how old the page's data is. `at_ms` is the time of the last response.
 fn as_of(app: App, at_ms: Option<u64>) -> String {
     let Some(at_ms) = at_ms else { return String::new() };
     let ago = time::age(at_ms * 1_000, app.second.get() * 1_000);

@@ -22,6 +22,7 @@ pub(super) fn Results(app: App) -> impl IntoView {
     let acting = app.acting;
     let results = &acting.results.get_untracked();
 
+    // Some doubts end by themselves after a wait. Any other needs an operator's decision.
     let needs_person =
         |result: &Operated| !result.doubts.is_empty() && doubt_ends_at_us(result).is_none();
     let advice = results.iter().any(needs_person).then(|| view! {
@@ -78,7 +79,7 @@ fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
         }
         .into_any()
     } else if first.doubts.is_empty() {
-        // Keys can expire at different times. The file has each.
+        // The details in a group can name different expiry times. Then only the CSV file has them.
         let is_shared = group.iter().all(|result| result.detail == first.detail);
         view! { <p>{is_shared.then(|| with_local_times(&first.detail))}</p> }.into_any()
     } else {

@@ -1,4 +1,8 @@
-//! The form of the dialog that changes keys: the preview, the fields, and the button that sends it.
+//! The form of the dashboard's dialog that changes keys: the preview, the fields, and the button
+//! that sends it.
+//!
+//! An operator can release a key (let a retry run), resolve it (record its result), delete it, or
+//! keep it longer. A *doubt* is the server's warning that the change may be unsafe.
 
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::actions::KeyAction;

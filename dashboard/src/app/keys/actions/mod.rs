@@ -38,7 +38,7 @@ pub(crate) use overrides::RemedyButtons;
 use started::Progress;
 pub(crate) use supplied::{ResultFields, Supplied};
 
-/// What the dialog is about.
+/// The state of the dialog. There is one for the whole dashboard.
 #[derive(Clone, Copy)]
 pub(crate) struct Acting {
     /// Whether the dialog is open.
@@ -51,17 +51,19 @@ pub(crate) struct Acting {
     busy: RwSignal<bool>,
     // Your input and its result are here, so that they outlast a session.
     reason: RwSignal<String>,
+    /// Whether to change keys whose request is still running, too.
     force: RwSignal<bool>,
+    /// The status and the response that a resolve records.
     supplied: Supplied,
     /// For how many days to keep the keys.
     days: RwSignal<String>,
     /// The doubts of a single key. A selection of several has none here, and overrides none.
     overrides: RwSignal<Overrides>,
-    /// Whether the last try ended at a doubt that the dialog had not shown.
+    /// Whether the last submit was stopped by a doubt that the dialog had not shown yet.
     has_met_new_doubt: RwSignal<bool>,
-    /// What you approve. It replaces the fields for the result.
+    /// Another operator's change that you are approving. It replaces the fields for the result.
     proposal: RwSignal<Option<Proposal>>,
-    /// The work on a large selection, once the server has taken it over.
+    /// The server's background job, if the selection was too large for one request.
     started: RwSignal<Option<Settlement>>,
     failure: RwSignal<Option<Failure>>,
     results: RwSignal<Vec<Operated>>,
@@ -90,21 +92,23 @@ impl Acting {
         }
     }
 
-    /// Asks whether to do `action` to `keys` of a list, as they are on the screen.
+    /// Opens the dialog to do `action` to `keys` of a list, as they are on the screen.
     pub(crate) fn ask(self, action: KeyAction, keys: Vec<KeySummary>) {
         if self.open_for(Task::Decide(action), keys) {
             self.load_doubts();
         }
     }
 
-    /// Asks whether to do `action` to the key whose page is open.
+    /// Opens the dialog to do `action` to the key whose page is open.
     pub(crate) fn ask_about(self, action: KeyAction, detail: &KeyDetail) {
         if self.open_for(Task::Decide(action), vec![detail.summary.clone()]) {
             self.overrides.set(Overrides::new(detail.doubts.clone()));
         }
     }
 
-    /// Does what a doubt on the page of a key suggests.
+    /// Follows a doubt's suggestion (its remedy) from a key's page. A remedy with a status opens
+    /// the dialog to resolve the key with that status. "Check again" has none, and reloads the
+    /// page's data.
     pub(crate) fn take_remedy(self, remedy: Remedy, detail: &KeyDetail) {
         match remedy.status() {
             Some(status) => {
@@ -115,7 +119,8 @@ impl Acting {
         }
     }
 
-    /// The same in the open dialog.
+    /// Follows a remedy in the open dialog: switches to a resolve if the remedy has a status, and
+    /// reloads the doubts.
     fn switch_to_remedy(self, remedy: Remedy) {
         if let Some(status) = remedy.status() {
             self.supplied.reset(&status.to_string());
@@ -172,7 +177,8 @@ impl Acting {
         })
     }
 
-    /// Lists have no doubts. If they cannot be loaded, the server's refusal brings them.
+    /// Fetches the doubts, if the dialog decides a single key: lists do not include them. A failure
+    /// is ignored, because the server refuses a change with doubts, and names them then.
     fn load_doubts(self) {
         let Some(identity) = self.only_key() else { return };
         leptos::task::spawn_local(async move {
@@ -186,14 +192,15 @@ impl Acting {
         });
     }
 
-    /// The status that you are about to record. Doubts depend on it.
+    /// The HTTP status that a resolve is about to record, or `None` for any other task. Doubts
+    /// depend on it.
     fn status(self) -> Option<u16> {
         if self.task.get() != Task::Decide(KeyAction::Resolve) {
             return None;
         }
 
         let proposed = self.proposal.with(|proposal| proposal.as_ref()?.status);
-        // While you type a status, the doubts against a success stay.
+        // A half-typed status counts as 200, so that the doubts against a success stay visible.
         Some(proposed.or_else(|| self.supplied.number()).unwrap_or(200))
     }
 

@@ -10,7 +10,8 @@ use crate::app::widgets::live::live;
 use crate::logic::actions::barred;
 use crate::logic::keys::remedies::{Remedy, remedies};
 
-/// The doubts against what is in the fields, if there are any.
+/// A checkbox for each doubt against the change that the form describes, and buttons for the safe
+/// alternatives (remedies). Nothing if there is no doubt.
 #[component]
 pub(super) fn OverrideFields(app: App) -> impl IntoView {
     let acting = app.acting;
@@ -77,6 +78,7 @@ pub(crate) fn RemedyButtons(
     view! { <p class="remedies">{remedies.into_iter().map(button).collect_view()}</p> }
 }
 
+/// The checkbox that overrides `doubt`.
 fn tick_box(app: App, doubt: Doubt) -> AnyView {
     let acting = app.acting;
     let kind = doubt.kind.name();
@@ -85,6 +87,8 @@ fn tick_box(app: App, doubt: Doubt) -> AnyView {
     let link = other_key_link(&doubt);
     let is_ticked = acting.overrides.with_untracked(|overrides| overrides.is_ticked(&doubt));
 
+    // If you are approving another operator's proposal, and its author did not override this doubt,
+    // then your override needs an approval of its own. The note says so.
     let unseen_by = acting
         .proposal
         .get_untracked()

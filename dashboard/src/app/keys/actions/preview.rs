@@ -55,6 +55,8 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
     .into_any()
 }
 
+/// Warns of selected keys whose request timed out, and whose gateway still listens for the
+/// service's late answer.
 fn timed_out_warning(keys: &[KeySummary]) -> Option<AnyView> {
     let count = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
     // The dialog of a single key has this warning among its doubts.
@@ -70,6 +72,8 @@ fn timed_out_warning(keys: &[KeySummary]) -> Option<AnyView> {
     Some(warning.into_any())
 }
 
+/// Warns before a release of selected keys whose request may still run in the service, although no
+/// gateway listens for its answer.
 fn still_working_warning(action: KeyAction, keys: &[KeySummary]) -> Option<AnyView> {
     let count = keys
         .iter()
@@ -86,6 +90,7 @@ fn still_working_warning(action: KeyAction, keys: &[KeySummary]) -> Option<AnyVi
     Some(view! { <section class="risky" id="still-working"><p>{text}</p></section> }.into_any())
 }
 
+/// What `action` does to the `keys` that are in `state`.
 fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
     let (class, text) = match action.effect(state) {
         Effect::Does(text) if action.may_record_unpaid(state) => ("risky", text),
@@ -93,6 +98,8 @@ fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
         Effect::DoesByForce(text) => ("forced", text),
         Effect::Impossible(text) => ("unfit", text),
     };
+    // A key's own badge says more than its state. It fits a group if all of its keys are `asking`:
+    // they wait for the service to say whether their request took effect.
     let badge = match keys {
         [key] => view! { <KeyBadge key /> }.into_any(),
         [key, ..] if keys.iter().all(|key| key.asking) => view! { <KeyBadge key /> }.into_any(),

@@ -57,6 +57,7 @@ pub(super) fn submit(app: App) {
     });
 }
 
+/// Shows the results or the failure, and makes pages reload if any key may have changed.
 fn show_response(app: App, response: fetch::ApiResult<Vec<Operated>>) {
     let acting = app.acting;
     let (results, failure) = match response {
@@ -81,7 +82,8 @@ fn show_response(app: App, response: fetch::ApiResult<Vec<Operated>>) {
     }
 }
 
-/// Returns no results for a large selection, which the server changes in the background.
+/// Sends the change, and returns each key's result. There are none if a doubt has stopped the
+/// change of a single key, or if the server changes a large selection in the background.
 async fn send(acting: Acting) -> fetch::ApiResult<Vec<Operated>> {
     let change = Change::from_form(acting);
     let keys: Vec<_> = acting.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
@@ -105,8 +107,8 @@ async fn send(acting: Acting) -> fetch::ApiResult<Vec<Operated>> {
     change.send_several(&keys).await
 }
 
-/// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows
-/// that doubt.
+/// Releases, resolves or deletes `key`. Returns `None` if there is a doubt that you have not
+/// ticked. The form then stays, and shows that doubt.
 async fn decide_one_key(
     acting: Acting,
     change: &Change,
@@ -159,7 +161,8 @@ impl Change {
         }
     }
 
-    /// The change as the server's worker takes it. Lists do not offer to delete a selection.
+    /// The change as a background job of the server. `None` for a delete, which lists do not offer
+    /// for a selection.
     fn in_background(&self) -> Option<SelectionChange> {
         let force = self.force;
         match self.task {
@@ -173,7 +176,7 @@ impl Change {
         }
     }
 
-    /// A selection overrides no doubt.
+    /// Applies the change to `keys`, and overrides no doubt: the server skips keys that have one.
     async fn send_several(&self, keys: &[Selected]) -> fetch::ApiResult<Vec<Operated>> {
         let keys = keys.to_vec();
         let reason = self.reason.clone();
@@ -202,6 +205,7 @@ impl Change {
         Ok(operated.results)
     }
 
+    /// Applies `action` to `key`, and overrides the kinds of doubts in `despite`.
     async fn send_one(
         &self,
         action: KeyAction,

@@ -19,7 +19,7 @@ pub(super) fn Progress(app: App) -> impl IntoView {
     let acting = app.acting;
     let Some(first) = acting.started.get_untracked() else { return ().into_any() };
 
-    // No event reports progress.
+    // The server's event stream does not report progress, so load it every second.
     on_change(move || app.second.get(), move || load_progress(acting));
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
@@ -54,7 +54,8 @@ pub(super) fn Progress(app: App) -> impl IntoView {
     .into_any()
 }
 
-/// If this fails, the dialog keeps its last numbers, and tries again in a second.
+/// Updates the progress of the running job, which the API lists as a settlement. If this fails, the
+/// dialog keeps its last numbers, and tries again in a second.
 fn load_progress(acting: Acting) {
     let is_running = |now: &Settlement| now.state == SettlementState::Running;
     if !acting.started.get_untracked().as_ref().is_some_and(is_running) {

@@ -20,7 +20,7 @@ const AGES: [(&str, &str); 5] = [
     ("86400", "1 day"),
 ];
 
-/// For anonymous clients, whose name is empty.
+/// The option's value for a group whose name is empty, such as anonymous clients.
 const ANONYMOUS: &str = "(anonymous)";
 
 /// The form.
@@ -60,7 +60,8 @@ pub(super) fn KeyFilters(page: Page) -> impl IntoView {
     }
 }
 
-/// Filters whose choices are always the same.
+/// The "State" dropdown. Besides the states of keys, it offers sets of keys that are separate
+/// fields of the query, such as "Stuck".
 #[component]
 fn StateFilter(page: Page) -> impl IntoView {
     let mut options = vec![
@@ -91,6 +92,7 @@ fn state_value(query: &KeyQuery) -> &'static str {
     }
 }
 
+/// Writes the chosen option of [`StateFilter`] into `query`, and clears the fields of the others.
 fn set_state(query: &mut KeyQuery, value: &str) {
     query.state = listed().find(|state| state.name() == value);
     query.needs_approval = (value == "approval").then_some(true);
@@ -157,6 +159,7 @@ fn cause_label(name: &str) -> &str {
     cause_named(name).map_or("", Cause::label)
 }
 
+/// A dropdown for one field of the query. A group is the keys that share a value in that field.
 #[component]
 fn GroupFilter(
     page: Page,

@@ -109,6 +109,7 @@ async fn all_matching(query: &KeyQuery) -> fetch::ApiResult<KeyPage> {
 // === impl Page ===
 
 impl Page {
+    /// Shows the server's response to `query`.
     fn show(self, (query, page): (KeyQuery, KeyPage)) {
         // Ignore the response to an older query: the next one is on its way.
         if self.query.with_untracked(|now| *now != query) {
@@ -119,13 +120,13 @@ impl Page {
         let KeyPage { keys, total, groups, more, .. } = page;
         let on_page = self.rows.show(keys);
 
-        let is_new = self
+        let is_new_query = self
             .listed
             .with_untracked(|listed| listed.as_ref().is_none_or(|listed| listed.query != query));
-        if is_new {
+        if is_new_query {
             self.app.announce(format!("{} listed", words::keys(total)));
         }
-        self.show_groups(groups, is_new);
+        self.show_groups(groups, is_new_query);
 
         let listed = Some(Listed { query, total, on_page, more });
         if self.listed.with_untracked(|before| *before != listed) {
@@ -133,11 +134,13 @@ impl Page {
         }
     }
 
-    /// Shows new choices in the filters. They would close a list that is open, so they wait for the
-    /// next query while a filter has the focus.
-    fn show_groups(self, groups: Groups, is_new: bool) {
+    /// Updates the options of the filters' dropdowns. Redrawing would close an open dropdown, so
+    /// while one has the focus, only the response to a new query updates them.
+    fn show_groups(self, groups: Groups, is_new_query: bool) {
         let focused = dom::focused().filter(|element| element.tag_name() == "SELECT");
-        if (focused.is_some() && !is_new) || self.groups.with_untracked(|shown| *shown == groups) {
+        if (focused.is_some() && !is_new_query)
+            || self.groups.with_untracked(|shown| *shown == groups)
+        {
             return;
         }
 
@@ -149,7 +152,8 @@ impl Page {
 
     /// Loads the page again when the address changes, or keys were changed.
     fn follow(self, poll: Poll) {
-        // You act on what you see: other filters have another selection, other pages the same.
+        // Changing a filter clears the selection, so that you do not act on keys that it hides.
+        // Sorting and paging keep the selection.
         let filters = Memo::new(move |_| KeyQuery {
             sort: None,
             reverse: None,
@@ -203,7 +207,8 @@ impl Page {
         });
     }
 
-    /// Opens the dialog for the selected keys, or else for the current row.
+    /// Opens the dialog for the selected keys, or else for the current row. If `action` is not
+    /// possible, it tells screen readers why.
     fn act(self, action: KeyAction) {
         let Some(me) = self.app.me() else { return };
         let mut keys = self.selection.with_untracked(Selection::keys);

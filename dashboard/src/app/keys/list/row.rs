@@ -86,7 +86,8 @@ fn request_line(key: &KeySummary) -> String {
     in_reading_order(&format!("{} \u{b7} {}", key.request, key.key))
 }
 
-/// Selects the row, or with the shift key all from the last one on.
+/// Handles a click on the row's checkbox. With Shift, it toggles all rows from the last toggled one
+/// to this one.
 fn toggle_handler(page: Page, identity: String) -> impl Fn(MouseEvent) {
     move |event| {
         let shift = event.shift_key();
@@ -96,7 +97,7 @@ fn toggle_handler(page: Page, identity: String) -> impl Fn(MouseEvent) {
                 .update(|all| if shift { all.toggle_range(rows, &key) } else { all.toggle(&key) });
         });
 
-        // If the selection is full, the box must not look checked.
+        // The browser has flipped the checkbox. Make it show what the selection really has.
         let selected = page.selection.with_untracked(|all| all.has(&identity));
         if let Some(target) =
             event.target().and_then(|target| target.dyn_into::<HtmlInputElement>().ok())
@@ -106,6 +107,7 @@ fn toggle_handler(page: Page, identity: String) -> impl Fn(MouseEvent) {
     }
 }
 
+/// The cells after the key's name, which are redrawn when the key changes.
 fn cells(page: Page, key: &KeySummary) -> AnyView {
     let app = page.app;
     let rule = KeyQuery { rule: Some(key.rule.clone()), ..KeyQuery::default() };
@@ -114,7 +116,9 @@ fn cells(page: Page, key: &KeySummary) -> AnyView {
         view! { <a href=href(&Route::InFlight, &filters::write(query))>{text.to_owned()}</a> }
     };
 
-    // "Unknown" and its cause say that the key needs a decision.
+    // A held key waits for an operator. Its headline "Unknown" and its cause already say so. The
+    // badge's second line is only needed if the service is being asked, or a change awaits
+    // approval.
     let is_only_held = key.state == KeyState::Held && !key.asking && key.proposed_by.is_none();
     let badge = if is_only_held {
         view! { <HeadlineBadge headline=key.headline /> }.into_any()
@@ -155,6 +159,7 @@ fn expiry_warning(page: Page, key: &KeySummary) -> Option<AnyView> {
 
 /// Why the last attempt ended, in two words.
 fn cause(key: &KeySummary) -> Option<String> {
+    // `closed`: the service has confirmed that no attempt took effect.
     if key.closed {
         return Some("Did not run".to_owned());
     }

@@ -73,7 +73,7 @@ impl Rows {
     }
 }
 
-/// The row that the key had before, with what is new.
+/// The row for `key`: its row in `before` with the signal updated, or else a new row.
 fn update_or_create(before: &[Row], key: KeySummary) -> Row {
     match before.iter().find(|row| row.identity == key.identity) {
         Some(row) => {
@@ -86,7 +86,8 @@ fn update_or_create(before: &[Row], key: KeySummary) -> Row {
     }
 }
 
-/// Leases change all the time, and are not shown here.
+/// Blanks what changes whenever a gateway renews the lease (its claim on a running key). The list
+/// does not show that, so it must not redraw the row.
 fn without_lease(key: KeySummary) -> KeySummary {
     // Each renewal moves the expiry too. Only that of stuck keys is shown.
     let expires_at_us = if key.stuck { key.expires_at_us } else { 0 };

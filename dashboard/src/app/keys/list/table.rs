@@ -23,7 +23,7 @@ const PAGE: usize = 50;
 pub(super) fn KeyList(page: Page, poll: Poll) -> impl IntoView {
     let matches = Memo::new(move |_| page.listed.with(|listed| listed.as_ref().map(Matches::of)));
     let content = move || match matches.get() {
-        // The response is for an older query.
+        // So far there have only been responses to older queries, which the page ignores.
         None => view! { <Loading /> }.into_any(),
         Some(Matches { on_this_page: true, .. }) => view! { <KeyTable page /> }.into_any(),
         Some(Matches { on_any_page: true, .. }) => past_last_page(page),

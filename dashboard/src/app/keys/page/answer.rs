@@ -17,7 +17,7 @@ use crate::logic::{time, words};
 pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
 
-    // The cause below says that the gateway was lost.
+    // Omit the badge's second line if it would only say "Gateway lost", as the cause below does.
     let is_only_lost = key.state == KeyState::Lost && !key.asking && key.proposed_by.is_none();
     let badge = if is_only_lost {
         view! { <HeadlineBadge headline=key.headline /> }.into_any()
@@ -83,6 +83,8 @@ fn cause(detail: &KeyDetail) -> Option<String> {
     }
 }
 
+/// For a session, which runs one request at a time: a countdown until its next request can run, if
+/// nobody has seen the last one end.
 fn frees_itself(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     let at_us = detail.summary.frees_itself_at_us?;
     let text = move || match time::left(at_us, page.app.store_now()) {
@@ -93,13 +95,14 @@ fn frees_itself(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     Some(view! { <p id="frees-itself">{live(text)}</p> }.into_any())
 }
 
-/// That a late answer may still decide the key.
+/// Says that the request has timed out, but its gateway still listens for the service's late
+/// answer, which would decide the key. Nothing if no gateway listens.
 fn listening(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     let until_us = detail.summary.listening_until_us?;
     let is_doubt = detail.doubts.all().iter().any(|doubt| doubt.kind == DoubtKind::StillWorking);
     let text = move || {
         if is_doubt {
-            // The doubt has the wait.
+            // The page's warning "still working" (a doubt) already says how long to wait.
             return "The gateway listens for the service's late answer, which decides the key \
                     without you."
                 .to_owned();

@@ -18,7 +18,7 @@ use crate::logic::keys::remedies::remedies;
 use crate::logic::keys::{headline, tool_links};
 use crate::logic::words::Tone;
 
-/// How to find out, and what to do then.
+/// Warnings, where to look the request up, and the buttons that decide the key.
 pub(super) fn decision(page: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
     let proposal = detail.proposal.as_ref().map(|waiting| proposal::notice(page, detail, waiting));
@@ -42,6 +42,7 @@ pub(super) fn decision(page: Page, detail: &KeyDetail) -> AnyView {
 
 /// Where to look the request up. Nothing if its outcome needs no checking.
 fn search_prompt(key: &KeySummary) -> Option<&'static str> {
+    // Only the record of a session (`one_at_a_time`) frees itself, after a wait.
     if key.frees_itself_at_us.is_some() {
         Some("To find out, search your service's log for this request:")
     } else if key.state.known().is_some_and(needs_decision) {
@@ -53,7 +54,8 @@ fn search_prompt(key: &KeySummary) -> Option<&'static str> {
     }
 }
 
-/// Why the server does not ask the service about this key.
+/// The server can ask a service whether a request took effect. This says why it does not for this
+/// key, although asking is set up.
 fn not_asking_notice(detail: &KeyDetail) -> Option<AnyView> {
     let reason = detail.not_asking_because.clone()?;
     let notice = view! {
@@ -62,6 +64,8 @@ fn not_asking_notice(detail: &KeyDetail) -> Option<AnyView> {
     Some(notice.into_any())
 }
 
+/// The entry to add to the rule's `outcomes`, if a condition there would have matched the response
+/// except for the host in its `Location`.
 fn missing_condition(detail: &KeyDetail) -> Option<AnyView> {
     let condition = detail.missing_condition.clone()?;
     let hint = view! {
@@ -70,7 +74,8 @@ fn missing_condition(detail: &KeyDetail) -> Option<AnyView> {
     Some(hint.into_any())
 }
 
-/// What speaks against any decision.
+/// The key's doubts (the server's warnings that a decision may be unsafe), with buttons for the
+/// safe alternatives (remedies). Nothing if there are none.
 fn doubts_notice(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     let key = &detail.summary;
     let shown = doubts_to_show(detail);
@@ -113,7 +118,7 @@ fn doubts_to_show(detail: &KeyDetail) -> Vec<&Doubt> {
     doubts
 }
 
-/// The keys that the service knows, or else the request's ID.
+/// What to search the provider for: the keys that the gateway sent to it, or else the request's ID.
 fn search_terms(page: Page, key: &KeySummary) -> Vec<AnyView> {
     let term = |name: &str, what: &'static str, value: &str| {
         view! { {name.to_owned()}" "{super::copyable(page, what, value)} }.into_any()
@@ -185,6 +190,7 @@ fn action_button(page: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     .into_any()
 }
 
+/// The button that asks the service now whether the request took effect, if it can be asked.
 fn ask_again_button(page: Page, key: &KeySummary) -> Option<AnyView> {
     if !key.has_ask_address {
         return None;
@@ -198,7 +204,8 @@ fn ask_again_button(page: Page, key: &KeySummary) -> Option<AnyView> {
     Some(button.into_any())
 }
 
-/// Reopens an order whose payment has failed. It must not look like the next step.
+/// The button that lets an order be paid again, if its payment looked successful or pending and
+/// failed later. That is rare, so the button is small and quiet.
 fn reopen_button(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     let failed = headline::paying_try(&detail.tries)?.clone();
     if detail.proposal.is_some() || !page.app.may_change() {

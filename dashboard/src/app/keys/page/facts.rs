@@ -49,7 +49,8 @@ pub(super) fn facts(page: Page, detail: &KeyDetail) -> AnyView {
     .into_any()
 }
 
-/// How long the lease of a running key lasts.
+/// The time left of a running key's lease. Its gateway has to renew the lease by then, or counts as
+/// lost.
 fn lease(page: Page, key: &KeySummary) -> Option<AnyView> {
     if key.state != KeyState::InProgress {
         return None;

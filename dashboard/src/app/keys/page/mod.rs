@@ -1,4 +1,7 @@
-//! One key: whether it was paid, what you can do, and the details.
+//! The dashboard's page of one key: whether it was paid, what you can do, and the details.
+//!
+//! While a request runs, its gateway keeps renewing a *lease* on the key. So responses differ all
+//! the time, and the page takes care to redraw only what has really changed.
 
 mod answer;
 mod decision;
@@ -44,7 +47,8 @@ const EVERY_MS: u64 = 2_000;
 #[derive(Clone, Copy)]
 struct Page {
     app: App,
-    /// The key without the store's time, or `None` before the first response.
+    /// The key, or `None` before the first response. [`Page::show`] has set `now_us` to 0, and
+    /// turned `lease_left_us` into the time at which the lease ends.
     detail: RwSignal<Option<KeyDetail>>,
     confirming: Confirming,
     /// Whether the timeline shows codes, executions and fences.
@@ -109,7 +113,7 @@ impl Page {
     fn show(self, mut detail: KeyDetail) {
         self.app.sync_clock(detail.now_us);
 
-        // When it ends, rather than how long it has left: that changes all the time.
+        // Replace the lease's time left, which differs in each response, with the time of its end.
         if let Some(left) = detail.summary.lease_left_us.as_mut() {
             *left = left.saturating_add(detail.now_us) / LEASE_STEP_US * LEASE_STEP_US;
         }
@@ -136,7 +140,8 @@ impl Page {
     }
 }
 
-/// The end of a lease is computed from two clock readings, so it varies a little.
+/// The end of a lease is rounded down to this. It is computed from two clock readings, so it varies
+/// a little between responses.
 const LEASE_STEP_US: u64 = 500_000;
 
 /// The key's name, or the beginning of the identity while that is loading.
@@ -147,7 +152,8 @@ fn name(page: Page, identity: &str) -> String {
             return format!("Key {}", start(identity));
         };
 
-        // A completed key no longer stores its name, so use the name that the search found it by.
+        // A completed key no longer stores its name, and `name()` is then the start of its
+        // identity. Use the text that the search found it by, unless that was the identity too.
         let has_no_name = identity.starts_with(key.name());
         let was_found_by_name = hit.identity == identity && !identity.starts_with(&hit.text);
         if has_no_name && was_found_by_name {
@@ -211,7 +217,8 @@ fn Content(page: Page, identity: String) -> impl IntoView {
     }
 }
 
-/// `detail` without what renewed leases, rejected retries and questions change.
+/// `detail` without the fields that change with each lease renewal, rejected retry, or question to
+/// the service.
 fn without_frequent_changes(mut detail: KeyDetail) -> KeyDetail {
     detail.summary.lease_left_us = None;
     detail.summary.expires_at_us = 0;
@@ -223,7 +230,7 @@ fn without_frequent_changes(mut detail: KeyDetail) -> KeyDetail {
     detail
 }
 
-/// The same on the command line.
+/// The `latchkey` and curl commands that show or change this key, to copy.
 #[component]
 fn Commands(page: Page, identity: String) -> impl IntoView {
     // `None` is the command that shows the key.

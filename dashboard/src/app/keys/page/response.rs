@@ -1,5 +1,7 @@
-//! The stored response. It is encrypted with the client's key, so people have to enter that, except
-//! for an order. Each view is in the audit log.
+//! The card on a key's page with the response that is stored for retries.
+//!
+//! The response is encrypted with the client's idempotency key, so the operator has to enter that
+//! key, except for an order. Each view is in the audit log.
 
 use latchkey_api::keys::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
 use leptos::prelude::*;
@@ -12,7 +14,7 @@ use crate::app::widgets::notices::{FailureAlert, Loading};
 use crate::logic::failure::Failure;
 use crate::logic::time;
 
-/// What is known of its content.
+/// How far the request to decrypt the response has got.
 #[derive(Clone)]
 enum Content {
     Closed,
@@ -24,7 +26,8 @@ enum Content {
 /// The response, if there is one.
 #[component]
 pub(super) fn ResponseCard(page: Page, identity: String) -> impl IntoView {
-    // With the fence, an order's next try closes the response of the try before.
+    // The fence rises with each attempt. It is part of the memo, so that an order's next try
+    // redraws the card, which hides the opened response of the try before.
     let stored = Memo::new(move |_| {
         page.detail.with(|detail| {
             let detail = detail.as_ref()?;
@@ -45,6 +48,8 @@ pub(super) fn ResponseCard(page: Page, identity: String) -> impl IntoView {
     })
 }
 
+/// Where the response came from. `by_operator` is also set if the server recorded the service's
+/// answer to its question "Did this request take effect?".
 fn origin(page: Page, stored: &StoredResponse) -> &'static str {
     let was_asked = page
         .detail

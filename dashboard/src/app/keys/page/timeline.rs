@@ -31,6 +31,7 @@ pub(super) fn timeline(page: Page, detail: &KeyDetail) -> AnyView {
     .into_any()
 }
 
+/// The row for the last request that was rejected, with the numbers of all such requests.
 fn rejected_row(page: Page, detail: &KeyDetail) -> Option<AnyView> {
     let at_us = detail.last_rejected_at_us?;
 
@@ -75,8 +76,11 @@ pub(super) fn CodesButton(page: Page) -> impl IntoView {
     }
 }
 
+/// One event. Its last line has the technical codes, which show only after "Show codes": the raw
+/// detail, the attempt's id, and the fence (the number that orders a key's attempts).
 fn row(page: Page, happening: &Happening, key: &KeySummary) -> AnyView {
     let Happening { at_us, what, execution, fence, actor, detail, sentence } = happening;
+    // A held key usually waits for an operator. While `asking`, it waits for the service.
     let (name, tone) = if key.asking && *what == What::Held {
         (ASKING_LABEL, Tone::Busy)
     } else {

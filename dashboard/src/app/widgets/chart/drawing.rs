@@ -62,6 +62,7 @@ pub(super) fn Drawing(
             zoom(app, data, width.get_untracked(), ended);
         }
     };
+    // The style sheet shades the dragged area between the CSS variables `--from` and `--to`.
     let edge = move |pick: fn(u32, u32) -> u32| {
         move || drag.get().map(|drag| format!("{}px", pick(drag.from, drag.to)))
     };

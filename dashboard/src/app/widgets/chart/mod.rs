@@ -17,7 +17,7 @@ use crate::logic::{time, words};
 use drawing::Drawing;
 pub(crate) use recent::Recent;
 
-/// What the address asks for.
+/// The time window, rule and client that the page's URL asks for.
 pub(crate) fn query(app: App) -> ChartQuery {
     app.location.with(|location| read(&location.query))
 }
@@ -50,7 +50,7 @@ pub(crate) fn address(app: App, link: &Link) -> String {
     }
 }
 
-/// Links to the windows, and what the charts show, unless it is everything.
+/// Buttons that choose the time window, and a line that names the active filters.
 #[component]
 pub(crate) fn WindowChoices(
     app: App,

@@ -1,4 +1,5 @@
-//! Statistics that a page keeps, to fetch only new ones.
+//! A page's cache of statistics. They consist of spans (sums for short stretches of time). Old
+//! spans do not change, so each poll fetches only the recent ones.
 
 use latchkey_api::statistics::{Statistics, StatisticsQuery};
 use leptos::prelude::*;
@@ -9,7 +10,7 @@ use crate::app::browser::fetch::ApiResult;
 use crate::logic::filters::write;
 use crate::logic::series::{add_earlier, new_from_s};
 
-/// The statistics of a page, of which only new spans are fetched again.
+/// The last query and its statistics. `None` before the first response, and after a failure.
 #[derive(Clone, Copy)]
 pub(crate) struct Recent(StoredValue<Option<(StatisticsQuery, Statistics)>>);
 
