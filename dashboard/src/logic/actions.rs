@@ -72,7 +72,7 @@ pub fn may_run_twice(action: KeyAction, keys: &[KeySummary]) -> bool {
     keys.iter().any(|key| key.state.known().is_none_or(|state| action.may_run_twice(state)))
 }
 
-/// The address of a CSV file with `results`.
+/// A `data:` URL that holds `results` as a CSV file, for a download link.
 #[must_use]
 pub fn results_file(results: &[Operated]) -> String {
     let mut text = "\u{feff}name,result,detail,identity\r\n".to_owned();

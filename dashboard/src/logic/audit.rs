@@ -23,7 +23,8 @@ pub enum End {
     Elsewhere,
 }
 
-/// The acts of a page, the latest first.
+/// The acts among a page's `entries`, the latest first. An intent only becomes an act of its own if
+/// its outcome is not on this page.
 #[must_use]
 pub fn acts(entries: &[AuditEntry], query: &AuditQuery) -> Vec<Act> {
     let has_outcome = |number| entries.iter().any(|entry| entry.intent == Some(number));
@@ -33,6 +34,7 @@ pub fn acts(entries: &[AuditEntry], query: &AuditQuery) -> Vec<Act> {
         let end = match entry.phase {
             Phase::Outcome => End::Known,
             Phase::Intent if has_outcome(entry.number) => continue,
+            // With `before`, this is not the newest page, so a newer one may have the outcome.
             Phase::Intent if query.before.is_some() => End::Elsewhere,
             Phase::Intent => End::Unknown,
         };

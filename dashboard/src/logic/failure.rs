@@ -2,14 +2,15 @@
 
 use latchkey_api::problem::{Code, Problem};
 
-/// Why a request has no answer.
+/// Why a request to the admin API has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// The server has not answered.
     Unreachable,
     /// The server says why.
     Problem(Box<Problem>),
-    /// Something has answered that is not this API.
+    /// The response, which has this HTTP status, is not in the API's format. A proxy may have sent
+    /// it.
     Foreign(u16),
 }
 

@@ -26,7 +26,7 @@ pub struct Figure {
     pub to: Link,
 }
 
-/// The three things that Latchkey is watched for.
+/// The overview's three figures: keys in flight, the conflict rate, and retry budgets.
 #[must_use]
 pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
     let sums = total(statistics, None);

@@ -30,7 +30,7 @@ pub fn write(filters: &impl Serialize) -> String {
     if text.is_empty() { text } else { format!("?{text}") }
 }
 
-/// Whether `query` leaves any open key out.
+/// Whether `query` has any filter. Sorting and paging do not count.
 #[must_use]
 pub fn narrows(query: &KeyQuery) -> bool {
     let KeyQuery { sort, reverse, page, limit, .. } = *query;

@@ -29,14 +29,14 @@ pub enum Pause {
     Hidden,
 }
 
-/// How things stand.
+/// Whether the page is up to date.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// The first response is still to come.
     Waiting,
     /// The page is up to date.
     Live,
-    /// The page shows data from this time.
+    /// The last request has failed. The time is that of the last successful one, if any.
     Stale(Option<u64>, Failure),
     /// Polling is paused. The page shows data from this time.
     Paused(Option<u64>, Pause),
@@ -45,13 +45,21 @@ pub enum Standing {
 /// The state of polling.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Connection {
+    /// The usual time between requests.
     every_ms: u64,
+    /// When the last successful request ended.
     answered_at: Option<u64>,
+    /// When the last request ended, successful or not.
     ended_at: Option<u64>,
+    /// Why the last request failed, and how many have failed in a row.
     failed: Option<(Failure, u32)>,
+    /// The current reasons to pause, sorted.
     pauses: Vec<Pause>,
+    /// Whether to poll once, even while paused.
     wanted_now: bool,
+    /// Whether the server's event stream is connected.
     is_connected: bool,
+    /// Whether that stream has reported a change since the last request began.
     has_news: bool,
 }
 
@@ -79,7 +87,7 @@ impl Connection {
         Self { every_ms, ..Self::default() }
     }
 
-    /// A request begins. What changes from now on needs another one.
+    /// Records that a request begins. A change that is reported from now on needs another request.
     pub fn asked(&mut self) {
         self.wanted_now = false;
         self.has_news = false;
@@ -109,7 +117,7 @@ impl Connection {
     pub fn pause(&mut self, why: Pause, on: bool) {
         self.pauses.retain(|pause| *pause != why);
         if on {
-            // The page shows the first one.
+            // Keep them sorted, because the page names only the first reason.
             let index = self.pauses.partition_point(|before| *before < why);
             self.pauses.insert(index, why);
         }
@@ -143,6 +151,8 @@ impl Connection {
         self.wanted_now || self.pauses.is_empty() && now >= ended.saturating_add(self.pause_ms())
     }
 
+    /// How long to wait after the last request. Temporary failures double the wait each time, and
+    /// any other failure gets the longest wait at once.
     fn pause_ms(&self) -> u64 {
         match &self.failed {
             None if self.has_news => self.every_ms.min(SHOWN_EVERY_MS),
@@ -156,7 +166,7 @@ impl Connection {
         }
     }
 
-    /// How things stand.
+    /// Whether the page is up to date. A failure outranks a pause.
     #[must_use]
     pub fn standing(&self) -> Standing {
         match (&self.failed, self.pauses.first(), self.answered_at) {

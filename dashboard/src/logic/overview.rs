@@ -5,8 +5,8 @@ use latchkey_api::budgets::BudgetView;
 use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::{Finding, FindingKind};
 
-/// The findings that get a line. Lost data has a banner on every page, and observe mode can have
-/// its card.
+/// The findings that get a line. Lost data gets none, because it has a banner on every page. Nor do
+/// observed duplicates if all rules only observe, because their card says it.
 #[must_use]
 pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
     let is_shown_otherwise = |finding: &Finding| {
@@ -22,8 +22,8 @@ pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
         .collect()
 }
 
-/// The notes that stand next to "No problem seen", and the others. The rules' modes are in their
-/// rows.
+/// The notes in two lists: those about a lack of traffic, which stand next to "No problem seen",
+/// and the others. Notes that a rule observes are dropped, because the rule's row says so.
 #[must_use]
 pub fn notes(overview: &Overview) -> (Vec<Finding>, Vec<Finding>) {
     let notes = overview.status.notes.iter().filter(|note| note.kind != FindingKind::Observing);
@@ -45,8 +45,8 @@ pub fn only_observes(overview: &Overview) -> bool {
         && overview.statistics.open.in_flight() == 0
 }
 
-/// Whether it has rejected a retry in the last minute, which is what the status and the overview
-/// count.
+/// Whether `budget` has rejected a retry in the last minute, which is what the status and the
+/// overview count.
 #[must_use]
 pub const fn is_spent(budget: &BudgetView) -> bool {
     budget.shed_in_a_minute > 0

@@ -134,7 +134,7 @@ impl Route {
         }
     }
 
-    /// Its path and its title. Those of a key end with its identity.
+    /// Its path and its title. For a key, the caller appends the identity to both.
     const fn names(&self) -> (&'static str, &'static str) {
         match self {
             Self::Overview => ("", "Overview"),
@@ -176,6 +176,7 @@ impl Route {
         }
     }
 
+    /// The identity (the server's id) of the key that this page shows. Empty for other pages.
     fn identity(&self) -> &str {
         if let Self::Key(identity) = self { identity } else { "" }
     }
@@ -183,13 +184,15 @@ impl Route {
     /// Its path, below the base path.
     #[must_use]
     pub fn path(&self) -> String {
-        format!("/{}{}", self.names().0, self.identity())
+        let (path, _title) = self.names();
+        format!("/{path}{}", self.identity())
     }
 
     /// What it is called.
     #[must_use]
     pub fn title(&self) -> String {
-        format!("{}{}", self.names().1, start(self.identity()))
+        let (_path, title) = self.names();
+        format!("{title}{}", start(self.identity()))
     }
 }
 

@@ -1,4 +1,7 @@
-//! Statistics as series of points over a window of time.
+//! Turns the server's statistics into the points of the dashboard's charts, and formats shares.
+//!
+//! The statistics have *spans*, each with the sums of `width_s` seconds, and *wholes*, with the
+//! sums of the whole time window.
 //!
 //! The server omits empty spans, so they become zeros here. In a long window, several spans make
 //! one point, so that the points fit the chart.
@@ -8,6 +11,9 @@ use std::ops::Range;
 use latchkey_api::latency::{BOUNDS_MS, percentile};
 
 use latchkey_api::statistics::{Statistics, Sums, Whole};
+
+/// A span that ends less than this before the first span with results may still get its own.
+const REPORT_DELAY_S: u64 = 30;
 
 pub use super::deprecated::count_of;
 
@@ -45,8 +51,8 @@ pub fn add_earlier(now: &mut Statistics, before: Statistics) {
     now.spans.splice(0..0, earlier);
 }
 
-/// The points of `statistics` within `shown`, which is in s since the Unix epoch, over all clients
-/// in it, and over all rules unless one is asked for.
+/// The chart's points within `shown`, which is in s since the Unix epoch. Each sums up all clients,
+/// and all rules unless `rule` names one.
 #[must_use]
 pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -> Points {
     let Statistics { from_s: first_s, to_s, .. } = *statistics;
@@ -60,7 +66,9 @@ pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -
     let step_s = width_s * spans_per_point;
     let count = length_s.div_ceil(step_s).min(POINTS_MAX);
 
-    // A recent span without results only waits for its gateway's report.
+    // Servers up to 0.5.0 stored no `results` (what each client got), so these are derived from the
+    // other sums of old spans. A span counts as old if it ends well before the first span with
+    // results. A later span without results only waits for its gateway's report.
     let first_results_s = statistics
         .spans
         .iter()
@@ -74,7 +82,7 @@ pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -
         let Some(point) = sums.get_mut(index) else { continue };
 
         let mut span_sums = span.sums.clone();
-        if span.start_s + width_s + 30 <= first_results_s {
+        if span.start_s + width_s + REPORT_DELAY_S <= first_results_s {
             span_sums.derive_missing_results();
         }
         point.join(&span_sums);
@@ -95,8 +103,8 @@ pub fn total(statistics: &Statistics, rule: Option<&str>) -> Sums {
     total
 }
 
-/// `items`, those with the largest number first. They are few, and a sort of the standard library
-/// is a lot of code for a page to load.
+/// Sorts `items` by `number`, the largest first. Equal ones keep their order. They are few, and the
+/// standard library's sort would enlarge the dashboard's download.
 #[must_use]
 pub fn most_first<T>(items: Vec<T>, number: impl Fn(&T) -> u64) -> Vec<T> {
     let mut sorted = Vec::with_capacity(items.len());
@@ -126,7 +134,7 @@ pub fn share(number: u64, requests: u64) -> String {
     }
 }
 
-/// Bars for `numbers`, each 4 wide and up to 24 high.
+/// An SVG path with a bar for each of `numbers`, 4 units apart and up to 24 high.
 #[must_use]
 pub fn trend(numbers: &[u64]) -> String {
     let most = numbers.iter().copied().max().unwrap_or(0).max(1);

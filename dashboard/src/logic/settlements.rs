@@ -93,7 +93,7 @@ pub fn set_selected(choices: &mut SettleChoices, column: &str, value: &str, is_s
     choices.only = Some(LineSelection { column: column.to_owned(), values });
 }
 
-/// The template that is just the cell of `column`.
+/// The template `{column}`, which the server replaces with each line's cell in that column.
 #[must_use]
 pub fn template_of(column: &str) -> String {
     format!("{{{column}}}")
@@ -105,7 +105,8 @@ pub fn has_match(preview: &SettlementPreview) -> bool {
     preview.rows.iter().any(|row| row.line.is_some())
 }
 
-/// The preview's notes, without those that repeat a doubt of the table.
+/// The preview's notes, without those that repeat a row's `doubt`: its sentence on what speaks
+/// against a change.
 #[must_use]
 pub fn further_notes(preview: &SettlementPreview) -> Vec<String> {
     let mut notes = preview.notes.clone();

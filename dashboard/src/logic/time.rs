@@ -3,7 +3,8 @@
 use latchkey_api::text::many;
 pub use latchkey_api::text::{count, size, span};
 
-/// How long `at_us` is ago at `now_us`. Clocks differ a little: the future is now.
+/// How long before `now_us` the time `at_us` was. Clocks differ a little, so a time in the future
+/// counts as now.
 #[must_use]
 pub fn age(at_us: u64, now_us: u64) -> String {
     span(now_us.saturating_sub(at_us))
@@ -62,10 +63,11 @@ pub fn wait(at_us: u64, now_us: u64) -> Option<String> {
 /// The forms in which the server's sentences have a time. `0` stands for any digit.
 const TIME_FORMS: [&str; 2] = ["0000-00-00 00:00:00 UTC", "0000-00-00T00:00:00Z"];
 
-/// `text` with each time as `write` has it. `write` gets a time such as `2026-12-30T00:47:39Z`.
+/// Replaces each UTC time in `text` with what `write` returns for it, unless that is `None`.
+/// `write` gets a time such as `2026-12-30T00:47:39Z`.
 ///
-/// The audit log keeps the sentences of doubts for a year, so their times cannot come in a field of
-/// their own.
+/// The server's warnings have their times inside the sentence. The audit log keeps these
+/// sentences for a year, so the times cannot move to a field of their own.
 #[must_use]
 pub fn replace_times(text: &str, write: impl Fn(&str) -> Option<String>) -> String {
     let mut replaced = String::new();

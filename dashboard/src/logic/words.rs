@@ -43,7 +43,8 @@ impl Tone {
     }
 }
 
-/// What Latchkey would have done with an observed request.
+/// What Latchkey would have done with a request that its rule only observed. The text completes
+/// "Latchkey would have".
 #[must_use]
 pub fn observed_as(request: &ObservedRequest) -> String {
     let Some(observed_as) = request.observed_as.known() else {
@@ -106,7 +107,8 @@ pub fn outcome(outcome: Open<OperationOutcome>) -> (&'static str, Tone) {
     (outcome.text(OperationOutcome::label), tone)
 }
 
-/// The name of a key's result, and how good it is.
+/// The name of a change's result for one key, and how good it is. A key with doubts (the server's
+/// safety warnings) was skipped.
 #[must_use]
 pub fn result(result: &Operated) -> (&'static str, Tone) {
     if result.doubts.is_empty() {
@@ -189,7 +191,8 @@ pub fn happened(what: Open<What>) -> (&'static str, Tone) {
         What::Suspected | What::Contradicted | What::Held => Tone::Warn,
     };
 
-    // Scripts read the protocol's words in the command's output.
+    // `label` has the protocol's words, because scripts read them in the command line's output. The
+    // dashboard uses plainer ones for these two.
     let label = if what == What::Claimed {
         "Started"
     } else if what == What::Renewed {
@@ -221,7 +224,8 @@ pub fn client(name: &str) -> &str {
     if name.is_empty() { "anonymous" } else { name }
 }
 
-/// A client's name in statistics, which cannot tell any number of them apart.
+/// A client's name in statistics. These track a limited number of clients, and count the rest under
+/// the empty name, with the anonymous ones.
 #[must_use]
 pub fn counted_client(name: &str) -> &str {
     if name.is_empty() { "anonymous and other clients" } else { name }

@@ -15,12 +15,13 @@ const RIGHT_MARGIN: u64 = 8;
 pub(super) const TOP: u64 = 10;
 pub(super) const BOTTOM: u64 = 174;
 
-/// A scale has at most this many lines above its base, and counts at least as far: a single request
-/// must not look like a peak.
+/// The most grid lines above the base line. The scale also reaches at least this value, so that a
+/// single request does not look like a peak.
 const LINES_MAX: u64 = 4;
 
-/// The room that a time label needs, and the possible steps between labels, in s.
+/// The width that a time label needs, in pixels.
 const TIME_WIDTH: u64 = 56;
+/// The possible distances between time labels, in s.
 const TIMES_S: [u64; 15] = [
     10,
     30,
@@ -46,8 +47,9 @@ pub(super) struct Plot {
     pub(super) width: u64,
     /// How many points there are from left to right.
     pub(super) points: u64,
-    /// The scale's step and its end.
+    /// The difference in value between two grid lines.
     step: u64,
+    /// The value at the highest grid line.
     top: u64,
 }
 
@@ -75,12 +77,12 @@ impl Plot {
         LEFT + (self.right() - LEFT) * index / points
     }
 
-    /// To the nearest pixel.
+    /// The y position of `value`, to the nearest pixel. It computes half pixels, and then rounds.
     pub(super) const fn y(self, value: u64) -> u64 {
         BOTTOM - (value.saturating_mul(2 * (BOTTOM - TOP)) / self.top).div_ceil(2)
     }
 
-    /// Lines at round numbers.
+    /// Draws the horizontal grid lines, each with its value.
     pub(super) fn scale(self, svg: &mut String, chart: &Chart) {
         let right = self.right();
         let label_x = LEFT - 8;
@@ -95,7 +97,7 @@ impl Plot {
         }
     }
 
-    /// Round times or days below the plot, as far apart as they need to be.
+    /// Draws round local times or days below the plot, far enough apart for their labels to fit.
     pub(super) fn times(self, svg: &mut String, chart: &Chart, to_local: ToLocal) {
         let length_s = chart.step_s * self.points;
         let width = self.right() - LEFT;
@@ -107,8 +109,9 @@ impl Plot {
         let y = BOTTOM + 18;
         let _ = write!(svg, r#"<text class="y" x="{zone_x}" y="{y}">{zone}</text>"#);
 
-        // If clocks change within the chart, round times shift. Zones differ by quarters of an
-        // hour.
+        // Labels belong at round local times, and these shift if clocks change within the chart. So
+        // test candidates that are `every_s` apart. Zones differ by multiples of 15 minutes, so for
+        // labels an hour or more apart, those are the only candidates.
         let every_s = if apart_s >= 3_600 { 900 } else { apart_s.min(60) };
         let first_s = chart.from_s.next_multiple_of(every_s);
         let every_s = usize::try_from(every_s).unwrap_or(60);
@@ -145,7 +148,8 @@ fn time_label(chart: &Chart, local_s: u64, apart_s: u64) -> String {
     clock
 }
 
-/// The smallest of 1, 2, 5, 10, … that reaches `highest` in a few steps.
+/// The difference between grid lines: the smallest of 1, 2, 5, 10, … that reaches `highest` in
+/// [`LINES_MAX`] steps.
 fn step(highest: u64) -> u64 {
     let mut power = 1_u64;
     while power.saturating_mul(5 * LINES_MAX) < highest {

@@ -1,11 +1,14 @@
-//! Drawings of charts, as SVG.
+//! Draws the dashboard's charts as SVG.
+//!
+//! A chart has layers (its series), each with a value for each point (a stretch of time). A layer's
+//! `number` selects its colour through the CSS class `s1` to `s7`.
 
 use std::fmt::Write as _;
 
 use super::axes::{BOTTOM, HEIGHT, Plot, TOP};
 use super::{Chart, Layer, Shape, ToLocal};
 
-/// Lines differ in their dashes, and not only in their colour.
+/// The SVG dash pattern of each series, by its number from 1. So lines differ in more than colour.
 const DASHES: [&str; 7] = ["", "6 3", "7 4", "", "2 3", "1 4", ""];
 
 /// The chart as markup: a legend and a drawing of this width in CSS pixels, whose parts are named
@@ -91,6 +94,8 @@ fn tooltips(svg: &mut String, chart: &Chart, to_local: ToLocal, plot: Plot) {
     }
 }
 
+/// Draws a bar for each point, with the layers stacked from the bottom up. In SVG, y grows
+/// downwards.
 fn bars(svg: &mut String, chart: &Chart, plot: Plot) {
     // The top of each point's stack so far.
     let mut tops = vec![BOTTOM; chart.point_count()];

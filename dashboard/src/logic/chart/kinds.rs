@@ -7,7 +7,8 @@ use latchkey_api::statistics::{Outcomes, Sums};
 use super::{Chart, Layer, Shape, Unit};
 use crate::logic::series::{Points, most_first, quantile_ms, rate};
 
-/// A series by its name, number and the value of each point.
+/// A series: its name, the number of its colour (1 to 7, as in the style sheet), and the function
+/// that takes its value from the sums of one point in time. `None` leaves a gap.
 type Series = (&'static str, u8, fn(&Sums) -> Option<u64>);
 
 fn chart(points: &Points, shape: Shape, unit: Unit, series: &[Series]) -> Chart {
@@ -25,6 +26,7 @@ fn chart(points: &Points, shape: Shape, unit: Unit, series: &[Series]) -> Chart 
 pub fn outcomes(points: &Points) -> Chart {
     let [succeeded, declined, failed, unknown, stopped, other] = Outcomes::LABELS;
     let series: [Series; 6] = [
+        // `failed` includes the unknown outcomes, which have their own series.
         (failed, 7, |sums| Some(sums.outcomes().failed - sums.outcomes().unknown)),
         (unknown, 5, |sums| Some(sums.outcomes().unknown)),
         (declined, 3, |sums| Some(sums.outcomes().declined)),
@@ -45,7 +47,7 @@ pub fn conflict_rate(points: &Points) -> Chart {
     chart(points, Shape::Lines, Unit::Part, &series)
 }
 
-/// How long the store took for claims.
+/// How long the store took for claims: the step in which a request gets the right to run.
 #[must_use]
 pub fn claim_latency(points: &Points) -> Chart {
     let series: [Series; 2] = [
@@ -55,7 +57,7 @@ pub fn claim_latency(points: &Points) -> Chart {
     chart(points, Shape::Lines, Unit::Ms, &series)
 }
 
-/// The series of the most frequent codes, in this order.
+/// The colours of the most frequent error codes, in this order.
 const CODE_SERIES: [u8; 5] = [7, 3, 5, 2, 4];
 
 /// The errors that clients got: the most frequent codes, and all others together.

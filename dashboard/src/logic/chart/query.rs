@@ -37,8 +37,8 @@ impl ChartQuery {
         self.from.unwrap_or(0)..self.to.unwrap_or(u64::MAX)
     }
 
-    /// The chosen window in minutes, or a longer one once the time that you zoomed in on has left
-    /// it.
+    /// The window to load, in minutes: the shortest of [`WINDOWS`] that covers the chosen minutes,
+    /// and reaches back to the time that you zoomed in on.
     #[must_use]
     pub fn window(&self, now_s: u64) -> u64 {
         let age = self.from.map_or(0, |from| now_s.saturating_sub(from).div_ceil(60));

@@ -20,7 +20,8 @@ pub fn cli(root: &str, act: Option<KeyAction>, identity: &str) -> String {
     format!("latchkey keys {} {identity}{status} --reason 'why' --server {server}", act.name())
 }
 
-/// The same with curl.
+/// Like [`cli`], with curl. `seen` is the version of the key on the screen: the server refuses the
+/// change if the key has another by then.
 #[must_use]
 pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -> String {
     let key = quoted(&format!("{root}{PREFIX}/keys/{identity}"));
@@ -38,6 +39,7 @@ pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -
 /// Lists keys as they are listed here, with `latchkey`.
 #[must_use]
 pub fn cli_list(root: &str, query: &KeyQuery) -> String {
+    // Write the query as for a URL and read it back, to get each filter's name and value.
     let filters: Vec<(String, String)> = filters::read(&filters::write(query));
     let options: String = filters.iter().map(|(name, value)| cli_option(name, value)).collect();
     format!("latchkey keys list{options} --server {}", quoted(root))

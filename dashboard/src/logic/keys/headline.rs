@@ -37,7 +37,8 @@ pub fn second_line(key: &KeySummary) -> Option<&'static str> {
     }
 }
 
-/// What happens without you, unless the headline or the question about a stuck key says that.
+/// What happens next if no operator acts. `None` if the rest of the page says that already.
+/// `on_ambiguous` is what the key's rule does after an unknown outcome.
 #[must_use]
 pub fn next_step(key: &KeySummary, on_ambiguous: &str) -> Option<&'static str> {
     match key.state.known()? {
@@ -52,8 +53,8 @@ pub fn next_step(key: &KeySummary, on_ambiguous: &str) -> Option<&'static str> {
     }
 }
 
-/// The try that has paid an order, or may pay it. With several, to reopen one would not free the
-/// order.
+/// The only try (attempt with its own key) that has paid an order, or may pay it. `None` if there
+/// are several, because reopening one of them would not free the order.
 #[must_use]
 pub fn paying_try(tries: &[OrderTry]) -> Option<&OrderTry> {
     let mut paying = tries

@@ -8,8 +8,8 @@
 use latchkey_api::keys::KeyState;
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 
-/// What is recorded for a request that must never run. Its client hears that the outcome is unknown
-/// if another key has paid, so it does not pay with yet another key.
+/// The status that is recorded for a request that must never run. If another key has paid, the
+/// client is told that the outcome is unknown, so that it does not pay with yet another key.
 const NEVER_RUN_STATUS: u16 = 409;
 
 /// An action that a doubt suggests.
@@ -64,6 +64,7 @@ pub fn remedies(doubts: &[&Doubt], state: KeyState) -> Vec<Remedy> {
             DoubtKind::OrderPaid | DoubtKind::LineFitsOtherKey | DoubtKind::OldEvidence => continue,
         };
 
+        // A remedy with a status resolves the key, which a completed key does not allow.
         let is_possible = remedy.status().is_none() || state != KeyState::Completed;
         if is_possible && !remedies.contains(&remedy) {
             remedies.push(remedy);

@@ -37,8 +37,8 @@ pub fn doubt_ends_at_us(result: &Operated) -> Option<u64> {
     result.key.as_ref()?.may_run_until_us
 }
 
-/// Times do not count: those of doubts that end by themselves, and those at which resolved and kept
-/// keys expire.
+/// Whether two results can share a line. Their texts may differ in a time: when a doubt ends by
+/// itself, or when a resolved or kept key expires.
 fn are_equal(one: &Operated, other: &Operated) -> bool {
     if doubt_ends_at_us(one).is_some() && doubt_ends_at_us(other).is_some() {
         return true;

@@ -13,10 +13,12 @@ use crate::logic::series::most_first;
 pub struct Selection {
     /// The keys, by identity.
     keys: BTreeMap<String, KeySummary>,
+    /// The identity of the key that was toggled last, where a range begins.
     last: Option<String>,
 }
 
-/// The row `step` away from `current` in `rows`. If it does not exist, the first or the last.
+/// The identity in `rows` that is `step` away from `current`, stopping at both ends. Without a
+/// current row, a step down gives the first row, and a step up the last.
 #[must_use]
 pub fn moved(rows: &[String], current: Option<&str>, step: isize) -> Option<String> {
     let last = rows.len().checked_sub(1)?;
