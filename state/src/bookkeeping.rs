@@ -136,8 +136,10 @@ impl Bookkeeping {
     }
 
     /// Updates the search index after the store has written or confirmed the key's record.
-    /// `store_time` is the clock in the store's answer. If it is unknown, a replayed key is not
-    /// indexed, because those have an hourly limit.
+    ///
+    /// `store_time` is the clock in the store's answer. A server indexes only a limited number of
+    /// replayed keys in each hour, and needs the time to apply that limit. So without `store_time`,
+    /// it skips a replayed key.
     pub(crate) fn after_replies_are_final(
         &self,
         updates: SideUpdates,
@@ -174,7 +176,8 @@ impl Bookkeeping {
         search.and(labels).and(strangers).and(duplicates).and(double_payments)
     }
 
-    /// How many updates each write buffer has dropped.
+    /// How many updates were dropped by the buffers of the search index, of the labels, and of the
+    /// eviction queues. The other writers report no such count.
     pub(crate) fn dropped(&self) -> [Dropped; 3] {
         [self.search.dropped(), self.labels.dropped(), self.strangers.overflow()]
     }

@@ -1,4 +1,7 @@
 //! The HTTP client for outgoing calls, with its trusted CAs and its DNS resolver.
+//!
+//! The server uses it for notifications, for single sign-on, and for *questions*: calls that ask a
+//! service what has happened to a request with an unknown outcome.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -16,8 +19,12 @@ use rustls::{ClientConfig, RootCertStore};
 /// The most header lines of a response.
 const HEADERS_MAX: usize = 128;
 
-/// For each host. A burst of questions must not leave all its connections open.
+/// The most idle connections to each host. Many questions at once open a connection each, and
+/// those must not all stay open afterwards.
 const IDLE_CONNECTIONS_MAX: usize = 3;
+
+/// The system's resolver wants a port with the host. `reqwest` replaces 0 with the URL's port.
+const NO_PORT: u16 = 0;
 
 /// Private certificate authorities, which the server trusts for one kind of peer.
 #[derive(Clone, Default)]
@@ -84,14 +91,16 @@ pub(crate) fn cause(error: reqwest::Error) -> String {
 
 type Lookup = BoxFuture<'static, Result<Vec<SocketAddr>, String>>;
 
-/// The running lookups, by host. The system's resolver takes a thread for each, so calls to one
-/// host share one.
+/// The running DNS lookups, by host. The system's resolver blocks a thread for each lookup, so
+/// concurrent calls to one host share a lookup.
 ///
-/// Hosts come from the settings, or from the provider of single sign-on.
+/// That bounds the threads, because the hosts are few: they come from the settings or from the
+/// provider of single sign-on, and no client can add any.
 #[derive(Default)]
 struct SharedLookups(Mutex<HashMap<String, WeakShared<Lookup>>>);
 
 impl Resolve for SharedLookups {
+    /// Joins the running lookup of the host `name`, or starts a new lookup.
     fn resolve(&self, name: Name) -> Resolving {
         let mut running = self.0.lock();
         // Drop the lookups that have ended, or that nobody waits for.
@@ -99,12 +108,14 @@ impl Resolve for SharedLookups {
 
         let host = name.as_str();
         let lookup = running.get(host).and_then(WeakShared::upgrade).unwrap_or_else(|| {
-            let found = tokio::net::lookup_host((host.to_owned(), 0));
-            let found =
-                found.map(|found| found.map(Vec::from_iter).map_err(|error| error.to_string()));
-            let lookup = found.boxed().shared();
-            running.extend(lookup.downgrade().map(|weak| (host.to_owned(), weak)));
-            lookup
+            let new_lookup = tokio::net::lookup_host((host.to_owned(), NO_PORT))
+                .map(|addresses| addresses.map(Vec::from_iter).map_err(|error| error.to_string()))
+                .boxed()
+                .shared();
+            if let Some(weak) = new_lookup.downgrade() {
+                running.insert(host.to_owned(), weak);
+            }
+            new_lookup
         });
         Box::pin(async { Ok(Box::new(lookup.await?.into_iter()) as Addrs) })
     }

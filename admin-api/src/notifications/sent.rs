@@ -28,6 +28,9 @@ const PAUSE_US: u64 = MINUTE_US;
 /// can flicker.
 const FINDING_KEPT_US: u64 = 5 * PAUSE_US;
 
+/// The most rows that [`was_notified`] reads. Each kind of message has one row.
+const ROWS_MAX: usize = 256;
+
 /// What the store has for one kind of message.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -83,7 +86,7 @@ pub(super) async fn take_turn(
 ) -> Result<TurnResult, StoreError> {
     let announced = announced_by_0_5(driver, situation).await?;
     table(driver)
-        .update(name(situation.kind), |row, moment| {
+        .update(current_row_name(situation.kind), |row, moment| {
             let mut sent: Sent = row.unwrap_or_default();
             sent.covered.digests.extend(announced.iter().cloned());
             decide_turn(sent, situation, moment.now)
@@ -92,7 +95,7 @@ pub(super) async fn take_turn(
 }
 
 /// The digests of the duplicates that servers of 0.5.0 have announced, so that an upgrade repeats
-/// no message.
+/// no message. They are in the old row for duplicates: see [`current_row_name`].
 async fn announced_by_0_5(
     driver: &Driver,
     situation: &Situation,
@@ -100,8 +103,8 @@ async fn announced_by_0_5(
     if situation.kind != Kind::SuspectedDuplicates || situation.items.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let row = table(driver).get(row_name(&situation.kind.name())).await?;
-    Ok(row.unwrap_or_default().covered.digests)
+    let old_row = table(driver).get(row_name(&situation.kind.name())).await?;
+    Ok(old_row.unwrap_or_default().covered.digests)
 }
 
 /// Decides whether this server sends a message now. It also returns what to write to the store, if
@@ -111,11 +114,7 @@ fn decide_turn(
     situation: &Situation,
     now: StoreTime,
 ) -> (Option<RowChange<Sent>>, TurnResult) {
-    // The situation must have been read a minute after the last call. Counting from `now` would let
-    // a slow server act on what it read before another server's message.
-    let is_due = situation.read_at.0 >= sent.called_at_us.saturating_add(PAUSE_US);
-    let has_clock_gone_back = sent.called_at_us > now.plus(PAUSE_US).0;
-    if !is_due && !has_clock_gone_back {
+    if is_too_soon(&sent, situation, now) {
         return (
             None,
             sent.failure.map_or(TurnResult::NothingToSend, TurnResult::WaitsAfterFailure),
@@ -137,13 +136,27 @@ fn decide_turn(
         );
     }
 
-    // Nothing is new, but forget what has ended in two cases. If `unnamed` fell from 9 to 5, a rise
-    // to 7 would otherwise be no news. And a declined proposal can be made again.
+    note_nothing_new(&mut sent, situation);
+    (if sent == stored { None } else { put(sent) }, TurnResult::NothingToSend)
+}
+
+/// Whether the pause after the last call still lasts.
+const fn is_too_soon(sent: &Sent, situation: &Situation, now: StoreTime) -> bool {
+    // The situation must have been read a minute after the last call. Counting from `now` would let
+    // a slow server act on what it read before another server's message.
+    let is_due = situation.read_at.0 >= sent.called_at_us.saturating_add(PAUSE_US);
+    let has_clock_gone_back = sent.called_at_us > now.plus(PAUSE_US).0;
+    !is_due && !has_clock_gone_back
+}
+
+/// Updates `sent` when no message is needed. An earlier call's failure then no longer matters.
+fn note_nothing_new(sent: &mut Sent, situation: &Situation) {
+    // Forget what has ended in two cases. If `unnamed` fell from 9 to 5, a rise to 7 would
+    // otherwise be no news. And an operator's proposal that was declined can be made again.
     if situation.unnamed < sent.covered.unnamed || situation.kind == Kind::Proposals {
         sent.covered = Covered::of(situation);
     }
     sent.failure = None;
-    (if sent == stored { None } else { put(sent) }, TurnResult::NothingToSend)
 }
 
 /// Uncovers the findings that no server has had for [`FINDING_KEPT_US`]. The time of one that is
@@ -182,12 +195,12 @@ pub(super) async fn end_turn(
             Err(why) => Sent { failure: Some(why.clone()), ..sent },
         })
     };
-    table(driver).update(name(situation.kind), |row, _| (note(row), ())).await
+    table(driver).update(current_row_name(situation.kind), |row, _| (note(row), ())).await
 }
 
 /// Whether the last message has arrived. `None` if none has been sent.
 pub(crate) async fn was_notified(driver: &Driver) -> Result<Option<bool>, StoreError> {
-    let rows = table(driver).rows(256).await?.into_iter().map(|(_, sent)| sent);
+    let rows = table(driver).rows(ROWS_MAX).await?.into_iter().map(|(_, sent)| sent);
     let last = rows.filter(|sent| sent.called_at_us > 0).max_by_key(|sent| sent.called_at_us);
     Ok(last.map(|sent| sent.delivered_at_us == sent.called_at_us))
 }
@@ -220,9 +233,13 @@ fn put(sent: Sent) -> Option<RowChange<Sent>> {
     Some(RowChange::Put(sent, Kept::Listed))
 }
 
-fn name(kind: Kind) -> Name {
-    // Duplicates have a row with another name than their kind. In the row with that name, servers
-    // of 0.4.0 count all duplicates that there ever were, also checked ones.
+/// The name of the row that this version keeps for `kind`. Only for duplicates does it differ from
+/// the kind's own name.
+///
+/// Two older versions share the *old row*, which has that name. 0.5.0 lists in it the duplicates
+/// that it has announced. But 0.4.0 counts in it all duplicates that there ever were, also checked
+/// ones, and that count would hide new duplicates.
+fn current_row_name(kind: Kind) -> Name {
     if kind == Kind::SuspectedDuplicates {
         return row_name("latchkey.unchecked_duplicates");
     }

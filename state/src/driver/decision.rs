@@ -28,9 +28,11 @@ pub(super) struct BatchOperation {
     /// The index of the operation in the batch, and of its result.
     pub(super) index: usize,
     pub(super) operation: Operation,
-    /// If the key's storage names point to each other in a cycle, the claim ignores the pointer to
-    /// this name: see [`Env::void_mark`]. Only for a key with storage names from an earlier
-    /// configuration.
+    /// The target of a forwarding pointer that this claim ignores. Almost always `None`.
+    ///
+    /// After a change of the configuration, a key can have an old and a new name in the store, and
+    /// one name then points to the other. If both point to each other, no claim could ever run. So
+    /// the claim under one name ignores the pointer to the other: see [`Env::void_mark`].
     pub(super) void_mark: Option<Identity>,
 }
 
@@ -113,9 +115,14 @@ impl DecisionInput<'_> {
         decision
     }
 
-    /// Adds to `decision` the updates of the search index, and of the list of keys that share this
-    /// key's label. `progress_before` and `stored_key`, the client's key, come from the record as
-    /// it was before the operations.
+    /// Sets three independent fields of `decision.updates`, each only if it is needed:
+    ///
+    /// * `label` updates the list of keys that share this key's label.
+    /// * `completed` adds a key that has just ended to the search index.
+    /// * `replayed` repairs the search index, which may lack a key that ended earlier.
+    ///
+    /// `progress_before` and `stored_key`, the client's key, come from the record as it was before
+    /// the operations.
     fn plan_bookkeeping(
         &self,
         decision: &mut Decision,
@@ -139,24 +146,34 @@ impl DecisionInput<'_> {
             updates.label = LabelNote::of(self.name, record);
         }
 
-        // Index an order when another key tries to pay it: operators search by any of its keys, and
-        // the previous key may have ended without a result. An order has one *try* for each key.
+        // Index a record once it is resolved. Also index an order when another key tries to pay it:
+        // operators search by any of its keys, and the previous key may have ended without a
+        // result. An order has one *try* for each key.
         let follows_other_try = begins_attempt(replies) && record.tries().count() > 1;
         if *has_changed && (!record.unresolved() || follows_other_try) {
             updates.completed = Some(self.search_terms(record, stored_key));
         }
 
-        // Add a replayed key to the search index if it has no `trail` field: versions without the
-        // index did not write that field either. Always index an order: if a crash lost its index
-        // entry, its service could never find it to allow another payment.
         if replies.iter().any(is_replay) {
-            updates.replayed = if record.trail.is_none() || record.is_order() {
-                Some(self.search_terms(record, stored_key))
-            } else {
-                // Index a stored error by rule and status: an older server or a crash may have left
-                // that out.
-                SearchTerms::of_stored_error(self.name, record)
-            };
+            updates.replayed = self.terms_that_index_may_lack(record, stored_key);
+        }
+    }
+
+    /// The search terms of a replayed `record` that are worth indexing again, if any.
+    fn terms_that_index_may_lack(
+        &self,
+        record: &Record,
+        stored_key: Option<&str>,
+    ) -> Option<SearchTerms> {
+        // A record without the `trail` field may be from a version without the search index, which
+        // did not write that field either. Always index an order: if a crash lost its index entry,
+        // its service could never find it to allow another payment.
+        if record.trail.is_none() || record.is_order() {
+            Some(self.search_terms(record, stored_key))
+        } else {
+            // Index a stored error by rule and status: an older server or a crash may have left
+            // that out.
+            SearchTerms::of_stored_error(self.name, record)
         }
     }
 
@@ -206,9 +223,10 @@ impl Decision {
     fn apply(&mut self, operation: &Operation, placeholder: Option<&Placeholder>, env: &Env) {
         let event = &operation.event;
         let record = self.record.take();
-        // The transition consumes the record, so first take what is needed to find duplicates:
-        // whether an operator or the service has allowed this retry, and in a session
-        // (`one_at_a_time`), the entry that its request with an unknown outcome has so far.
+        // The transition consumes the record, so first take two facts for the operators' list of
+        // duplicates. `release` says whether an operator or the service has allowed this retry.
+        // `entry_before` is only for a session (`one_at_a_time`), whose requests are listed if
+        // their outcome is unknown. It is the list's entry that this event may change or withdraw.
         let release = record.as_ref().and_then(release_of);
         let entry_before = record.as_ref().and_then(|record| Entry::before(event, record, env));
 

@@ -54,8 +54,8 @@ pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// without a claim.
 pub const OTHERS: &str = "";
 
-/// The dimensions of a statistic: namespace, rule and client. The namespace is empty if it is
-/// unknown.
+/// The dimensions of a statistic, in this order: `[namespace, rule, client]`. The namespace is
+/// empty if it is unknown.
 pub type Names<'a> = [&'a str; 3];
 
 /// The width of a time bucket.

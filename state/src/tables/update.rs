@@ -86,7 +86,8 @@ impl<T> EntryUpdate<T> {
                 self.result = Some(Ok(result));
                 return Ok(());
             }
-            // A read expects no entry, so it is done if there is none.
+            // This round was a read, which is sent as a comparison with "no entry". So `Done` means
+            // that the entry is missing, and an existing entry comes back as `Changed`.
             (Swapped::Done, None) => None,
             (Swapped::Changed(current), _) => current,
             // The write has missed its deadline, and had no effect. Begin again with a read.

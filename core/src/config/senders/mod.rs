@@ -1,4 +1,8 @@
-//! Senders of events. `senders/facts.rs` has what each of them documents.
+//! The senders of webhooks that Latchkey knows, such as Stripe.
+//!
+//! A [`Source`] is only the name that a user writes in a rule, as in `source: stripe-events`.
+//! [`Source::sender`] looks up its [`Sender`]: the facts from that provider's documentation, which
+//! give the rule its defaults. `senders/facts.rs` has the values.
 
 mod facts;
 
@@ -63,7 +67,7 @@ pub struct Sender {
 }
 
 impl Source {
-    /// All known senders.
+    /// All values that `source` can have.
     pub const ALL: [Self; 14] = [
         Self::StandardWebhooks,
         Self::StripeEvents,
@@ -81,7 +85,7 @@ impl Source {
         Self::Eventbridge,
     ];
 
-    /// The sender's value in `source`, which is also the default name of its rule and its client.
+    /// The text that users write in `source`, which is also the default name of its rule and its client.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -102,7 +106,7 @@ impl Source {
         }
     }
 
-    /// The documented behaviour of this sender.
+    /// The documented behaviour of the sender that this value names.
     #[must_use]
     pub const fn sender(self) -> Sender {
         match self {

@@ -2,6 +2,21 @@
 //!
 //! A *path* names a field by its segments, such as `["order", "id"]`. The document is never built
 //! in memory: a visitor descends only where a path leads.
+//!
+//! The path `a.b` can be reached in two ways: through *nested* members, as in `{"a": {"b": 1}}`, or
+//! through a member with a *dotted* name, as in `{"a.b": 1}`.
+//!
+//! The variant `Field::Nested` is unrelated to that. It says what was found, by either way:
+//!
+//! | found at `a.b` | field |
+//! |---|---|
+//! | nothing, or `null` | `Missing` |
+//! | a string or a number | `Text` |
+//! | a boolean | `Flag` |
+//! | an array of plain values | `Nested(Some(texts))` |
+//! | an object, another array with items, or a string that does not decode | `Nested(None)` |
+//! | an empty array, or a *dead end* on the way, as in `{"a": 7}` | `INVALID` |
+//! | a repeated member | `TWICE` |
 
 use std::borrow::Cow;
 use std::fmt;
@@ -27,7 +42,8 @@ pub(super) struct Parsed {
     /// `_meta.com.example/key`.
     dotted: Vec<Field>,
     /// The indexes of paths that reach an object or an array through a member with a dotted name.
-    /// Such values are ignored when an idempotency key is read.
+    /// Such values are ignored when an idempotency key is read. Only a rule's conditions use them
+    /// (`conditions.rs`).
     pub(super) dotted_objects: Vec<(usize, Field)>,
     pub(super) is_valid: bool,
 }
@@ -41,7 +57,8 @@ pub(super) struct Merged {
 
 impl Parsed {
     /// Picks the value at each path. For `a.b`, a nested member wins over a member named `a.b`, so
-    /// that retries still find the idempotency keys that are already stored.
+    /// that retries still find the idempotency keys that are already stored. The dotted member is
+    /// used only if the nested way has found nothing, a value without text, or a dead end.
     pub(super) fn merge(self) -> Merged {
         let mut merged = Merged { values: self.nested, are_all_nested: true };
         for (field, dotted) in merged.values.iter_mut().zip(self.dotted) {
@@ -156,12 +173,15 @@ impl PathVisitor<'_> {
             if !path.is_dotted
                 && let Some(field) = self.parsed.nested.get_mut(path.index)
             {
+                // Overwrite: there is only one nested way, so a second value can only be `TWICE`.
                 field.clone_from(value);
             } else if let Field::Nested(_) = value {
                 self.parsed.dotted_objects.push((path.index, value.clone()));
             } else if *value != INVALID
                 && let Some(field) = self.parsed.dotted.get_mut(path.index)
             {
+                // Several dotted ways can reach one path, as in `{"a.b": {"c": 1}, "a.b.c": 2}`.
+                // `add` turns a second value into `TWICE`.
                 field.add(value.clone());
             }
         }
@@ -210,11 +230,13 @@ fn field_of(json: &str) -> Field {
         Some(b't' | b'f') => Field::Flag(json == "true"),
         Some(b'n') => Field::Missing,
         Some(b'[') if !has_items(json.as_bytes()) => INVALID,
+        // An object, or an array with items.
         Some(_) | None => Field::Nested(None),
     }
 }
 
-/// The texts in an array. `None` if it has a nested member, or too many.
+/// The texts in an array, without its `null`s. `None` if it has too many items, or an item without
+/// text, such as an object or another array.
 fn texts_of(array: &str) -> Option<Vec<String>> {
     let items: Vec<&RawValue> = serde_json::from_slice(array.as_bytes()).ok()?;
     if items.len() > ITEMS_MAX {

@@ -148,6 +148,9 @@ impl<'a> Body<'a> {
 
     /// Reads a `text` that is neither a declared form nor strict JSON. `values` are the fields that
     /// the strict parser found before its syntax error.
+    ///
+    /// It tries three formats in turn: a series of JSON documents, lenient JSON, and a form without
+    /// a content type. Anything else is `OtherFormat`.
     fn read_other(
         self,
         content_type: &HeaderValue,
@@ -157,8 +160,10 @@ impl<'a> Body<'a> {
     ) -> Fields<'a> {
         let kind = &content_type.kind;
 
-        // Without a content type such as NDJSON, treat the body as newline-delimited JSON only if
-        // its first line has no requested field: a service may read only that line, and find an
+        // Rules cannot read fields from a series of documents, so it is `OtherFormat`. A content
+        // type such as NDJSON always makes the body a series. Without one, a body with a document
+        // on each line is a series only if its first line has no requested field. If it has one,
+        // the body goes on to the lenient parser: a service may read only that line, and find an
         // idempotency key there.
         let is_series = JSON_SERIES.iter().any(|end| kind.ends_with(end.as_bytes()))
             || (!has_any(&values) && json::is_lines(text));
@@ -167,17 +172,7 @@ impl<'a> Body<'a> {
         }
 
         if kind == b"application/json" || kind.ends_with(b"+json") || json::is_likely(text) {
-            let escaped = content_type
-                .parameter("charset")
-                .and_then(|charset| decode::escape_second_bytes(charset, self.bytes));
-            let document = escaped.as_ref().map_or(text, String::as_bytes);
-            return match json::read_leniently(document, paths) {
-                Some(found) => self.with_fields(found, Reading::Complete),
-                None if may_hold_fields(text) => {
-                    self.with_fields(values, Reading::Unreadable(FieldError::Malformed))
-                }
-                None => self.with_fields(values, Reading::OtherFormat),
-            };
+            return self.read_lenient_json(content_type, text, paths, values);
         }
 
         // Some servers take a body without a content type for a form.
@@ -190,6 +185,30 @@ impl<'a> Body<'a> {
         }
 
         self.with_fields(values, Reading::OtherFormat)
+    }
+
+    /// Reads a `text` that is meant as JSON, but that the strict parser has rejected. If the
+    /// lenient parser fails too, the result keeps the strict parser's `values`.
+    fn read_lenient_json(
+        self,
+        content_type: &HeaderValue,
+        text: &[u8],
+        paths: &[&[String]],
+        values: Vec<Field>,
+    ) -> Fields<'a> {
+        // In Shift JIS, GBK and Big5, a character's second byte can look like a backslash, which
+        // would begin an escape in a JSON string. `escaped` is `None` for other charsets.
+        let escaped = content_type
+            .parameter("charset")
+            .and_then(|charset| decode::escape_second_bytes(charset, self.bytes));
+        let document = escaped.as_ref().map_or(text, String::as_bytes);
+        match json::read_leniently(document, paths) {
+            Some(found) => self.with_fields(found, Reading::Complete),
+            None if may_hold_fields(text) => {
+                self.with_fields(values, Reading::Unreadable(FieldError::Malformed))
+            }
+            None => self.with_fields(values, Reading::OtherFormat),
+        }
     }
 
     fn without_fields(self, paths: &[&[String]], reading: Reading) -> Fields<'a> {

@@ -5,6 +5,9 @@
 //! replay becomes that of the call at the same index in the retry. A batch's responses can come in
 //! any order (§6), so the first request's ids are stored with the response. That list of ids is the
 //! *note*. All other bytes stay as they are.
+//!
+//! If the ids are too long or unreadable, the note is a digest instead. A digest only shows whether
+//! a retry has the same ids: it cannot be used to rewrite any.
 
 use std::collections::BTreeMap;
 
@@ -142,6 +145,7 @@ impl Calls {
         });
         let has_header = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
         let text = std::str::from_utf8(body).ok();
+        // `None` if the body is not JSON-RPC, or answers a call that the first request lacks.
         let changed = match text {
             Some(text) if is_stream => new_ids.in_events(text),
             Some(text) => new_ids.in_json(text),
@@ -149,20 +153,23 @@ impl Calls {
         };
 
         match changed {
+            // The body already has the retry's ids.
             Some(changed) if changed.as_bytes() == body => Fit::Whole,
-            // The old `ETag` would not fit the new body, so it is dropped.
+            // The ids have changed, and no signature or digest depends on the old body. The old
+            // `ETag` would not fit the new body, so it is dropped.
             Some(changed) if !BODY_BOUND_HEADERS.into_iter().any(has_header) => {
                 let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
                 Fit::Changed(Response::new(status, headers, changed.into_bytes()))
             }
-            // Replay a body without a JSON object unchanged, such as an error page: no client finds
-            // an id in it.
+            // No client finds an id in an empty body.
             None if body.is_empty() => Fit::Whole,
+            // Nor in uncompressed text without a JSON object, such as an error page.
             None if !has_header("content-encoding")
                 && text.is_some_and(|text| !text.contains('{')) =>
             {
                 Fit::Whole
             }
+            // The body may have old ids, which cannot be replaced.
             Some(_) | None => Fit::Refused,
         }
     }

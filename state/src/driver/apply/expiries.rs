@@ -6,7 +6,8 @@ use crate::{Driver, Write};
 
 impl Driver {
     /// Saves for the audit log each record that has expired with an unknown outcome, and that one
-    /// of `writes` is about to replace. `active` has the server's work on the key of each write.
+    /// of `writes` is about to replace. `active` has one transaction for each write: the batch's
+    /// operations on that key, and the record that they have found.
     ///
     /// Such a record must not be replaced before it is saved. So if saving fails, these keys leave
     /// `active` and `writes`, and their operations fail. The batch's other keys go on.

@@ -155,6 +155,7 @@ fn login_commands(login: &Login, database: i64) -> Vec<Cmd> {
     commands
 }
 
+/// Opens a socket to `address`. With `tls`, a TCP connection is encrypted. A Unix socket never is.
 pub(super) async fn stream(
     tls: Option<TlsConnector>,
     address: &Address,
@@ -216,6 +217,7 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
     )))
 }
 
+/// The error for a timeout. Redis may still carry out the command.
 pub(super) fn late() -> StoreError {
     StoreError::Late(format!("Redis did not answer in time. {TIMEOUT_ADVICE}"))
 }
