@@ -59,7 +59,10 @@ impl Modify for Schemes {
 
 /// The routes of the API. They are made once, because that makes their documentation too, and tests start many servers.
 pub(super) fn router() -> Router<Arc<Admin>> {
-    static ROUTER: LazyLock<Router<Arc<Admin>>> = LazyLock::new(|| routes().split_for_parts().0);
+    static ROUTER: LazyLock<Router<Arc<Admin>>> = LazyLock::new(|| {
+        let (router, _document) = routes().split_for_parts();
+        router
+    });
     ROUTER.clone()
 }
 
@@ -132,5 +135,6 @@ async fn serve() -> Json<Document> {
 /// The document of this version.
 #[must_use]
 pub fn document() -> Document {
-    routes().split_for_parts().1
+    let (_router, document) = routes().split_for_parts();
+    document
 }

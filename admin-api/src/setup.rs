@@ -26,6 +26,9 @@ use crate::notifications::was_notified;
 use crate::secrets::random::random;
 use crate::{Signer, parse_token, token_texts};
 
+/// How long the store remembers the time of the last backup.
+const BACKUP_NOTE_KEPT_US: u64 = 90 * DAY_US;
+
 /// These entries have nothing to do with accounts, but a new collection would make an older
 /// `latchkey store backup` fail.
 ///
@@ -100,7 +103,7 @@ fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
 /// If the store cannot be written.
 pub async fn note_backup(driver: &Driver) -> Result<(), StoreError> {
     let now = driver.moment().now;
-    times(driver).put(BACKUP, &now.0, Kept::Until(now.plus(90 * DAY_US))).await
+    times(driver).put(BACKUP, &now.0, Kept::Until(now.plus(BACKUP_NOTE_KEPT_US))).await
 }
 
 /// Whether `other` sees what `one` writes.

@@ -17,6 +17,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::label::Standing;
 use latchkey_core::questions::{AskedRules, PATIENCE_US};
 use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
+use latchkey_core::time::MINUTE_US;
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
 
@@ -120,7 +121,7 @@ impl<'a> View<'a> {
             (OnAmbiguous::Ask, Some(_)) => Some(format!(
                 "No answer has decided the key within {} minutes. Latchkey goes on asking once a \
                  minute.",
-                PATIENCE_US / 60_000_000
+                PATIENCE_US / MINUTE_US
             )),
             _ if questions.is_some_and(|questions| questions.next_at_us.is_some()) => Some(
                 "An operator has asked again, and Latchkey waits for the service's answer."

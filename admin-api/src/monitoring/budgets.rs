@@ -15,6 +15,7 @@ use latchkey_api::audit::Action;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
 use latchkey_api::statistics::Sums;
 use latchkey_core::budget::{Account, AccountId, Limits};
+use latchkey_core::time::MINUTE_US;
 use latchkey_state::StoreError;
 use latchkey_state::budgets::{KNOWN_MAX, Raise};
 use latchkey_state::statistics::{Counted, each};
@@ -48,7 +49,8 @@ pub(crate) async fn list(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<BudgetQuery>,
 ) -> ApiResult<Json<BudgetList>> {
-    Ok(Json(read(&admin, &actor.sees(), &query).await?.0))
+    let (page, _rejecting_rules) = read(&admin, &actor.sees(), &query).await?;
+    Ok(Json(page))
 }
 
 /// One page of the budgets in `scope`. The second value names the rule of each budget that rejects
@@ -171,7 +173,7 @@ pub(crate) async fn raise(
         return invalid(why.to_owned());
     }
 
-    let until_us = admin.driver.moment().now.0 + u64::from(minutes) * 60_000_000;
+    let until_us = admin.driver.moment().now.0 + u64::from(minutes) * MINUTE_US;
     let raise = Raise { per_s, until_us };
     let what = format!("{rule}: +{per_s}/s for {minutes} min");
     let raising =

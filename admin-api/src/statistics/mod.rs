@@ -116,7 +116,8 @@ impl StatisticsReader {
             Ok(())
         };
         let question = Question { scope: scope.clone(), by, rule: None, client: None, width: None };
-        self.spans(&question, self.window(minutes).1, add).await?;
+        let (_width, window) = self.window(minutes);
+        self.spans(&question, window, add).await?;
         Ok(wholes.list())
     }
 

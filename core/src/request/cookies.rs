@@ -97,6 +97,7 @@ fn parse_date(date: &str) -> Option<SystemTime> {
         date.split([' ', ',', '-']).filter(|word| !word.is_empty()).take(5).collect();
     let [weekday, day, month, year, time] = words[..] else { return None };
     let year = match year.parse::<u16>().ok()? {
+        // A year with two digits means 1970 to 2069 (RFC 6265, §5.1.1).
         year @ ..70 => year + 2000,
         year @ 70..100 => year + 1900,
         // An HTTP date cannot be before 1970, and any time in the past will do.

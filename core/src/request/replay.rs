@@ -22,7 +22,8 @@ pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> 
     for (name, value) in sent {
         // The caller puts the `sent` values of these headers back. `EXPOSE`, the gateway's own
         // `Access-Control-Expose-Headers`, was never stored, and must not replace the route's.
-        let is_stored = name != EXPOSE.0 || value != EXPOSE.1.as_bytes();
+        let (expose_name, expose_value) = EXPOSE;
+        let is_stored = name != expose_name || value != expose_value.as_bytes();
         if is_stored && counts_now.get(name.as_str()) > sent_counts.get(name.as_str()) {
             doubled.push(name.as_str());
         }

@@ -21,7 +21,8 @@ pub(super) fn disable_retries(host: &dyn Host) {
     for name in RETRY_CONTROLS {
         host.remove_header(Map::RequestHeaders, name);
     }
-    host.set_header(Map::RequestHeaders, SENT_ONCE.0, SENT_ONCE.1.as_bytes());
+    let (name, value) = SENT_ONCE;
+    host.set_header(Map::RequestHeaders, name, value.as_bytes());
 }
 
 /// Sets Latchkey's headers on the upstream's own response, as opposed to a replay.
@@ -33,7 +34,8 @@ pub(super) fn mark_fresh(host: &dyn Host, config: &Config, marks: FreshMarks) {
         host.set_header(Map::ResponseHeaders, ours::STATUS, b"unstored");
     }
     if marks.expose {
-        host.add_header(Map::ResponseHeaders, EXPOSE.0, EXPOSE.1.as_bytes());
+        let (expose_name, expose_value) = EXPOSE;
+        host.add_header(Map::ResponseHeaders, expose_name, expose_value.as_bytes());
     }
 }
 

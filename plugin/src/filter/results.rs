@@ -20,6 +20,9 @@ use latchkey_core::wire::state_v1::{MissCount, ResultCount, ResultReport};
 use super::host::{Host, IdMap};
 use crate::responses::{BYPASSED, EXECUTED, REPLAYED};
 
+/// How many paths of unguarded requests may gather before only the most frequent ones are kept.
+const PATHS_BEFORE_TRIM: usize = 8 * PATHS_MAX;
+
 /// The client has hung up before it had a response.
 pub(super) const ABANDONED: &str = "abandoned";
 
@@ -233,7 +236,7 @@ impl Results {
         // Bound the memory: keep the most frequent paths, and sum up the others under an empty
         // path. Those sums need room too: one for each rule, reason, and value of `may_pay`.
         let rare_counters = self.rule_names.len().saturating_mul(const { 2 * Reason::ALL.len() });
-        if misses.len() > rare_counters.saturating_add(8 * PATHS_MAX) {
+        if misses.len() > rare_counters.saturating_add(PATHS_BEFORE_TRIM) {
             keep_leading(&mut misses, PATHS_MAX);
         }
     }

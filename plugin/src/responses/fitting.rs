@@ -139,7 +139,8 @@ impl HttpResponse {
 
 /// Whether the gateway has added this header to the service's response.
 fn is_added_by_gateway((name, value): &(String, Vec<u8>)) -> bool {
+    let (expose_name, expose_value) = EXPOSE;
     [ours::REPLAYED, ours::STATUS, STANDING_HEADER, KEY_STATUS_HEADER, AGE].contains(&name.as_str())
         || SHOULD_RETRY.contains(&name.as_str())
-        || (name == EXPOSE.0 && value == EXPOSE.1.as_bytes())
+        || (name == expose_name && value == expose_value.as_bytes())
 }

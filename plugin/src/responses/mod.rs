@@ -284,7 +284,8 @@ impl HttpResponse {
     /// Exposes Latchkey's headers to cross-origin scripts (CORS).
     #[must_use]
     pub fn exposed(mut self) -> Self {
-        self.headers.push((EXPOSE.0.to_owned(), EXPOSE.1.as_bytes().to_vec()));
+        let (name, value) = EXPOSE;
+        self.headers.push((name.to_owned(), value.as_bytes().to_vec()));
         self
     }
 }

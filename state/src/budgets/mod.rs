@@ -44,6 +44,10 @@ pub use raises::{Raise, Raises};
 /// seconds, this delay can move a deposit into the next time slot.
 pub const DEPOSIT_INTERVAL: Duration = Duration::from_millis(250);
 
+/// With a distant store, retries are granted only if this many round trips to the store still fit
+/// before their deadlines.
+const GRANT_ROUND_TRIPS: u64 = 3;
+
 /// The most deposits to retry budgets in one request to the store. Retries wait while it writes
 /// them.
 const DEPOSITS_AT_ONCE: usize = 100;
@@ -129,7 +133,7 @@ impl Budgets {
         has_only_retries
             && retries.iter().all(|claim| {
                 let until_deadline_us = claim.void_after.since(applied.now);
-                until_deadline_us >= 3 * round_trip_us
+                until_deadline_us >= GRANT_ROUND_TRIPS * round_trip_us
             })
     }
 

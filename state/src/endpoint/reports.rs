@@ -20,6 +20,9 @@ use super::error::CallError;
 use crate::reports::observations::Reported;
 use crate::statistics::{MissKind, Note, Report, RequestResult, ResultCount, Statistic, seconds};
 
+/// The length of a digest, such as a key's identity or a request's fingerprint.
+const DIGEST_BYTES: usize = 32;
+
 /// The most reported requests or webhook events in one call from a filter: more than a filter
 /// sends.
 const REPORTS_MAX: usize = 4096;
@@ -315,8 +318,8 @@ fn invalid(error: impl std::fmt::Display) -> CallError {
 /// Checks the field lengths of a reported order. An order that is stored without a fingerprint
 /// could not be read again.
 fn is_valid_order(order: &ObservedOrder) -> bool {
-    order.identity.len() == 32
-        && order.fingerprint.len() == 32
+    order.identity.len() == DIGEST_BYTES
+        && order.fingerprint.len() == DIGEST_BYTES
         && order.label.len() <= TEXT_BYTES_MAX
 }
 
@@ -331,5 +334,5 @@ fn has_valid_lengths(report: &Observation) -> bool {
     ];
     let digests = [&report.name, &report.fingerprint];
     texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX)
-        && digests.iter().all(|digest| digest.len() <= 32)
+        && digests.iter().all(|digest| digest.len() <= DIGEST_BYTES)
 }

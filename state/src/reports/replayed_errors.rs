@@ -121,6 +121,7 @@ impl Mergeable for Groups {
         now.plus(KEPT_US)
     }
 
+    /// How long changes gather in memory before they are written to the store.
     fn delay_s(&self) -> u64 {
         5
     }

@@ -104,6 +104,8 @@ impl Partition {
         self.entry_name(until, 0)
     }
 
+    /// An index entry's name in the store: 2 bytes of its partition, 8 of its expiry, 8 of
+    /// `number`, and zeros. So a partition's entries sort by their expiry.
     fn entry_name(self, until: StoreTime, number: u64) -> Name {
         let mut name = [0; 32];
         name[..2].copy_from_slice(&self.0);
@@ -128,7 +130,7 @@ impl IndexEntry {
     pub(super) fn items(&self) -> impl Iterator<Item = Item> {
         let until = self.until();
         let bytes = self.value.bytes.strip_prefix(&[FORMAT]).unwrap_or_default();
-        let items: &[ItemBytes] = bytes.as_chunks().0;
+        let (items, _rest): (&[ItemBytes], _) = bytes.as_chunks();
         items.iter().map(move |bytes| Item { until, bytes: *bytes })
     }
 }

@@ -54,7 +54,8 @@ impl PastSuccess {
     }
 
     fn from_bytes(bytes: &[u8; 32]) -> Self {
-        let parts = bytes.as_chunks::<8>().0;
+        // Four parts of eight bytes each: identity, client, rule and time.
+        let (parts, _) = bytes.as_chunks::<8>();
         let at = StoreTime(u64::from_be_bytes(parts[3]));
         Self { identity: parts[0], client: parts[1], rule: parts[2], at }
     }

@@ -88,7 +88,8 @@ impl Row {
     }
 
     fn client(&self) -> &str {
-        &self.names[2]
+        let [_namespace, _rule, client] = &self.names;
+        client
     }
 
     /// The sort key for [`Hour::trim`]. It is the sum of the counts for which operators want to
@@ -122,6 +123,7 @@ impl Mergeable for Hour {
         now.plus(HOURS_KEPT_US + Width::Hour.seconds() * SECOND_US)
     }
 
+    /// How long changes gather in memory before they are written to the store.
     fn delay_s(&self) -> u64 {
         30
     }

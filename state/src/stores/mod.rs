@@ -367,6 +367,7 @@ impl Name {
     #[must_use]
     pub const fn first_in(shard: usize) -> Self {
         let mut name = [0; 32];
+        // A name's first four bits are its shard.
         name[0] = (shard as u8) << 4;
         Self(name)
     }

@@ -129,6 +129,8 @@ impl QueueId {
         Self(name.first_chunk().copied().unwrap_or_default())
     }
 
+    /// A queue entry's name in the store: 16 bytes of the queue's id, 8 of the time, and 8 of
+    /// `number`. So a queue's oldest entry sorts first.
     fn entry_name(self, written_at: StoreTime, number: u64) -> Name {
         let mut name = [0; 32];
         name[..ID_BYTES].copy_from_slice(&self.0);

@@ -238,6 +238,7 @@ impl Log {
 /// It sorts right after that other row.
 fn displaced_name(number: u64, text: &str) -> Name {
     let mut name = Log::name(number);
+    // The first 8 bytes are the sequence number. The rest, zeros in the other row, gets a digest.
     name.0[8..].copy_from_slice(&Sha256::digest(text)[8..]);
     name
 }

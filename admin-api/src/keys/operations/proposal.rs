@@ -90,7 +90,12 @@ impl Encoding<StoredProposal> for EncryptedJson {
         let cipher = self.0.for_entry(name);
         // With a secret, accept no plain text. Otherwise the store's administrators could write a
         // proposal in another's name.
-        let json = if cipher.has_secret() { cipher.open(text)?.0 } else { text.into() };
+        let json = if cipher.has_secret() {
+            let (decrypted, _is_signed) = cipher.open(text)?;
+            decrypted
+        } else {
+            text.into()
+        };
         serde_json::from_slice(&json).ok()
     }
 }

@@ -103,7 +103,9 @@ impl Queue {
         // The service may fail only for some keys. So a probe takes the key with the fewest
         // questions, and a new key does not wait behind a thousand that always fail.
         let index = if is_failing {
-            self.waiting.iter().enumerate().min_by_key(|(_, key)| key.due.count)?.0
+            let (least_asked, _) =
+                self.waiting.iter().enumerate().min_by_key(|(_, key)| key.due.count)?;
+            least_asked
         } else {
             0
         };

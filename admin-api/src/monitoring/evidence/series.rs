@@ -89,7 +89,10 @@ impl Series {
 
     /// The requests in all buckets before `index`.
     fn before(&self, index: usize) -> u64 {
-        index.checked_sub(1).map_or(0, |last| self.0[last].1)
+        index.checked_sub(1).map_or(0, |last| {
+            let (_, total) = self.0[last];
+            total
+        })
     }
 
     /// The start and the requests of each bucket within `time`.
@@ -97,8 +100,10 @@ impl Series {
         &self,
         time: &Range<u64>,
     ) -> impl DoubleEndedIterator<Item = (u64, u64)> + use<'_> {
-        (self.index_of(time.start)..self.index_of(time.end))
-            .map(|index| (self.0[index].0, self.0[index].1 - self.before(index)))
+        (self.index_of(time.start)..self.index_of(time.end)).map(|index| {
+            let (start_s, total) = self.0[index];
+            (start_s, total - self.before(index))
+        })
     }
 
     pub(crate) fn sum(&self, time: &Range<u64>) -> u64 {

@@ -3,6 +3,7 @@
 
 use latchkey_api::outages::Outage;
 use latchkey_api::text::{count, many, span};
+use latchkey_core::time::MINUTE_US;
 
 /// `pace` is how many retries of the rule ran in the last minute.
 pub(super) fn sentences(outage: &Outage, pace: u64) -> Vec<String> {
@@ -49,7 +50,7 @@ fn waiting(outage: &Outage, pace: u64) -> Option<String> {
         String::new()
     } else if outage.is_limited && pace > 0 {
         let minutes = outage.waiting.div_ceil(pace);
-        format!(" At the pace that budgets allow, that takes {}.", span(minutes * 60_000_000))
+        format!(" At the pace that budgets allow, that takes {}.", span(minutes * MINUTE_US))
     } else if outage.clients.iter().any(|client| client.is_retrying) {
         String::new()
     } else {

@@ -97,12 +97,15 @@ impl Facts {
         let mut rows = Vec::new();
         for (rule, mut counts) in by_rule {
             keep_leading(&mut counts, PATHS_MAX);
-            rows.extend(counts.into_iter().map(|((reason, request), [requests])| MissRow {
-                rule: rule.to_owned(),
-                reason: reason.to_owned(),
-                why: explain(reason).0.to_owned(),
-                request,
-                requests,
+            rows.extend(counts.into_iter().map(|((reason, request), [requests])| {
+                let (why, _remedy) = explain(reason);
+                MissRow {
+                    rule: rule.to_owned(),
+                    reason: reason.to_owned(),
+                    why: why.to_owned(),
+                    request,
+                    requests,
+                }
             }));
         }
         rows.sort_by_key(|row| (row.rule == NO_RULE, Reverse(row.requests)));

@@ -85,7 +85,8 @@ impl Template {
     /// `column`, and the other slots move by the same distance.
     /// `None` if a cell is empty, or if the text would have more than `bytes_max`.
     pub(crate) fn fill_from(&self, line: &Line, column: usize, bytes_max: usize) -> Option<String> {
-        let first_column = self.slots.first()?.1.column;
+        let (_, first_slot) = self.slots.first()?;
+        let first_column = first_slot.column;
         let mut text = String::new();
         for (before, slot) in &self.slots {
             let cell = line.cell((slot.column + column).checked_sub(first_column)?);

@@ -73,7 +73,8 @@ fn decode(bytes: &[u8]) -> Cow<'_, str> {
         (None, _) if str::from_utf8(bytes).is_ok() => UTF_8,
         (None, _) => WINDOWS_1252,
     };
-    encoding.decode(bytes).0
+    let (text, _encoding, _has_errors) = encoding.decode(bytes);
+    text
 }
 
 fn reader(text: &str, separator: u8) -> Reader<&[u8]> {

@@ -150,7 +150,8 @@ async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
         change(admin, &actor, taken, &mut part).await?;
         parts::write(admin, taken, taken.next, &part, is_signed).await?;
         // Another server may have written its results first.
-        part = parts::read(admin, taken, taken.next).await?.0;
+        let (stored_part, _is_signed) = parts::read(admin, taken, taken.next).await?;
+        part = stored_part;
     }
 
     progress::update(admin, &taken.id, |progress, _| advance(progress, taken.next, &part)).await?;

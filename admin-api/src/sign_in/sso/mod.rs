@@ -30,6 +30,9 @@ mod provider;
 pub(crate) use provider::Provider;
 use provider::{Started, User};
 
+/// The most characters of the provider's error code that a message repeats.
+const ERROR_CHARS_MAX: usize = 100;
+
 /// How long a sign-in may take at the provider.
 const SIGN_IN_LIFE: Duration = Duration::from_secs(600);
 
@@ -157,7 +160,8 @@ async fn sign_in(
     };
 
     let Some(code) = returned.code else {
-        let error: String = returned.error.unwrap_or_default().chars().take(100).collect();
+        let error: String =
+            returned.error.unwrap_or_default().chars().take(ERROR_CHARS_MAX).collect();
         return Err(unauthenticated(format!("The provider returned the error {error}.")));
     };
 

@@ -85,7 +85,7 @@ impl Source {
         Self::Eventbridge,
     ];
 
-    /// The text that users write in `source`, which is also the default name of its rule and its client.
+    /// The text that users write in `source`. It is also the default name of the rule and client.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -27,6 +27,7 @@ const INFLATED_MAX_BYTES: usize = 1024 * 1024;
 pub(super) fn last<'a>(body: &'a [u8], last_flag: u8, encoding: &[u8]) -> Option<Cow<'a, [u8]>> {
     let mut rest = body;
     loop {
+        // A frame begins with one byte of flags, and four bytes with its content's length.
         let (&[flags, length @ ..], after_prefix) = rest.split_first_chunk::<5>()?;
         let length = usize::try_from(u32::from_be_bytes(length)).ok()?;
         let (content, after_frame) = after_prefix.split_at_checked(length)?;

@@ -32,6 +32,9 @@ use crate::filter::shared::Shared;
 use crate::filter::uploads::{Upload, UploadState};
 use crate::request::{self, Admission, BodySoFar, Decision, Headers, Undecided};
 
+/// A body below this size is searched again after each piece that arrives.
+const SHORT_BODY_BYTES: usize = 2048;
+
 /// The client to which a body is charged until its rule is known. No real client has a control
 /// character in its name.
 pub(super) const UNKNOWN_CLIENT: &str = "\0";
@@ -424,8 +427,8 @@ impl Stream {
 /// grows like the body. Above `BEGINNING_BYTES`, no size makes another search due (`usize::MAX`).
 fn next_read_size(size: usize) -> usize {
     match size {
-        ..2048 => size.saturating_add(1),
-        2048..=BEGINNING_BYTES => size.saturating_mul(2).min(BEGINNING_BYTES + 1),
+        ..SHORT_BODY_BYTES => size.saturating_add(1),
+        SHORT_BODY_BYTES..=BEGINNING_BYTES => size.saturating_mul(2).min(BEGINNING_BYTES + 1),
         _ => usize::MAX,
     }
 }

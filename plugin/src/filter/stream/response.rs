@@ -88,7 +88,8 @@ impl Stream {
         // Tell the client that its request has run unguarded, although it had a key.
         if let StreamState::Bypassed = self.state {
             self.host.set_header(Map::ResponseHeaders, ours::STATUS, b"bypassed");
-            self.host.add_header(Map::ResponseHeaders, EXPOSE.0, EXPOSE.1.as_bytes());
+            let (expose_name, expose_value) = EXPOSE;
+            self.host.add_header(Map::ResponseHeaders, expose_name, expose_value.as_bytes());
         }
 
         Turn::Continue

@@ -183,7 +183,8 @@ impl RedisStore {
         migration: &mut Migration<'_>,
     ) -> Result<Vec<Entry>, StoreError> {
         // Skip Redis keys of the current format. They can have any bytes, and so match the scan's
-        // pattern.
+        // pattern. In the old format, a key's third part is `r` for a record, or `60` for the
+        // statistics of a minute.
         let is_old = |key: &String| matches!(key.split(':').nth(2), Some("r" | "60"));
         let mut keys: Vec<_> =
             keys.into_iter().flat_map(String::from_utf8).filter(is_old).collect();

@@ -146,6 +146,7 @@ impl Mergeable for Histories {
         now.plus(days * DAY_US)
     }
 
+    /// How long changes gather in memory before they are written to the store.
     fn delay_s(&self) -> u64 {
         if self.has_rejections() { 10 } else { 60 }
     }

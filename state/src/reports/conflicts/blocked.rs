@@ -37,6 +37,7 @@ impl Mergeable for Blocked {
         StoreTime(self.until_us)
     }
 
+    /// How long changes gather in memory before they are written to the store.
     fn delay_s(&self) -> u64 {
         5
     }

@@ -26,6 +26,10 @@ use crate::incidents::duplicates::Duplicate;
 use crate::statistics::{Names, Statistic, Statistics, is_not_done_without_error, seconds};
 use crate::tables::buffered::Buffered;
 
+/// How many leading bytes of an order's identity name it in the list of orders that were paid
+/// twice.
+const ORDER_ID_BYTES: usize = 12;
+
 /// The most duplicates of a rule in observe mode that a server lists for operators in a day. Retry
 /// budgets do not limit clients in observe mode.
 const DAILY_DUPLICATES_MAX: u32 = 10_000;
@@ -220,7 +224,7 @@ impl<'a> Tally<'a> {
             self.count(&record.subject, Statistic::ObservedOrdersPaidTwice, 1);
         }
 
-        let key = hex::encode(&identity.0[..12]);
+        let key = hex::encode(&identity.0[..ORDER_ID_BYTES]);
         let listed = ListedOrder::of(record, self.now);
         self.lists.orders.add(ONLY_LIST, self.now, |list| list.put(key, listed));
     }

@@ -120,6 +120,8 @@ impl Pool {
             return None;
         }
 
+        // A connection has room for `depth` swaps at once. A query takes a quarter of that room,
+        // and a large or slow request takes all of it.
         let load = match weight {
             Weight::Swap => 1,
             Weight::Query => depth.div_ceil(4),

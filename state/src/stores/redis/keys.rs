@@ -29,19 +29,26 @@ const TAGS: [(&str, i64); Name::SHARDS] = [
 ];
 
 /// The Redis Cluster hash slot that holds all keys of `shard`.
-pub(super) fn slot(shard: usize) -> i64 {
-    TAGS[shard].1
+pub(super) const fn slot(shard: usize) -> i64 {
+    let (_tag, slot) = TAGS[shard];
+    slot
+}
+
+/// The hash tag in all keys of `shard`.
+const fn tag(shard: usize) -> &'static str {
+    let (tag, _slot) = TAGS[shard];
+    tag
 }
 
 /// The key of the hash with a shard's counters.
 pub(super) fn counts(shard: usize) -> String {
-    format!("lk:{{{}}}:counts", TAGS[shard].0)
+    format!("lk:{{{}}}:counts", tag(shard))
 }
 
 /// The key of the sorted set that lists a shard's entries without an expiry. All have the score 0,
 /// so they sort by name.
 pub(super) fn list(collection: Collection, shard: usize) -> String {
-    format!("lk:{{{}}}:{}", TAGS[shard].0, collection.name())
+    format!("lk:{{{}}}:{}", tag(shard), collection.name())
 }
 
 /// The Redis key of an entry.
@@ -60,5 +67,5 @@ pub(super) fn name(key: &[u8]) -> Option<Name> {
 /// The `SCAN` pattern for the entries of one shard, or of all shards.
 pub(super) fn entries(shard: Option<usize>) -> String {
     // `???` matches every tag, because each has three characters.
-    format!("lk:{{{}}}:*:*", shard.map_or("???", |shard| TAGS[shard].0))
+    format!("lk:{{{}}}:*:*", shard.map_or("???", tag))
 }

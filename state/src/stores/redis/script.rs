@@ -114,6 +114,7 @@ impl Call {
         let all = || self.keys.iter().chain(&self.args);
         // Only a hint for the capacity. The number of keys takes at most 20 digits.
         let bytes = name.len() + script.len() + 20 + all().map(Vec::len).sum::<usize>();
+        // Three arguments come first: `name`, `script`, and the number of keys.
         let mut command = Cmd::with_capacity(3 + all().count(), bytes);
         command.arg(name).arg(script).arg(self.keys.len()).arg(&self.keys).arg(&self.args);
         command

@@ -143,6 +143,7 @@ impl WrittenTime {
             precision = SignedDuration::from_secs(1);
             if let Some(fraction) = rest.strip_prefix(['.', ',']) {
                 let (digits, after_fraction) = leading_digits(fraction);
+                // Six decimals are microseconds. Ignore any further digits.
                 let digits = &digits[..digits.len().min(6)];
                 microsecond = format!("{digits:0<6}").parse::<i32>().ok()?;
                 // Each decimal makes the time ten times as precise.

@@ -78,7 +78,10 @@ impl Zone {
     pub(super) fn in_header(name: &str) -> Option<Self> {
         match name.split_once('(') {
             Some((_, in_brackets)) => Self::parse(in_brackets.strip_suffix(')')?),
-            None => Self::parse(name.rsplit_once([' ', '_'])?.1),
+            None => {
+                let (_, last_word) = name.rsplit_once([' ', '_'])?;
+                Self::parse(last_word)
+            }
         }
     }
 
@@ -86,6 +89,7 @@ impl Zone {
     /// do.
     pub(super) fn may_be_in_header(name: &str, is_known_word: impl Fn(&str) -> bool) -> bool {
         let last_word = name.rsplit_once([' ', '_']).map_or("", |(_, word)| word);
+        // A zone's abbreviation has three or four letters, as `WIB` and `CEST` do.
         let is_short = (3..=4).contains(&last_word.len())
             && last_word.bytes().all(|byte| byte.is_ascii_alphabetic());
         name.ends_with(')') || (is_short && !is_known_word(&last_word.to_lowercase()))
@@ -163,6 +167,7 @@ fn exact_zone(name: &str) -> Option<TimeZone> {
     };
     let hours = hours.parse::<u8>().ok()?;
     let minutes = minutes.parse::<u8>().ok()?;
+    // No zone is further from UTC than 14 hours.
     if hours > 14 || minutes > 59 {
         return None;
     }
