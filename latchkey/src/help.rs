@@ -61,8 +61,8 @@ pub(crate) fn with_groups(command_line: Command) -> Command {
     ))
 }
 
-/// `envoy-config` has three jobs. Its `-h` shows only the flags with which most users change their
-/// own file.
+/// Lets `envoy-config -h` show only the flags with which most users change their own Envoy file.
+/// The command also prints new files and manifests, and `--help` has the flags for that.
 fn with_short_help(command: Command) -> Command {
     const USUAL: [&str; 6] = ["into", "config", "write", "diff", "state", "filter"];
     let arrange = |flag: Arg| match USUAL.iter().position(|id| flag.get_id() == id) {

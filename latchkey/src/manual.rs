@@ -45,9 +45,11 @@ pub(crate) fn files() -> &'static ManualFiles {
     &FILES
 }
 
+/// Reads the files at the end of `program`. `None` if it has no site, or a damaged one.
 fn read(mut program: impl Read + Seek) -> Option<ManualFiles> {
     let mut length = [0; size_of::<u32>()];
     let mut mark = [0; MARK.len()];
+    // A negative offset from the end of the file: only the length and the mark follow the site.
     let end_of_site = -i64::try_from(length.len() + mark.len()).ok()?;
     program.seek(SeekFrom::End(end_of_site)).ok()?;
     program.read_exact(&mut length).ok()?;

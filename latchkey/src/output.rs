@@ -11,6 +11,9 @@ use latchkey_envoy_files::Output;
 
 use crate::text;
 
+/// The exit code if standard output cannot be written.
+const EXIT_CANNOT_WRITE: u8 = 2;
+
 /// Set once a write to standard output has failed, for example because `head` has ended.
 pub(crate) static OUTPUT_IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
@@ -65,7 +68,7 @@ pub(crate) fn print_output(output: &Output) -> ExitCode {
         // On a full disk, half a configuration must not look like success. `head` may end early.
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
             print_aside(&format!("latchkey: cannot write the output: {error}\n"));
-            ExitCode::from(2)
+            ExitCode::from(EXIT_CANNOT_WRITE)
         }
         Ok(()) | Err(_) => ExitCode::from(output.code),
     }

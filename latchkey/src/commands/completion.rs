@@ -1,4 +1,4 @@
-//! `latchkey completion`.
+//! `latchkey completion`: prints the script with which a shell completes commands and flags.
 
 use clap::Command;
 use clap_complete::Shell;

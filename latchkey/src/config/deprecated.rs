@@ -18,6 +18,7 @@ pub(super) fn with_synchronous(
         return Ok(url);
     }
 
+    // Parse a URL that has only the option, and then give it the path of the real file.
     let mut with_option: StoreUrl = setting.parse(|mode| match mode {
         "full" | "normal" => format!("sqlite:?synchronous={mode}").parse().map_err(str::to_owned),
         _ => Err(format!("unknown mode {mode:?}. Write full or normal.")),
@@ -26,8 +27,11 @@ pub(super) fn with_synchronous(
     Ok(with_option)
 }
 
-/// All stamp files of the store `id` in `data_dir`. 0.7.0 wrote neither `URL` nor links, so any of
-/// them may be this installation's.
+/// All stamp files of the store `id` in `data_dir`. In a *stamp file*, a server saves the time of
+/// its store's last write.
+///
+/// An installation usually finds its own file by the `URL` in `server.store`, through a link in
+/// `data_dir`. 0.7.0 wrote neither, so any of these files may be this installation's.
 pub(super) fn stamp_files_with_id(data_dir: &Path, id: u64) -> Vec<PathBuf> {
     let Ok(entries) = data_dir.read_dir() else { return Vec::new() };
     let prefix = format!("last-write-{id:016x}-");

@@ -1,5 +1,8 @@
 //! Maps module names of 0.2.0 to 0.6.0 in the `log` filter to the current ones, so that existing
 //! filters keep working.
+//!
+//! A filter is a list of *directives*, as in `info,latchkey_state::redis=debug`. A directive's
+//! *target* is the part before the level.
 
 /// Modules as 0.2.0 named them, and their names in 0.3.0. The first match counts.
 const MODULES_OF_0_2: [(&str, &str); 5] = [
@@ -59,8 +62,9 @@ pub(super) fn with_new_modules(filter: &str) -> String {
     let mut directives: Vec<String> = filter.split(',').map(str::to_owned).collect();
     directives.extend(filter.split(',').filter_map(as_in_0_3));
 
-    // Of two directives for one module, the later one counts. That must be the one that was more
-    // specific.
+    // Two old targets, such as `latchkey_state::redis` and `latchkey_state::redis::policy`, can add
+    // directives for the same new module. The later directive then counts, so add that of the
+    // longer, more specific target last.
     let mut by_specificity: Vec<_> =
         directives.iter().map(|directive| split_target(directive)).collect();
     by_specificity.sort_by_key(|(target, _)| target.len());
@@ -77,6 +81,7 @@ pub(super) fn with_new_modules(filter: &str) -> String {
     directives.join(",")
 }
 
+/// Rewrites a directive of 0.2.0 with the module's name in 0.3.0. `None` for other directives.
 fn as_in_0_3(directive: &str) -> Option<String> {
     for (old, new) in MODULES_OF_0_2 {
         if let Some(rest) = directive.strip_prefix(old) {

@@ -20,12 +20,12 @@ pub(crate) enum Kind {
     Boolean,
     Seconds,
     Days,
-    /// A string, with the word that stands for it in the help.
+    /// A string, with the word that stands for it in the help, as in `--listen <ADDRESS>`.
     Text(&'static str),
     /// A number that is not a time.
     Count,
     /// Strings that are separated by white space. The flag can be repeated, and the field can be an
-    /// array.
+    /// array. Has its word for the help, like `Text`.
     List(&'static str),
 }
 

@@ -24,6 +24,8 @@ pub(super) fn alerts() -> Vec<Entry> {
     rules.filter_map(alert).collect()
 }
 
+/// Reads a Prometheus rule whose description ends with `Why: … What to do: …`. `None` for any other
+/// rule.
 fn alert(rule: &Value) -> Option<Entry> {
     let name = rule["alert"].as_str()?;
     let summary = rule["annotations"]["summary"].as_str()?;
@@ -37,6 +39,7 @@ fn alert(rule: &Value) -> Option<Entry> {
     Some(Entry::new(name, (meaning, without_values(remedy))))
 }
 
+/// Replaces each placeholder of Prometheus: `{{ $value }} keys` becomes `… keys`.
 fn without_values(template: &str) -> String {
     template
         .split("{{")
@@ -45,6 +48,7 @@ fn without_values(template: &str) -> String {
         .join("…")
 }
 
+/// One entry for each section of `docs/filter.md` whose heading is the name of a field.
 pub(super) fn fields() -> Vec<Entry> {
     let mut entries = Vec::new();
     for (source, place) in

@@ -30,13 +30,15 @@ use latchkey_recordings::verdict;
 use self::checklist::Item;
 use crate::config::table::{OTHER_VARIABLES, Row, SETTINGS};
 
-/// The names of one kind.
+/// The names of one kind, such as all alerts.
 pub(crate) struct Topic {
     pub(crate) title: &'static str,
+    /// The page in `docs/` that says more.
     pub(crate) page: &'static str,
     pub(crate) entries: Vec<Entry>,
 }
 
+/// One name that a user can look up, with what it means and what to do.
 pub(crate) struct Entry {
     pub(crate) name: String,
     pub(crate) meaning: String,
@@ -71,10 +73,11 @@ pub(crate) fn topics() -> Vec<Topic> {
 }
 
 fn gateway_errors() -> Vec<Entry> {
-    let ours = Kind::ALL.map(|kind| {
+    let with_code = Kind::ALL.map(|kind| {
         let (statuses, meaning) = errors::gateway_error(kind);
         (kind.slug(), format!("Status {statuses}. {meaning}"))
     });
+    // The statistics also list errors under these two names.
     let others = [
         (
             RequestResult::EnvoyError.name(),
@@ -85,7 +88,8 @@ fn gateway_errors() -> Vec<Entry> {
             "A gateway has reported an error that this version does not know.".to_owned(),
         ),
     ];
-    ours.into_iter()
+    with_code
+        .into_iter()
         .chain(others)
         .map(|(code, meaning)| Entry::new(code, (meaning, remedy(code))))
         .collect()
@@ -100,6 +104,7 @@ fn admin_error(code: Code) -> Entry {
     Entry::new(code.name(), (meaning, errors::admin_remedy(code)))
 }
 
+/// A *miss* is a request that looks like one of a rule's, but that the rule did not guard.
 fn miss(reason: Reason) -> Entry {
     let (why, remedy) = reason.explained();
     Entry::new(reason.name(), (format!("A request passed unguarded: {why}."), remedy))
@@ -118,6 +123,7 @@ fn decision_results() -> Vec<Entry> {
     outcomes.map(|outcome| Entry::new(outcome.name(), decisions::result(outcome))).collect()
 }
 
+/// A *doubt* is a fact that speaks against an operator's decision about a key.
 fn doubt(kind: DoubtKind) -> Entry {
     let [fact, against, remedy] = doubts::doubt(kind);
     Entry::new(kind.name(), (format!("{fact}\nIt speaks against: {against}"), remedy))

@@ -1,4 +1,8 @@
-//! Starts and stops the server, and sets how long a shutdown waits for open requests.
+//! `latchkey serve`: starts and stops the server, and sets how long a shutdown waits for open
+//! requests.
+//!
+//! The server has up to three listeners: the *state endpoint*, at which gateways claim keys and
+//! report outcomes, the metrics, and the admin API for operators.
 //!
 //! It binds its addresses before it opens the store, so that a second server fails immediately. It
 //! listens only after the store is open. If the store fails later, the server answers 503 until the
@@ -131,6 +135,7 @@ async fn run(
         file_store.get_or_init(|| store.driver.clone());
     }
 
+    // Without any token for operators in the store, the admin API may only listen on loopback.
     let has_tokens = store.has_tokens;
     if let Some(address) = admin_address
         && !address.ip().is_loopback()
@@ -181,12 +186,15 @@ fn listen(
     socket.map(|socket| socket.listen(connections_max, certificate)).transpose()
 }
 
+/// Logs which features the settings leave without effect.
 fn log_missing_features(config: &Config) {
     if let Some(admin) = &config.admin
         && matches!(admin.settings.secrets, GatewaySecrets::None)
     {
         info!("operators can release keys, but neither resolve nor read them: set LATCHKEY_SECRET");
     }
+    // The setting `ask` names the URLs at which the user's service answers *questions*: whether a
+    // request with an unknown outcome took effect. Only a process with the admin API sends them.
     if config.admin.is_none() && !config.webhooks.asked.is_empty() {
         info!(
             "this process asks no questions. Give the process with `only = admin` the same `ask`"
@@ -297,6 +305,10 @@ impl Server {
         }
     }
 
+    /// Serves until the first signal, and then shuts down.
+    ///
+    /// Fails without waiting for open requests if a task or a listener ends, or if
+    /// `latchkey store copy --move` has moved the keys to another store.
     async fn serve(
         mut self,
         listeners: Listeners,
@@ -306,11 +318,12 @@ impl Server {
         let Listeners { state, metrics, admin } = listeners;
         let (stop, mut stop_state) = watch::channel(false);
 
+        // For the metrics. If the state endpoint is off, it has room for no connection.
         let connections = state
             .as_ref()
             .map_or_else(|| Connections::new(ListenerKind::State, 0), Listener::connections);
         let routes = state_routes(&self.endpoint, self.health.clone());
-        let mut serving = tokio::spawn(async move {
+        let mut state_task = tokio::spawn(async move {
             match state {
                 Some(listener) => listener.serve(routes, stop_state).await,
                 None => stopped(&mut stop_state).await,
@@ -320,9 +333,9 @@ impl Server {
         // The other listeners also serve while the state endpoint stops.
         let mut serve_until_end = |listener: Listener, routes: Router| {
             // Dropping the sender would stop the listener, so the task keeps it.
-            let (never_sent, stopped) = watch::channel(false);
+            let (never_sent, never_stop) = watch::channel(false);
             let serving = async move {
-                listener.serve(routes, stopped).await;
+                listener.serve(routes, never_stop).await;
                 drop(never_sent);
             };
             self.tasks.spawn_on(serving, admin_runtime);
@@ -348,24 +361,29 @@ impl Server {
 
         tokio::select! {
             () = signals.next() => info!("stopping: answering what was accepted"),
-            address = self.driver.moved() => return Err(ServeError::Moved(address.to_owned())),
+            new_address = self.driver.moved() => {
+                return Err(ServeError::Moved(new_address.to_owned()));
+            }
             ended = self.tasks.join_next() => return Err(task_ended(ended)),
-            ended = &mut serving => return Err(task_ended(Some(ended))),
+            ended = &mut state_task => return Err(task_ended(Some(ended))),
         }
 
+        // Finish the gateways' open requests. Their gRPC streams are long-lived, so ask the
+        // gateways to end them. Envoy then picks a server again.
         let _ = stop.send(true);
-        let ends_later_streams = true;
-        self.endpoint.end_streams(ends_later_streams);
+        let also_streams_that_open_later = true;
+        self.endpoint.end_streams(also_streams_that_open_later);
         let drained = tokio::select! {
-            drained = tokio::time::timeout(DRAIN_TIMEOUT, &mut serving) => drained.is_ok(),
+            drained = tokio::time::timeout(DRAIN_TIMEOUT, &mut state_task) => drained.is_ok(),
             () = signals.next() => false,
         };
 
-        // Without the store, the statistics and reports of the last seconds are lost.
+        // Save what is only in memory. If the store is down, the statistics and reports of the last
+        // seconds are lost.
         let is_last_flush = true;
         let _ = tokio::time::timeout(FLUSH_INTERVAL, self.endpoint.flush(is_last_flush)).await;
         if let Some(file) = &self.stamp_file {
-            // Without the store, the file keeps the stamp that it has.
+            // If the store is down, the file keeps the stamp that it has.
             let _ = tokio::time::timeout(LAST_STAMP_TIMEOUT, file.close(&self.driver)).await;
         }
 
@@ -373,13 +391,14 @@ impl Server {
             info!("stopped");
         } else {
             warn!("stopped with requests that were not answered");
-            serving.abort();
+            state_task.abort();
         }
         self.tasks.shutdown().await;
         Ok(())
     }
 }
 
+/// Logs that a task has panicked or returned, and gives the error with which the server exits.
 fn task_ended(ended: Option<Result<(), tokio::task::JoinError>>) -> ServeError {
     let why = match ended {
         Some(Err(error)) => error.to_string(),

@@ -20,6 +20,10 @@ use super::{questions, sample};
 use crate::embedded::{FILTER, FILTER_FILE};
 use crate::{api_keys, environment};
 
+/// The ports of the gateway and the dashboard, unless the user chooses others.
+const DEFAULT_GATEWAY_PORT: u16 = 10000;
+const DEFAULT_DASHBOARD_PORT: u16 = 7072;
+
 pub(super) const ENVOY_FILE: &str = "envoy.yaml";
 
 const RULES: &str = include_str!("rules.json");
@@ -55,8 +59,8 @@ impl Gateway {
 
         // The sample service must not get one of these ports, so hold them until it has started.
         let reserved_ports = [
-            chosen("--listen", arguments.listen, 10000)?,
-            chosen("--admin-listen", arguments.admin_listen, 7072)?,
+            chosen("--listen", arguments.listen, DEFAULT_GATEWAY_PORT)?,
+            chosen("--admin-listen", arguments.admin_listen, DEFAULT_DASHBOARD_PORT)?,
             free(0)?,
             free(0)?,
         ];

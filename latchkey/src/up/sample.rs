@@ -1,4 +1,5 @@
-//! A sample payment service without idempotency: each request is a new payment.
+//! The sample payment service that `latchkey up` puts behind its gateway if the user names no
+//! upstream. It has no idempotency: each request is a new payment.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +13,10 @@ use axum::{Json, Router};
 
 pub(super) const PATH: &str = "/payments";
 
-/// Starts it on a free port. If the example has another `path`, it takes payments at any path.
+/// Starts the service on a free port, and returns its address.
+///
+/// `path` is that of the example request that `latchkey up` prints, and follows from the user's
+/// rules. If it is not [`PATH`], the service takes payments at any path.
 pub(super) async fn start(path: &str, dashboard_url: &str) -> std::io::Result<SocketAddr> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
@@ -47,6 +51,8 @@ async fn decline(_order: Bytes) -> impl IntoResponse {
     (StatusCode::PAYMENT_REQUIRED, Json(serde_json::json!({ "status": "declined" })))
 }
 
+/// Fails the first attempt of a key, and pays on a retry. The gateway numbers the attempts in the
+/// header `idempotency-attempt`. A request without that header always fails.
 async fn fail_once(headers: HeaderMap, order: Bytes) -> impl IntoResponse {
     if headers.get("idempotency-attempt").is_none_or(|attempt| attempt == "1") {
         return Err(StatusCode::INTERNAL_SERVER_ERROR);
@@ -54,7 +60,7 @@ async fn fail_once(headers: HeaderMap, order: Bytes) -> impl IntoResponse {
     Ok(pay(order).await)
 }
 
-/// A body that fails closes the connection.
+/// Pays, and then closes the connection: that is what a body that yields an error does.
 async fn lose_response(order: Bytes) -> Body {
     let _lost = pay(order).await;
     Body::from_stream(futures_util::stream::iter([Err::<Bytes, _>("the response is lost")]))

@@ -43,26 +43,27 @@ pub(crate) fn run(command: &SessionCommand) -> Result<(), Failure> {
     }
 }
 
+/// Ends the session with the id `which`, or all sessions of the user with that name.
 fn end(which: &str, reason: &str, server: &ServerArguments) -> Result<(), Failure> {
     let client = Client::new(server)?;
     let reason = terminal::valid_reason(reason)?;
 
     let open = client.get::<SessionList>("/sessions", &())?.body.sessions;
-    let mut sessions = Vec::new();
+    let mut ended = Vec::new();
     for session in open.iter().filter(|session| session.id == which || session.actor == which) {
         let path = format!("/sessions/{}/end", session.id);
-        sessions.push(client.post(&path, &EndAccess { reason: reason.clone() })?);
+        ended.push(client.post(&path, &EndAccess { reason: reason.clone() })?);
     }
-    if sessions.is_empty() {
+    if ended.is_empty() {
         let which = text::shown(which);
         return Err(Failure::NotDone(format!(
             "No session of {which}. `latchkey session list` shows all."
         )));
     }
 
-    print_aside(&format!("Ended sessions: {}.\n", sessions.len()));
+    print_aside(&format!("Ended sessions: {}.\n", ended.len()));
     if server.json {
-        print_json(&serde_json::to_string(&SessionList { sessions }).unwrap_or_default());
+        print_json(&serde_json::to_string(&SessionList { sessions: ended }).unwrap_or_default());
     }
     Ok(())
 }

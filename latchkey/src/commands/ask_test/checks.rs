@@ -25,7 +25,8 @@ const NOT_FOUND: &str = "the endpoint has not found a payment";
 const HOW_TO_REFUSE: &str =
     "Refuse a closed attempt with 503 and `Idempotency-Outcome: retryable`.";
 
-/// Each key pays once: the first payment, three closed attempts, and the races.
+/// How many payments the test makes. Each key pays once: one key for the first payment, three for
+/// closed attempts, and one for each race.
 pub(super) const fn payments(races: u32) -> u32 {
     4 + races
 }
@@ -35,7 +36,7 @@ pub(super) const fn payment_requests_max(races: u32) -> u32 {
     2 * payments(races)
 }
 
-/// Three come before any payment. A key needs about three.
+/// About how many questions the test asks: three before any payment, and about three for each key.
 pub(super) const fn questions(races: u32) -> u32 {
     3 + 3 * payments(races)
 }
@@ -132,6 +133,7 @@ impl<'a> Checks<'a> {
                 );
                 self.findings.fail(Check::Answer, None, detail);
             }
+            // No response, a rate limit, or a proxy that could not reach the service.
             (Statement::NoAnswer, None | Some(429 | 502..=504)) => {
                 let mut detail = format!("{got} Check --ask, and your service's log.");
                 if reply.status.is_none() && self.service.asks_with_tls() {

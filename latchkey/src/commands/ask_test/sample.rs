@@ -280,10 +280,14 @@ fn read_headers(flags: &[String]) -> Result<Vec<HeaderLine>, Failure> {
 
 /// What the first `{{name}}` has between its braces.
 fn placeholder_in(text: &str) -> Option<&str> {
-    let names = text.split("{{").skip(1).filter_map(|rest| Some(rest.split_once("}}")?.0));
+    const NAME_BYTES_MAX: usize = 32;
+    let names =
+        text.split("{{").skip(1).filter_map(|rest| rest.split_once("}}")).map(|(name, _)| name);
     let is_letter =
         |character: char| character.is_ascii_alphanumeric() || " _-".contains(character);
-    names.filter(|name| (1..=32).contains(&name.len())).find(|name| name.chars().all(is_letter))
+    names
+        .filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len()))
+        .find(|name| name.chars().all(is_letter))
 }
 
 fn path_of(url: &str) -> String {
@@ -300,6 +304,7 @@ impl SampleAttempt {
     /// The first attempt of a new key. As at a gateway, its fence is the time.
     pub(super) fn first() -> Self {
         let now = now();
+        // Below `10 * NUMBER_MIN`, so every number has as many digits as `NUMBER_MIN`.
         let number = NUMBER_MIN + u64::from_le_bytes(random()) % (9 * NUMBER_MIN);
         let operation = Operation {
             key: Secret::new(String::new(), &random::<32>()).derived_key(&Identity(random())),
@@ -340,9 +345,11 @@ pub(super) fn random<const BYTES: usize>() -> [u8; BYTES] {
 /// Version 4 (RFC 9562 §5.4), which every check of a UUID accepts.
 fn random_uuid() -> String {
     let mut bytes: [u8; 16] = random();
+    // Set the bits for the version and for the variant.
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;
     let mut text = latchkey_core::hex::encode(&bytes);
+    // From the right, so that a dash does not shift the positions that are still to come.
     for dash in [20, 16, 12, 8] {
         text.insert(dash, '-');
     }

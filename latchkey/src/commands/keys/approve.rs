@@ -1,5 +1,8 @@
 //! `latchkey keys approve`: a second operator confirms and applies the change that another has
 //! proposed for a key.
+//!
+//! A *doubt* is a safety warning against the change, such as that the request may still be running.
+//! The operator can override it with `--despite`.
 
 use clap::Args;
 use latchkey_api::keys::operations::{Proposal, Selected};
@@ -42,7 +45,9 @@ pub(super) fn run(
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
     let identity = find::identity_of(&client, key, of_client.as_deref())?;
-    let detail = find::detail(&client, &identity, None)?.body;
+    // The identity names exactly one key, so it needs no filter by client.
+    let any_client = None;
+    let detail = find::detail(&client, &identity, any_client)?.body;
 
     let Some(proposal) = &detail.proposal else {
         let why = "No change of this key waits for approval. A proposal ends after three days, \

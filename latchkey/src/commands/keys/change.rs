@@ -297,6 +297,7 @@ pub(super) fn ensure_done(action: KeyAction, results: &[Operated]) -> Result<(),
         return Err(Failure::Unknown(format!("{why} {AFTER_UNKNOWN}")));
     }
 
+    // Each outcome has the HTTP status that the admin API gives it.
     let mut failed = count(|outcome| outcome.status() != 200);
     if action == KeyAction::Resolve {
         // The result that you entered was not recorded.

@@ -104,8 +104,11 @@ fn set_host_from_authority(request: &mut Request<Incoming>) {
 
 /// The size of the request's head, as RFC 9113 §6.5.2 counts it.
 fn head_bytes(request: &Request<Incoming>) -> u32 {
-    let lines =
-        request.headers().iter().map(|(name, value)| name.as_str().len() + value.len() + 32);
+    const OVERHEAD_PER_HEADER: usize = 32;
+    let lines = request
+        .headers()
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len() + OVERHEAD_PER_HEADER);
     let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
     u32::try_from(lines.sum::<usize>() + target).unwrap_or(u32::MAX)
 }

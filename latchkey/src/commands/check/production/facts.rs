@@ -19,6 +19,9 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::output::{is_for_people, print_aside};
 
+/// The pause between two looks at the list of servers.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
 /// A server that has not renewed its entry for this long has stopped.
 const SILENCE_US: u64 = 3 * RENEWED_EVERY_S * SECOND_US;
 
@@ -106,7 +109,7 @@ fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
     }
 
     loop {
-        sleep(Duration::from_millis(300));
+        sleep(POLL_INTERVAL);
         let mut setup: Setup = get(client, "/setup", &())?;
         setup.servers.retain(|server| setup.now_us.saturating_sub(server.seen_at_us) <= SILENCE_US);
         let recently_seen = setup.servers.len();

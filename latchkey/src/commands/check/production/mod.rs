@@ -135,7 +135,8 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
         Item::Shedding if facts.rules().is_ok_and(|mut all| all.all(rules::decides_503)) => Ok(()),
         Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts | Item::Shedding => {
             // Only the user can know these. The question is the item's requirement.
-            Err(ItemResult::Question.because(item.explained().0))
+            let (requirement, _) = item.explained();
+            Err(ItemResult::Question.because(requirement))
         }
     };
 

@@ -182,6 +182,7 @@ fn rule_name<'a>(path: &'a str, envoy: &Document) -> &'a str {
     path.rsplit('/').find(|segment| can_name_rule(segment)).unwrap_or(DEFAULT_RULE)
 }
 
+/// Whether a path's segment makes a good name: `payments` does, but not `v1` or an id.
 fn can_name_rule(segment: &str) -> bool {
     segment.len() > 2 && segment != NO_RULE && is_words(segment.as_bytes())
 }
