@@ -13,6 +13,12 @@ use crate::secrets::{Secrets, Typed};
 /// Bounds the work for one path. Later segments are left out.
 const SEGMENTS_MAX: usize = 32;
 
+/// A longer text does not count as words.
+const PHRASE_BYTES_MAX: usize = 80;
+
+/// The longest word that passes without the stricter test of `is_words`.
+const WORD_BYTES_MAX: usize = 24;
+
 /// A request and its response as lists of named parts, such as `body:order.id`.
 pub(crate) struct Call {
     /// The path without its ids.
@@ -27,7 +33,8 @@ impl Call {
         let mut request = Parts::of_request(exchange);
         let response = Parts::of_response(exchange);
         let secrets = Secrets::of([&request, &response]);
-        let PathTemplate { path, ids } = template(exchange.path_and_query().0, &secrets);
+        let (recorded_path, _) = exchange.path_and_query();
+        let PathTemplate { path, ids } = template(recorded_path, &secrets);
         request.0.extend(ids);
         Self { path, request, response, secrets }
     }
@@ -38,7 +45,8 @@ impl Call {
         let parts = ["body:query", "body:0.query", "query:query"];
         let document = parts.iter().find_map(|part| self.request.get(part))?;
 
-        // Drop the document's strings, which can have any text.
+        // Drop the document's strings, which can have any text. They are every second piece
+        // between quotes.
         let unescaped = document.replace(r"\\", "").replace(r#"\""#, "");
         let code = String::from_iter(unescaped.split('"').step_by(2));
 
@@ -147,7 +155,7 @@ pub(crate) fn without_typed(path: &str, typed: &Typed) -> String {
 /// Such as `checkout/step2`, `CHARGE_FAILURE` or `Karte ungültig`, but no id, token or email
 /// address.
 pub(crate) fn reads_like_words(text: &str) -> bool {
-    (1..=80).contains(&text.len())
+    (1..=PHRASE_BYTES_MAX).contains(&text.len())
         && !text.contains('@')
         && text.split(|character: char| !character.is_alphanumeric()).all(reads_like_one_word)
 }
@@ -162,7 +170,9 @@ fn reads_like_one_word(word: &str) -> bool {
         bytes if bytes.iter().any(u8::is_ascii_digit) => is_words(bytes),
         // Also accept a word without inner capitals that `is_words` would refuse: German has longer
         // words, and Russian has other letters.
-        bytes if bytes.len() <= 24 && !word.chars().skip(2).any(char::is_uppercase) => true,
+        bytes if bytes.len() <= WORD_BYTES_MAX && !word.chars().skip(2).any(char::is_uppercase) => {
+            true
+        }
         bytes => is_words(bytes),
     }
 }

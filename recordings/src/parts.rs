@@ -35,7 +35,8 @@ pub(crate) struct Parts(pub(crate) BTreeMap<String, String>);
 impl Parts {
     pub(crate) fn of_request(exchange: &Exchange) -> Self {
         let mut parts = Self::default();
-        for (name, value) in form_urlencoded::parse(exchange.path_and_query().1.as_bytes()) {
+        let (_, query) = exchange.path_and_query();
+        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             parts.add(format!("query:{name}"), &value);
         }
         parts.add_message(&exchange.request);
@@ -188,5 +189,6 @@ pub(crate) fn last_name(part: &str) -> &str {
 
 /// Undoes URL encoding. It reads `text` as the name of a form's field, so it stops at `=` or `&`.
 pub(crate) fn decoded(text: &str) -> String {
-    form_urlencoded::parse(text.as_bytes()).next().unwrap_or_default().0.into_owned()
+    let (name, _) = form_urlencoded::parse(text.as_bytes()).next().unwrap_or_default();
+    name.into_owned()
 }

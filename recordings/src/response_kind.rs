@@ -23,6 +23,9 @@ pub(crate) const FAILURE_WORDS: &str = "declin refus reject fail denied error in
 /// Bounds the memory for each request of a recording.
 const FEATURES_MAX: usize = 64;
 
+/// How many names and values of a URL's query are read.
+const QUERY_PIECES_MAX: usize = 32;
+
 /// The parts of a response that say how its request has ended.
 #[derive(Default)]
 pub(crate) struct ResponseKind {
@@ -121,7 +124,7 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
 fn page_of(address: &str, call: &Call) -> String {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let template = template(path, &call.secrets).path;
-    let pieces = template.split('/').chain(query.split(['&', '=']).take(32));
+    let pieces = template.split('/').chain(query.split(['&', '=']).take(QUERY_PIECES_MAX));
     let words = pieces.filter(|piece| reads_like_words(piece));
     words.filter(|word| *word != word.to_uppercase() || has_any(word, FAILURE_WORDS)).collect()
 }

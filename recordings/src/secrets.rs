@@ -19,6 +19,9 @@ const SECRET_NAMES: &str =
 /// A shorter value is a flag or a language, and would hide every text that happens to contain it.
 const SECRET_BYTES_MIN: usize = 8;
 
+/// A longer run of small letters may be a secret, and does not count as a plain word.
+const WORD_BYTES_MAX: usize = 12;
+
 const CARD_DIGITS_MIN: usize = 13;
 const SHOWN_CHARACTERS_MAX: usize = 300;
 
@@ -30,7 +33,8 @@ impl Secrets {
         let mut values = Vec::new();
         for (name, value) in messages.into_iter().flat_map(|parts| &parts.0) {
             // A test card called `declined` must not hide the result `declined`.
-            let is_word = value.len() <= 12 && value.bytes().all(|byte| byte.is_ascii_lowercase());
+            let is_word = value.len() <= WORD_BYTES_MAX
+                && value.bytes().all(|byte| byte.is_ascii_lowercase());
             if is_credential(name) || (is_secret_part(name) && !is_word) {
                 // `Bearer abc` gives `abc`.
                 let without_scheme = value.rsplit(' ').next().unwrap_or(value).trim_matches('"');

@@ -198,8 +198,10 @@ impl Host for MemoryHost {
     }
 
     fn call(&self, _: &str, headers: Vec<(&str, &[u8])>, body: &[u8], _: u32) -> Option<u32> {
-        let header =
-            |wanted| std::str::from_utf8(headers.iter().find(|(name, _)| *name == wanted)?.1).ok();
+        let header = |wanted| {
+            let &(_, value) = headers.iter().find(|(name, _)| *name == wanted)?;
+            std::str::from_utf8(value).ok()
+        };
         let token = self.new_id();
 
         let call = match header(STREAM_HEADER) {

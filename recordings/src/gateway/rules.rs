@@ -45,11 +45,13 @@ impl<'a> Rules<'a> {
     }
 
     pub(crate) fn route(&self, exchange: &Exchange) -> Route {
-        (self.router)(&exchange.method, &exchange.host, exchange.path_and_query().0)
+        let (path, _) = exchange.path_and_query();
+        (self.router)(&exchange.method, &exchange.host, path)
     }
 
     pub(crate) fn named(&self, name: Option<&str>) -> Option<&Rule> {
-        Some(self.config.rule_named(name?.as_bytes())?.1)
+        let (_, rule) = self.config.rule_named(name?.as_bytes())?;
+        Some(rule)
     }
 
     /// The request as the filter would get it from Envoy, with a made-up client name where needed,

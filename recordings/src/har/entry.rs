@@ -23,6 +23,9 @@ const FRAMING: [&str; 5] =
 /// rule may guard it.
 const ASSET_BYTES_MAX: usize = 32 * 1024;
 
+/// Each line of a recorded header's value becomes a header of its own, up to this many.
+const LINES_PER_HEADER_MAX: usize = 100;
+
 #[derive(Default, Deserialize)]
 #[serde(default, bound = "'de: 'a")]
 struct RawEntry<'a> {
@@ -203,7 +206,9 @@ impl RawMessage<'_> {
                 || (name == "content-type" && message.header(&name).is_some());
             if !name.starts_with(':') && !is_of_part {
                 message.headers.extend(
-                    lines.splitn(100, '\n').map(|line| (name.clone(), line.trim().to_owned())),
+                    lines
+                        .splitn(LINES_PER_HEADER_MAX, '\n')
+                        .map(|line| (name.clone(), line.trim().to_owned())),
                 );
             }
         }

@@ -14,6 +14,10 @@ const LINES_MAX: usize = 80;
 const COMPARED_CALLS_MAX: usize = 4;
 /// Of a comparison's lines of one kind.
 const SHOWN_MAX: usize = 3;
+/// About how many characters the numbers of entries may take: in a call's heading, and in a line of
+/// its comparison.
+const HEADING_ENTRIES_WIDTH: usize = 24;
+const COMPARISON_ENTRIES_WIDTH: usize = 16;
 
 const NEXT_STEPS: &str = "\
 A recording cannot show which call moves the money. Look for the call whose response tells a decline from a payment.
@@ -57,7 +61,11 @@ impl Survey {
                 let (path, rest) = call.request.split_at(path_end);
 
                 text += &if is_compared || layout == Layout::LinePerCall {
-                    format!("\n{}: entry {}", call.request, list(&call.entries, 24))
+                    format!(
+                        "\n{}: entry {}",
+                        call.request,
+                        list(&call.entries, HEADING_ENTRIES_WIDTH)
+                    )
                 } else {
                     match shared_path {
                         Some(before) if before == path => format!("; {rest}"),
@@ -106,10 +114,12 @@ impl SurveyedCall {
     fn comparison(&self) -> String {
         let mut text = String::new();
         for SameParts { entries, parts } in self.same_parts.iter().take(SHOWN_MAX) {
-            let which = Vec::from_iter(entries.iter().take(2).map(|group| list(group, 16)));
+            let which = Vec::from_iter(
+                entries.iter().take(2).map(|group| list(group, COMPARISON_ENTRIES_WIDTH)),
+            );
             // Each cookie is shown, because any of them can be the session.
             let cookies = parts.iter().filter(|name| name.starts_with("cookie:"));
-            let width = cookies.map(|name| name.len() + 2).sum::<usize>() + WIDTH / 2;
+            let width = cookies.map(|name| name.len() + ", ".len()).sum::<usize>() + WIDTH / 2;
             text += &format!("\n  the same in {}: {}", which.join(", and in "), list(parts, width));
         }
 
@@ -118,7 +128,7 @@ impl SurveyedCall {
         let mut kinds = Vec::from_iter(grouped(kinds));
         kinds.sort_by_key(|(_, entries)| (entries.len(), entries[0]));
         for (marks, entries) in kinds.iter().take(SHOWN_MAX) {
-            text += &format!("\n  response {}: {marks}", list(entries, 16));
+            text += &format!("\n  response {}: {marks}", list(entries, COMPARISON_ENTRIES_WIDTH));
         }
         text
     }

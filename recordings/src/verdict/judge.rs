@@ -12,7 +12,8 @@ use latchkey_core::config::{Part, Rule};
 
 use super::Finding;
 use super::FindingKind::*;
-use super::findings::Findings;
+use super::LIST_WIDTH;
+use super::findings::{Findings, WHOLE_RECORDING};
 use crate::gateway::{ClientResult, ResponseMeaning, Rules};
 use crate::har::{Recording, SAFARI_LOSES_FORMS, SAVE_WITH_BODIES};
 use crate::steps::Step;
@@ -30,7 +31,7 @@ pub(super) fn findings(rules: &Rules<'_>, recording: &Recording, steps: &[Step])
     }
     if recording.is_from_safari {
         let what = "Safari has made this recording, so it may lack the payment.".to_owned();
-        findings.entry(RecordingIncomplete, "", what, Some(SAFARI_LOSES_FORMS));
+        findings.get_or_add(RecordingIncomplete, WHOLE_RECORDING, what, Some(SAFARI_LOSES_FORMS));
     }
 
     findings.stopped_steps(rules, steps);
@@ -70,7 +71,7 @@ impl Findings {
         let what = format!("The rule {} sees {missing} in this recording.", rule.name);
         let instead = "Record a declined card, a good card, and the same purchase again. If you \
             did, the rule guards another step, or needs `outcomes.declined`.";
-        self.entry(RecordingIncomplete, &rule.name, what, Some(instead));
+        self.get_or_add(RecordingIncomplete, &rule.name, what, Some(instead));
     }
 
     /// Reports requests that narrowly miss the rule, and that seem to be payments.
@@ -186,7 +187,8 @@ impl Findings {
                 let instead = Some("Let the rule guard only calls that pay.");
                 self.add(SuccessesDiffer, step, &format!("{what} is another call"), instead);
             } else if !differences.is_empty() {
-                let what = format!("{what} their responses differ in {}", list(&differences, 50));
+                let what =
+                    format!("{what} their responses differ in {}", list(&differences, LIST_WIDTH));
                 self.add(SuccessesDiffer, step, &what, None);
             }
         }

@@ -33,6 +33,12 @@ impl FindingKind {
         self as u8 <= Self::NothingPaid as u8
     }
 
+    /// What to do, unless a finding has a remedy of its own.
+    pub(super) const fn usual_remedy(self) -> &'static str {
+        let (_, remedy) = self.explained();
+        remedy
+    }
+
     /// What it means, and what to do unless a finding knows better.
     #[must_use]
     pub const fn explained(self) -> (&'static str, &'static str) {

@@ -15,6 +15,9 @@ use crate::gateway::Rules;
 use crate::har::{HarError, Recording};
 use crate::steps::{self, Step};
 
+/// About how many characters a finding spends on a list. It only counts the remaining items.
+const LIST_WIDTH: usize = 50;
+
 const LIMITS: [&str; 2] = [
     "A recording proves only what you did in it. Buy the same thing twice, and change the payment \
      method once.",

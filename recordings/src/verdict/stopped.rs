@@ -11,6 +11,7 @@ use latchkey_core::config::{Part, Rule};
 use latchkey_core::http::problem::Kind;
 
 use super::FindingKind::{CooldownDelaysPurchase, StepStopped};
+use super::LIST_WIDTH;
 use super::findings::Findings;
 use crate::gateway::{ClientResult, Rules};
 use crate::har::SAVE_WITH_BODIES;
@@ -114,11 +115,11 @@ impl Findings {
         } else if follows_decline {
             let meaning = earlier.meaning.map(|meaning| meaning.to_string()).unwrap_or_default();
             what += &format!(", which counts as {meaning}. ");
-            what += &format!("Their responses differ in {}", list(&differences, 50));
+            what += &format!("Their responses differ in {}", list(&differences, LIST_WIDTH));
             "If the earlier response is a decline, add it to `outcomes.declined`. If its request \
              pays nothing, exclude it with `match.when`."
         } else if !is_same_call {
-            StepStopped.explained().1
+            StepStopped.usual_remedy()
         } else if !earlier.may_have_paid() {
             "The next card needs a new key. If your client sends the same request for each card, \
              list the decline under `outcomes.not_done`."
@@ -129,7 +130,7 @@ impl Findings {
             "If these are two purchases, let `once_per` name a part that differs between them. If \
              you clicked twice, record the purchase again."
         } else {
-            StepStopped.explained().1
+            StepStopped.usual_remedy()
         };
         self.add(StepStopped, step, &what, Some(instead));
     }

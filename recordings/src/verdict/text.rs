@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::{Finding, Verdict};
+use super::{Finding, LIST_WIDTH, Verdict};
 use crate::gateway::{ClientResult, ResponseMeaning};
 use crate::steps::{Labels, Miss, Step};
 use crate::survey::list;
@@ -54,7 +54,7 @@ impl Verdict {
         for Finding { id, severity, what, instead, entries } in &self.findings {
             writeln!(to, "\n{severity}[{id}]: {what}")?;
             if entries.len() > 1 {
-                writeln!(to, "  also: entry {}", list(&entries[1..], 50))?;
+                writeln!(to, "  also: entry {}", list(&entries[1..], LIST_WIDTH))?;
             }
             writeln!(to, "  instead: {instead}")?;
         }
