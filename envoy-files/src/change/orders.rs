@@ -88,8 +88,10 @@ fn stays_with_namesake(moved: &Move, old: &Rule, new: &Rule, config: &Config) ->
     // `is_foreign_order` needs "POST /path". Cut that from the example's text for messages, which
     // begins like "`POST host/path`".
     let target = moved.example.split('`').nth(1).and_then(|target| target.split_once(' '));
-    let request =
-        target.and_then(|(method, rest)| Some(format!("{method} /{}", rest.split_once('/')?.1)));
+    let request = target.and_then(|(method, host_and_path)| {
+        let (_, path) = host_and_path.split_once('/')?;
+        Some(format!("{method} /{path}"))
+    });
     old.once_per.as_ref().is_some_and(|once_per| once_per.orders.is_none())
         && request.is_some_and(|request| config.is_foreign_order(new, &request, &old.name))
 }

@@ -8,7 +8,7 @@
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;
 use crate::node::Node;
-use crate::read::{Manager, TOKEN, has_tls, lb_endpoints, protocol};
+use crate::read::{HTTP_2, Manager, TOKEN, has_tls, lb_endpoints, protocol};
 use crate::rules::execute_cluster;
 
 const EXTENSION: &str = "InternalListener";
@@ -166,7 +166,7 @@ fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
 /// Reports HTTP/2 on the state cluster. People add it in error when they read that the filter can
 /// use gRPC streams.
 fn check_protocol(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
-    if let Some(options) = protocol(cluster, 2) {
+    if let Some(options) = protocol(cluster, HTTP_2) {
         let place = case.gateway.place(options.path(), None);
         let what = "the cluster of the server uses HTTP/2";
         let instead = "no http2_protocol_options, also with state.stream";

@@ -10,7 +10,7 @@ use latchkey_core::config::{Execute, ExecuteTo};
 use super::{Case, Findings, Lint, embedded, executing};
 use crate::input::{Document, InputError};
 use crate::node::Node;
-use crate::read::{Gateway, Route, http_options, protocol};
+use crate::read::{Gateway, HTTP_2, HTTP_3, Route, http_options, protocol};
 
 /// Envoy's default for `max_connections` and `max_requests` of each priority. Hosts have no default
 /// limit.
@@ -42,7 +42,7 @@ struct Limit {
 }
 
 impl Limit {
-    /// The highest `limits.listening_max` that fits.
+    /// The highest `limits.listening_max` that fits: half of the calls that this limit allows.
     const fn room(&self) -> u64 {
         self.value.saturating_mul(self.calls_per_unit) / 2
     }
@@ -162,7 +162,7 @@ fn limits_too_low(case: &Case<'_>, cluster: &Node<'_>, priority: Priority) -> Ve
 /// How many calls can be open on one connection, as far as Envoy's file tells. It is 1 unless the
 /// cluster uses HTTP/2 or HTTP/3, and never 0.
 fn calls_per_connection(cluster: &Node<'_>) -> u64 {
-    let Some(multiplexing) = protocol(cluster, 2).or_else(|| protocol(cluster, 3)) else {
+    let Some(multiplexing) = protocol(cluster, HTTP_2).or_else(|| protocol(cluster, HTTP_3)) else {
         return 1;
     };
 

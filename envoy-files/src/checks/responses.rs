@@ -8,7 +8,7 @@ use latchkey_core::config::{Execute, ExecuteTo, Rule};
 
 use super::{Case, Findings, Inner, Lint, Place, executing};
 use crate::node::Node;
-use crate::read::{http_options, protocol};
+use crate::read::{HTTP_2, HTTP_3, http_options, protocol};
 use crate::rules::execute_cluster;
 
 /// A cluster's limits on response headers: the field, Envoy's default, and the margin for the
@@ -52,7 +52,7 @@ fn services<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Node<'a>> {
 /// reports the requests that a closing connection did not accept.
 fn check_keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "idle_timeout";
-    let is_newer = protocol(service, 2).or_else(|| protocol(service, 3)).is_some();
+    let is_newer = protocol(service, HTTP_2).or_else(|| protocol(service, HTTP_3)).is_some();
     let timeout_ms = option(service, |options| options.milliseconds(FIELD)).unwrap_or_default();
     // 0 means that the timeout is off, or is not set.
     if timeout_ms == 0 && !is_newer {

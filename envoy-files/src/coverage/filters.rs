@@ -120,7 +120,8 @@ impl Filter<'_> {
     /// The text that Envoy hands to the filter. Gateways report its SHA-256.
     #[must_use]
     pub fn text(&self) -> Option<String> {
-        Some(self.version.guard.as_ref()?.embedded()?.1)
+        let (_, text) = self.version.guard.as_ref()?.embedded()?;
+        Some(text)
     }
 
     /// The name of its listener. Empty if the configuration comes without Envoy's file.

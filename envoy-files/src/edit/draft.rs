@@ -93,7 +93,10 @@ impl Draft {
             (Content::Map(fields), Step::Field(name)) => {
                 match fields.iter().position(|(existing, _)| *existing == name) {
                     Some(position) if removes && rest.is_empty() => drop(fields.remove(position)),
-                    Some(position) => fields[position].1.change_at(rest, change)?,
+                    Some(position) => {
+                        let (_, field) = &mut fields[position];
+                        field.change_at(rest, change)?;
+                    }
                     None if removes => {}
                     None => {
                         let mut field = Self::new(&Value::Null);

@@ -13,6 +13,12 @@ use super::syntax::{Kind, Layout, Syntax};
 const KEYWORDS: [&str; 12] =
     ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "inf", "infinity", "nan"];
 
+/// The members of a list's item start this many columns after its dash.
+pub(super) const DASH_WIDTH: usize = "- ".len();
+
+/// The spaces for one level of YAML, if the document has no indented map to copy them from.
+const DEFAULT_STEP: usize = 2;
+
 /// How a document is written.
 pub(super) struct Style {
     pub(super) newline: &'static str,
@@ -36,7 +42,9 @@ impl Style {
             let first = root.children.first().filter(|child| lines.follows_break(child.start));
             first.map_or("  ", |child| lines.indentation(child.start)).to_owned()
         } else {
-            " ".repeat(first_step(lines, root, Kind::Map(Layout::Block)).unwrap_or(2).max(1))
+            " ".repeat(
+                first_step(lines, root, Kind::Map(Layout::Block)).unwrap_or(DEFAULT_STEP).max(1),
+            )
         };
 
         let has_crlf = text.split_once('\n').is_some_and(|(line, _)| line.ends_with('\r'));
@@ -79,7 +87,7 @@ impl Style {
             return format!(" {}", self.flow_value(draft, None));
         }
         if after_dash {
-            return format!(" {}", self.block_members(draft, column + 2));
+            return format!(" {}", self.block_members(draft, column + DASH_WIDTH));
         }
         let is_list = matches!(draft.content, Content::List(_));
         let column = column + if is_list { self.list_step } else { self.step.len() };

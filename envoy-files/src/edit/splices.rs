@@ -13,7 +13,7 @@ use serde_saphyr::granit_parser::ScalarStyle;
 
 use super::draft::{Content, Draft};
 use super::lines::Lines;
-use super::render::{Style, double_quoted, new_line, single_quoted};
+use super::render::{DASH_WIDTH, Style, double_quoted, new_line, single_quoted};
 use super::syntax::{Child, Kind, Layout, Syntax};
 
 /// How our own comments begin. Only such a comment is deleted with the member below it.
@@ -134,7 +134,7 @@ impl<'a> Splices<'a> {
         let anchor =
             old.anchor.as_ref().map(|anchor| format!(" {}", anchor.text)).unwrap_or_default();
         let value = if child.name.is_none() && !after_dash && !draft.members().is_empty() {
-            new_line(column + 2) + &self.style.block_members(draft, column + 2)
+            new_line(column + DASH_WIDTH) + &self.style.block_members(draft, column + DASH_WIDTH)
         } else {
             self.style.block_value(draft, column, after_dash)
         };

@@ -7,7 +7,7 @@ use super::plan::{Plan, Target};
 use super::reach::Reach;
 use crate::edit::{Change, path_of_name};
 use crate::node::Node;
-use crate::read::{Gateway, NOT_INTERNAL, Route, http_options, protocol};
+use crate::read::{Gateway, HTTP_2, HTTP_3, NOT_INTERNAL, Route, http_options, protocol};
 use crate::removal;
 use crate::source::Source;
 
@@ -50,7 +50,7 @@ pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan
 fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
     let has_older = OLDER_OPTIONS.iter().any(|field| cluster.get(field).is_some());
     let options = http_options(cluster).or_else(|| has_older.then(|| cluster.clone()));
-    let is_http2_or_3 = protocol(cluster, 2).or_else(|| protocol(cluster, 3)).is_some();
+    let is_http2_or_3 = protocol(cluster, HTTP_2).or_else(|| protocol(cluster, HTTP_3)).is_some();
     if is_http2_or_3 || options.as_ref().is_some_and(|options| options.at(IDLE_TIMEOUT).is_some()) {
         return;
     }
@@ -162,7 +162,8 @@ pub(super) fn remove_unused_filters(gateway: &Gateway<'_>, plan: &mut Plan) {
         let ours =
             filters.iter().find(|filter| filter.text("name") == Some(NOT_INTERNAL) && !is_direct);
         if let Some(ours) = ours {
-            // Without other filters, Envoy needs no `upstream_codec` either.
+            // Two filters are ours and the `upstream_codec` that must end each list. Envoy needs no
+            // codec without other filters, so the whole list goes.
             plan.change(Change::remove(if filters.len() == 2 { list.path() } else { ours.path() }));
         }
     }

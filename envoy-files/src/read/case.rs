@@ -4,7 +4,7 @@
 use latchkey_core::config::{Config, PathMatch, Rule};
 
 use super::routes::{RULE, Route, Traffic};
-use super::{Filter, Gateway, Guard, Manager, negotiates_protocol, protocol};
+use super::{Filter, Gateway, Guard, HTTP_2, Manager, negotiates_protocol, protocol};
 use crate::finding::Place;
 
 /// What a lint checks: a Latchkey filter with its configuration.
@@ -70,7 +70,7 @@ impl<'a> Case<'a> {
         let routes = self.routes(rule);
         let mut clusters =
             routes.iter().flat_map(Route::clusters).filter_map(|name| self.gateway.cluster(name));
-        clusters.any(|cluster| protocol(cluster, 2).is_some())
+        clusters.any(|cluster| protocol(cluster, HTTP_2).is_some())
     }
 
     /// Whether a service of the rule may speak gRPC: its cluster can use HTTP/2, or is not in this

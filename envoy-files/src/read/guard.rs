@@ -49,7 +49,8 @@ impl<'a> Guard<'a> {
 
     /// The embedded configuration, if it is valid.
     pub(crate) fn config(&self) -> Option<Config> {
-        Config::from_json(self.embedded()?.1.as_bytes()).ok()
+        let (_, text) = self.embedded()?;
+        Config::from_json(text.as_bytes()).ok()
     }
 
     /// The path and the text of the embedded configuration.

@@ -72,7 +72,7 @@ impl<'a> VirtualHosts<'a> {
         // Among equal fits, prefer the choice for no port. It comes first, and `max_by` returns the
         // last of equals, so reverse the list.
         let all = self.choices(name).into_iter().rev();
-        all.max_by(|one, other| one.0.cmp(&other.0)).map(|(_, domain)| domain)
+        all.max_by(|(fit, _), (other_fit, _)| fit.cmp(other_fit)).map(|(_, domain)| domain)
     }
 
     /// Envoy's choice for the name without a port, and then for each port.

@@ -115,7 +115,7 @@ impl<'a> Gateway<'a> {
             .extensions
             .iter()
             .filter_map(|extension| Filter::new(extension.clone(), &[]).our_plugin());
-        plugins.filter_map(|plugin| Some(filter::embedded(&plugin)?.1)).collect()
+        plugins.filter_map(|plugin| filter::embedded(&plugin)).map(|(_, text)| text).collect()
     }
 
     /// All Latchkey filters.
@@ -234,6 +234,10 @@ pub(crate) fn http_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     let options = cluster.entries("typed_extension_protocol_options").into_iter();
     options.map(|(_, config)| config).find(|config| config.kind() == Some("HttpProtocolOptions"))
 }
+
+/// The versions of HTTP for [`protocol`].
+pub(crate) const HTTP_2: u8 = 2;
+pub(crate) const HTTP_3: u8 = 3;
 
 /// The options that make a cluster always speak HTTP/`version`.
 pub(crate) fn protocol<'a>(cluster: &Node<'a>, version: u8) -> Option<Node<'a>> {

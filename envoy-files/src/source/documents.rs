@@ -200,6 +200,7 @@ fn documents(text: &str) -> Vec<Range<usize>> {
         }
         has_marker |= starts;
 
+        // Skip the marker, `---` or `...`.
         let rest = if starts || ends { &content[3..] } else { content }.trim();
         has_value |= !rest.is_empty() && !rest.starts_with(['#', '%']);
         end += line.len();

@@ -79,12 +79,14 @@ impl Source {
     }
 
     pub(crate) fn kind(&self) -> Kind {
-        self.parts[0].1.kind
+        let (_, bootstrap) = &self.parts[0];
+        bootstrap.kind
     }
 
     /// Whether the bootstrap is an entry of a ConfigMap.
     pub(crate) fn is_in_config_map(&self) -> bool {
-        self.parts[0].1.key.is_some()
+        let (_, bootstrap) = &self.parts[0];
+        bootstrap.key.is_some()
     }
 
     /// Whether a file for discovery has a resource of this type.

@@ -56,6 +56,7 @@ pub(super) fn check(image: &str, is_for_running_envoy: bool) -> Result<Option<St
         )));
     }
 
+    // If this program was built with that registry, its builder has chosen it, so do not warn.
     let is_foreign = image.starts_with(OLD_DEFAULT) && !IMAGE.starts_with(OLD_DEFAULT);
     if !is_foreign {
         return Ok(None);

@@ -219,6 +219,7 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
 
     let template_values = TemplateValues {
         platform: platform.name(),
+        // The templates know the stages by their numbers.
         stages: match values.stage {
             Some(Stage::Prepare) => &[1],
             Some(Stage::Switch) => &[2],

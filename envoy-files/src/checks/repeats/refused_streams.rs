@@ -6,7 +6,7 @@
 
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::node::Node;
-use crate::read::{Inner, negotiates_protocol, protocol};
+use crate::read::{HTTP_2, Inner, negotiates_protocol, protocol};
 
 const USE_HTTP1: &str = "if this cluster leads to HAProxy, replace its protocol with HTTP/1.1: \
     `explicit_http_config: { http_protocol_options: {} }` in its HttpProtocolOptions, and no `h2` \
@@ -26,7 +26,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 }
 
 fn note(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
-    if protocol(cluster, 2).is_none() && !negotiates_protocol(cluster) {
+    if protocol(cluster, HTTP_2).is_none() && !negotiates_protocol(cluster) {
         return;
     }
 

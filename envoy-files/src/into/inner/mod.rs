@@ -258,6 +258,7 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
         manager["access_log"] = logs.into();
     }
 
+    // Allow twice the headers that the outer listener allows.
     if let Some(kb) = outer.number("max_request_headers_kb") {
         raise(&mut manager["max_request_headers_kb"], kb.saturating_mul(2).min(HEADERS_MAX_KB));
     }

@@ -18,7 +18,8 @@ use crate::checks::running::HIDDEN_SERVER;
 use crate::input::{Document, InputError};
 use crate::node::Node;
 use crate::read::{
-    Gateway, Inner, Manager, NOT_INTERNAL, RULE, SIDECAR_LISTENER, TOKEN, http_options, protocol,
+    Gateway, HTTP_2, Inner, Manager, NOT_INTERNAL, RULE, SIDECAR_LISTENER, TOKEN, http_options,
+    protocol,
 };
 use crate::rules::is_direct;
 use crate::write::platform::{Platform, Stage, Target};
@@ -273,7 +274,7 @@ fn inbound_settings(question: &Question<'_>, cluster: &Node<'_>) -> Result<Inbou
             .push(("explicit_http_config".to_owned(), "{ http_protocol_options: {} }".to_owned()));
     }
 
-    let protocol = if protocol(cluster, 2).is_some() { "HTTP2" } else { "HTTP" };
+    let protocol = if protocol(cluster, HTTP_2).is_some() { "HTTP2" } else { "HTTP" };
     let is_from_0_5_0 = is_patched && !cluster.value().to_string().contains(NOT_INTERNAL);
     Ok(Inbound { protocol, options, is_from_0_5_0 })
 }
