@@ -9,7 +9,7 @@
 //! earlier one. That is why the keys themselves must agree too.
 
 use super::{Found, joined};
-use crate::record::{Record, State};
+use crate::record::{CompletedBy, Record, State};
 
 /// One of the two stores of a move.
 #[derive(Clone, Debug)]
@@ -36,9 +36,9 @@ pub enum Keys {
     None,
     /// The other store knows at least as much about each key.
     AllInOther,
-    /// The other store lacks nothing, but has since released or deleted a key whose retries this
-    /// store stops.
-    SomeFreedInOther,
+    /// The other store lacks nothing, but has since released, resolved or deleted a key whose
+    /// retries this store stops.
+    SomeDecidedInOther,
     /// The other store lacks a key, or its result.
     SomeOnlyHere,
 }
@@ -47,11 +47,14 @@ impl Keys {
     /// Compares two records of one key.
     #[must_use]
     pub fn compare(own: &Record, other: &Record) -> Self {
+        let is_freed = lets_request_run(other) && !lets_request_run(own);
+        let is_resolved = results_by_operator(other) > results_by_operator(own);
+
         // A restore of `own` would change `other`, so `own` knows more.
         if joined(own, other).is_some() {
             Self::SomeOnlyHere
-        } else if lets_request_run(other) && !lets_request_run(own) {
-            Self::SomeFreedInOther
+        } else if is_freed || is_resolved {
+            Self::SomeDecidedInOther
         } else {
             Self::AllInOther
         }
@@ -63,16 +66,41 @@ fn lets_request_run(record: &Record) -> bool {
     matches!(record.state, State::Retryable { .. }) || (record.is_order() && record.frees_order())
 }
 
+/// How many results an operator has recorded: at most one for a key, and one for each key of an
+/// order.
+fn results_by_operator(record: &Record) -> usize {
+    let is_resolved = |tried: &&Record| {
+        matches!(tried.own_state(), State::Completed { by: CompletedBy::Operator, .. })
+    };
+    record.tries().filter(is_resolved).count()
+}
+
 /// How a move ends with one usable store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MovePlan {
     /// The target has everything, so the source is only marked as moved.
     CloseSource,
-    /// The same, but the target has released or deleted keys that the source protects. Only a
-    /// person knows whether that was meant, or was practice on a trial copy.
-    CloseSourceIfConfirmed,
     /// The target is an old copy of the source, and can be emptied.
     RefillTarget,
+}
+
+impl MovePlan {
+    /// Orders two things that stand for the source and the target: first that of the store whose
+    /// data survives, and then that of the store whose data is given up.
+    pub const fn kept_and_dropped<'a, T>(self, source: &'a T, target: &'a T) -> (&'a T, &'a T) {
+        match self {
+            Self::CloseSource => (target, source),
+            Self::RefillTarget => (source, target),
+        }
+    }
+
+    /// Whether the surviving store has decided keys that the other one protects. Only a person
+    /// knows whether that was meant, or was practice on a trial copy.
+    #[must_use]
+    pub fn needs_confirmation(self, source: &MoveSide, target: &MoveSide) -> bool {
+        let (_, dropped) = self.kept_and_dropped(source, target);
+        dropped.keys == Keys::SomeDecidedInOther
+    }
 }
 
 /// Decides which store survives a move. `None` if each store may have something that the other
@@ -82,8 +110,9 @@ pub fn plan_move(source: &MoveSide, target: &MoveSide) -> Option<MovePlan> {
     // If the target has received everything, the source only needs to be closed.
     if !source.has_own_audit_entry && has_received(&target.found, source) {
         match source.keys {
-            Keys::None | Keys::AllInOther => return Some(MovePlan::CloseSource),
-            Keys::SomeFreedInOther => return Some(MovePlan::CloseSourceIfConfirmed),
+            Keys::None | Keys::AllInOther | Keys::SomeDecidedInOther => {
+                return Some(MovePlan::CloseSource);
+            }
             Keys::SomeOnlyHere => {}
         }
     }
@@ -122,8 +151,8 @@ fn has_received(target: &Found, source: &MoveSide) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Keys::{AllInOther, SomeFreedInOther, SomeOnlyHere};
-    use super::MovePlan::{CloseSource, CloseSourceIfConfirmed, RefillTarget};
+    use super::Keys::{AllInOther, SomeDecidedInOther, SomeOnlyHere};
+    use super::MovePlan::{CloseSource, RefillTarget};
     use super::*;
     use crate::data_loss::{Cause, Loss, StoreStamp};
     use crate::time::StoreTime;
@@ -174,15 +203,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_person_decides_whether_the_releases_in_a_copy_count() {
-        for (source_is_prepared, target_is_prepared) in
-            [(false, true), (true, false), (true, true), (false, false)]
-        {
-            let source =
-                MoveSide { is_prepared: source_is_prepared, ..store(7, [10], SomeFreedInOther) };
-            let target =
-                MoveSide { is_prepared: target_is_prepared, ..store(7, [10, 20], AllInOther) };
-            assert_eq!(plan_move(&source, &target), Some(CloseSourceIfConfirmed));
+    fn decisions_that_only_the_surviving_store_has_need_a_person_in_both_directions() {
+        for (keys, needs_confirmation) in [(AllInOther, false), (SomeDecidedInOther, true)] {
+            for is_prepared in [false, true] {
+                let old = MoveSide { is_prepared: !is_prepared, ..store(7, [10], keys) };
+                let newer = MoveSide { is_prepared, ..store(7, [10, 20], AllInOther) };
+
+                assert_eq!(plan_move(&old, &newer), Some(CloseSource));
+                assert_eq!(CloseSource.needs_confirmation(&old, &newer), needs_confirmation);
+                assert_eq!(plan_move(&newer, &old), Some(RefillTarget));
+                assert_eq!(RefillTarget.needs_confirmation(&newer, &old), needs_confirmation);
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Joining two copies of a key that have gone different ways.
 
 use super::fixture::{HOLD, SECOND, Store, claim, failure, granted, order_claim};
-use crate::data_loss::joined;
+use crate::data_loss::{Keys, joined};
 use crate::operation::{Claim, Fail, FailKind, FilterEvent, Reply};
 
 fn attempt(store: &mut Store, claim: &Claim, succeeds: bool) {
@@ -34,6 +34,27 @@ fn a_release_in_an_old_copy_does_not_free_a_later_attempt() {
             assert_eq!(joined(copy.the_record(), live.the_record()), None);
             copy.record = Some(joined(live.the_record(), copy.the_record()).unwrap());
             assert!(matches!(copy.claim(retry.clone()), Reply::NotClaimed(_)));
+        }
+    }
+}
+
+#[test]
+fn a_move_notices_each_decision_about_a_held_key_in_a_copy() {
+    let decisions: [fn(&mut Store) -> _; 3] =
+        [|store| store.release(true), |store| store.resolve(true), Store::resolve_as_failed];
+
+    for first in [claim(1, HOLD), order_claim(1, "key", 1, HOLD)] {
+        for decide in decisions {
+            let mut live = Store::new();
+            attempt(&mut live, &first, false);
+            let mut copy = live.clone();
+            assert_eq!(Keys::compare(live.the_record(), copy.the_record()), Keys::AllInOther);
+
+            copy.pass(SECOND);
+            decide(&mut copy);
+            let (held, decided) = (live.the_record(), copy.the_record());
+            assert_eq!(Keys::compare(held, decided), Keys::SomeDecidedInOther);
+            assert_eq!(Keys::compare(decided, decided), Keys::AllInOther);
         }
     }
 }

@@ -120,9 +120,10 @@ async fn look_up(
             continue;
         }
 
-        // *Freed* means that `other` has released or deleted a key that is still protected here.
+        // *Decided* means that `other` has released, resolved or deleted a key that is still
+        // protected here.
         let of_this_key = if deleted.contains(&Identity(entry.name.0).to_hex()) {
-            Keys::SomeFreedInOther
+            Keys::SomeDecidedInOther
         } else if let Swapped::Changed(Some(theirs)) = answer.result {
             compare_records(&entry.value.bytes, &theirs.bytes)
         } else {

@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_admin_api::setup;
-use latchkey_core::data_loss::{Found, MovePlan, StoreStamp, plan_move};
+use latchkey_core::data_loss::{Found, Keys, MovePlan, StoreStamp, plan_move};
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
@@ -31,8 +31,8 @@ use crate::text::time;
 pub(super) struct CopyOptions {
     /// Whether the source is closed afterwards.
     pub(super) moves: bool,
-    /// The operator confirms that the destination's releases and deletions were no practice.
-    pub(super) keep_releases: bool,
+    /// The operator confirms the decisions about keys that only the surviving store has.
+    pub(super) keep_decisions: bool,
 }
 
 /// Copies the store at the URL `from` into `to`. Fails if a server uses the source before or during
@@ -124,27 +124,43 @@ async fn prepare_target<'a>(
     ensure_separate(from, to).await?;
     let source = side(from, to).await?;
     let target = side(to, from).await?;
-    match plan_move(&source, &target) {
-        Some(MovePlan::CloseSource) => Ok(None),
-        Some(MovePlan::CloseSourceIfConfirmed) if options.keep_releases => Ok(None),
-        Some(MovePlan::CloseSourceIfConfirmed) => Err(has_freed_keys(from, to)),
-        Some(MovePlan::RefillTarget) => {
+    let plan = plan_move(&source, &target).ok_or_else(|| not_empty(to))?;
+    if plan.needs_confirmation(&source, &target) && !options.keep_decisions {
+        let (kept, dropped) = plan.kept_and_dropped(from, to);
+        let (kept_side, _) = plan.kept_and_dropped(&source, &target);
+        return Err(unconfirmed_decisions(kept, dropped, kept_side.keys));
+    }
+
+    match plan {
+        MovePlan::CloseSource => Ok(None),
+        MovePlan::RefillTarget => {
             let filling = to.name_in_error(Filling::replace(&*to.store, &target.found)).await?;
             let filling = filling.ok_or_else(|| still_served(to))?;
             print_aside(&format!("{} was an old copy, and is filled again.\n", to.url));
             Ok(Some(filling))
         }
-        None => Err(not_empty(to)),
     }
 }
 
-fn has_freed_keys(source: &Opened, target: &Opened) -> Failure {
+/// The refusal if the store that would be `kept` has decided keys that the `dropped` one protects.
+fn unconfirmed_decisions(kept: &Opened, dropped: &Opened, kept_keys: Keys) -> Failure {
+    let (kept, dropped) = (&kept.url, &dropped.url);
+    let advice = if kept_keys == Keys::SomeOnlyHere {
+        format!(
+            "{kept} also has keys of its own, so do not give it up if clients have paid through it. \
+             Look up each payment that was decided there for practice, because its retry can run \
+             again. Then add --keep-decisions."
+        )
+    } else {
+        format!(
+            "If that was only practice, keep {dropped}, or move it into an empty store. If all \
+             decisions were real, add --keep-decisions."
+        )
+    };
+
     Failure::NotDone(format!(
-        "{} has released or deleted keys that {} protects, so their retries would run again. \
-         Nothing was changed. If that was only practice, name an empty store. If your clients pay \
-         through that store already, and `latchkey audit` shows only real decisions, add \
-         --keep-releases.",
-        target.url, source.url
+        "{kept} has released, resolved or deleted keys that {dropped} protects. Nothing was \
+         changed. `latchkey audit` lists these decisions, if its server uses {kept}.\n{advice}"
     ))
 }
 
@@ -158,8 +174,9 @@ fn still_served(store: &Opened) -> Failure {
 
 fn not_empty(target: &Opened) -> Failure {
     Failure::NotDone(format!(
-        "{} has a server, keys or tokens. Nothing was changed. Name an empty store, or add to \
-         this one with `latchkey store backup` and `latchkey store restore --merge`. After a merge, \
+        "{} has a server, keys or tokens. Nothing was changed. Name an empty store, unless your \
+         clients have paid through this one. In that case, add to it with `latchkey store backup` \
+         and `latchkey store restore --merge`. After a merge, \
          close the old store with `latchkey store copy --move`.",
         target.url
     ))

@@ -39,9 +39,9 @@ pub enum StoreCommand {
         /// Then mark the source, so that servers and commands refuse it and name the new store
         #[arg(long = "move")]
         moves: bool,
-        /// Move although the destination has released or deleted keys that the source protects. Their retries can run again
+        /// Move although the newer store has released, resolved or deleted keys that the older one protects. Their retries can run again
         #[arg(long, requires = "moves")]
-        keep_releases: bool,
+        keep_decisions: bool,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -117,8 +117,8 @@ More: docs/store-details.md.";
 
 pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
     match command {
-        StoreCommand::Copy { from, to, moves, keep_releases, json } => {
-            let options = CopyOptions { moves: *moves, keep_releases: *keep_releases };
+        StoreCommand::Copy { from, to, moves, keep_decisions, json } => {
+            let options = CopyOptions { moves: *moves, keep_decisions: *keep_decisions };
             copy::copy(from, to, options, *json).await
         }
         StoreCommand::Backup { file, store } => copy::backup(file, store).await,

@@ -103,6 +103,7 @@ def practice():
         site.run(f"store copy --move {OLD} {REDIS}", 1, "only practice")
         site.kill("server")
         site.run(f"store copy --move {OLD} {REDIS}", 1, "only practice")
+        site.run(f"store copy --move {REDIS} {OLD}", 1, "only practice")
         site.pay("b", paid="a")
 
 
@@ -115,8 +116,11 @@ def live_decision():
         site.serve(**site.secrets())
         until("the key is deleted", lambda: site.run("keys delete a --client acme --reason refunded --yes", None).returncode == 0, pause_s=0.5)
 
-        site.run(f"store copy --move {OLD} {REDIS}", 1, "--keep-releases")
-        assert "has the whole copy already" in site.run(f"store copy --move --keep-releases {OLD} {REDIS}").stdout
+        site.run(f"store copy --move {OLD} {REDIS}", 1, "--keep-decisions")
+        until("a client pays", lambda: claims.pay(site.port, TOKEN, "b"))
+        refusal = site.run(f"store copy --move {OLD} {REDIS}", 1, "keys of its own").stderr
+        assert "empty store" not in refusal, refusal
+        assert "has the whole copy already" in site.run(f"store copy --move --keep-decisions {OLD} {REDIS}").stdout
         site.expect_closed(OLD)
 
 
