@@ -1,4 +1,7 @@
-//! The OpenAPI document, made from the handlers.
+//! The admin API's route table, and its OpenAPI document.
+//!
+//! Both are made from the list of handlers in `routes`, so a handler that you add there is both
+//! served and documented.
 
 use std::sync::{Arc, LazyLock};
 

@@ -40,6 +40,7 @@ pub(crate) async fn list(
 ) -> ApiResult<Json<ObservationList>> {
     let scope = actor.sees();
     let observations = admin.endpoint.observations();
+    // `MINUTES_MAX` is one day, so all statistics here are of the last 24 hours.
     let (mut listed, mut orders, mut unclear, mut day) = try_join!(
         observations.list(&admin.driver).err_into(),
         observations.orders_paid_twice(&admin.driver).err_into(),
@@ -81,6 +82,8 @@ pub(crate) async fn list(
 
 /// What observing has found, for sorting: orders that were paid twice, and then all else.
 fn severity(day: &Observed) -> (u64, u64) {
+    // `resent` counts requests that Envoy itself has retried. Such a request can count in
+    // `cannot_tell` too, so a sum would count it twice.
     let unclear = day.cannot_tell.max(day.resent);
     (day.orders_paid_twice, day.ran_twice() + day.would_reject() + day.blocked + unclear)
 }
@@ -92,6 +95,8 @@ fn order(listed: ListedOrder) -> OrderPaidTwice {
 }
 
 fn unclear_request(listed: Listed) -> UnclearRequest {
+    // The request was not rejected. Its list is stored in the format of rejections, and uses the
+    // field `rejected` for the reason why observing cannot tell.
     let Listed { rejected: reason, rule, client, request, request_id, count, last_at_us, .. } =
         listed;
     UnclearRequest { reason, rule, client, request, request_id, count, last_at_us }

@@ -14,6 +14,7 @@ const SEPARATORS: [char; 3] = [',', ';', '\t'];
 pub fn csv_line(cells: &[&str], separator: char) -> String {
     let mut line = String::new();
     for cell in cells {
+        // `in_reading_order` escapes the Unicode controls that make a line read backwards.
         let cell = without_inner_formulas(&crate::text::in_reading_order(cell), separator);
         let has_separator = cell.contains(SEPARATORS) || cell.contains(separator);
         let quote = if has_separator || cell.contains(['"', '\r', '\n']) { "\"" } else { "" };
@@ -27,6 +28,7 @@ pub fn csv_line(cells: &[&str], separator: char) -> String {
 
 /// A number with a sign, such as `-12.50`, is no formula.
 fn is_formula(text: &str) -> bool {
+    // Skip the sign. `is_number` matters only if the first byte is `+` or `-`.
     let is_number = text.bytes().skip(1).all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
     text.starts_with(['=', '@']) || (text.starts_with(FORMULA_STARTS) && !is_number)
 }
@@ -42,9 +44,11 @@ fn without_inner_formulas(text: &str, separator: char) -> String {
         let begins_cell =
             char == '\n' || char == '\r' || (char != separator && SEPARATORS.contains(&char));
 
+        // Look for a formula behind quotes and white space. Stop at a repeat of `char`, such as a
+        // second tab: that begins a cell of its own, which a later turn of the loop checks.
+        let is_skipped = |next: char| next == '"' || (next.is_whitespace() && next != char);
         // Where such a cell ends depends on the spreadsheet, so even `-5` can be the start of
         // `-5+A1`.
-        let is_skipped = |next: char| next == '"' || (next.is_whitespace() && next != char);
         if begins_cell && rest.trim_start_matches(is_skipped).starts_with(FORMULA_STARTS) {
             let _infallible = write!(safe, "{}", char.escape_unicode());
         } else {

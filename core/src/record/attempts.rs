@@ -2,7 +2,9 @@
 //! key took effect.
 //!
 //! An *attempt* is one request that a gateway sends to the service for the key. A *late answer* is
-//! a response that comes after the gateway's timeout.
+//! a response that comes after the gateway's timeout. A key is *held* while its outcome is unknown
+//! and its retries are blocked. A *label* is the user's name for an operation, such as an order
+//! number, which several keys can share.
 
 use crate::record::{Fence, HISTORY_MAX};
 use crate::time::StoreTime;
@@ -89,11 +91,11 @@ pub struct Attempt {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attempts {
     list: Vec<Attempt>,
-    /// Whether the key's retries were ever blocked. If so, each further attempt first checks
-    /// whether another key with its label has paid.
+    /// Whether the key was ever held. If so, each further attempt first checks whether another key
+    /// with its label has paid.
     pub was_held: bool,
     /// When an operator released the key although other keys with its label may have paid. Only
-    /// what they do after this time can block the key's retry.
+    /// what they do after this time can block the key's retry. 0 if no operator has done so.
     pub other_keys_accepted_at: StoreTime,
 }
 
@@ -142,7 +144,7 @@ impl Attempt {
     }
 
     /// Whether the service has answered "not done", and so promised that this attempt never takes
-    /// effect.
+    /// effect. This is not the opposite of [`Call::Open`]: a closed attempt's call can be open.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.cleared_by == Some(ClearedBy::Service)
@@ -170,8 +172,14 @@ impl Attempt {
     }
 
     /// Whether the gateway's call may still be open, even after the service has reported the
-    /// attempt as not done. False if an operator has accepted that risk, by declaring that an
-    /// attempt which may still run had no effect.
+    /// attempt as not done.
+    ///
+    /// If so, the gateway that gets a retry first looks for that call among its own, and does not
+    /// send the retry if it finds the call.
+    ///
+    /// False if an operator has accepted that risk, by declaring that an attempt which may still
+    /// run had no effect. That exception lasts only until [`Self::may_run_until`]. After that, the
+    /// attempt no longer counts as running, so there is no such risk left to accept.
     #[must_use]
     pub fn may_be_open(&self, now: StoreTime) -> bool {
         let is_accepted = self.cleared_by == Some(ClearedBy::Operator)

@@ -4,6 +4,15 @@
 //! redirect recognises the request that follows it. A *ticket* is what a granted claim gives the
 //! gateway, to renew its lease or complete the key. An operation that arrives after `void_after`
 //! does nothing.
+//!
+//! An operation that an older server would misread is nested in a *wrapper*: a field which that
+//! server does not know, so that it refuses the message as empty.
+//!
+//! | wrapper | for | refused by |
+//! |---|---|---|
+//! | `versioned` | Operations with `needs_protocol`, as for a cooldown | Servers up to 0.6.0 |
+//! | `for_newer_server` | Failures, orders, sessions, rules with `outcomes` | Servers up to 0.5.0 |
+//! | `on_order` | Orders. Only older filters send it. | Servers that do not know orders |
 
 use prost::Message as _;
 
@@ -142,7 +151,8 @@ pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
 
     let omits_deliveries = matches!(&claim.deliveries[..], [only] if only.is_empty());
     // Each secret gives up to three digests: of the request, of the request with its scheme and
-    // port, and of a webhook's body.
+    // port, and of a webhook's body. There are at most `CANDIDATES_MAX` secrets, so `take` drops
+    // nothing from a valid claim, and only bounds the size of any other.
     let deliveries_max = if omits_deliveries { 0 } else { 3 * CANDIDATES_MAX };
     let deliveries =
         claim.deliveries.iter().take(deliveries_max).map(|digest| fixed(digest, "deliveries"));
@@ -193,8 +203,14 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
 }
 
 pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
-    // Four kinds share `Retryable`. `send_again_status`, `is_unavailable` and `is_not_done` tell
-    // them apart.
+    // Four kinds share `Retryable`. Further fields tell them apart:
+    //
+    // | kind          | sets                                                        |
+    // |---------------|-------------------------------------------------------------|
+    // | `NotDone`     | `is_not_done`                                               |
+    // | `NeedsHeader` | `is_not_done` and `send_again_status`                       |
+    // | `SendAgain`   | `send_again_status`, or nothing if the status implies that  |
+    // | `Unavailable` | `is_unavailable`                                            |
     let kind = match fail.kind {
         FailKind::NeverSent => wire::FailKind::NeverSent,
         FailKind::NotDone | FailKind::NeedsHeader | FailKind::SendAgain | FailKind::Unavailable => {

@@ -12,7 +12,8 @@ pub use latchkey_api::text::many;
 pub const AFTER_EXPIRY: &str = "After that, a retry runs as a new request, and the customer may \
                                 pay twice. Decide before then, or keep the key longer.";
 
-/// How good something is. A word and a shape always say the same as the colour.
+/// How good something is, which sets its colour. A text and an icon say the same, for people who
+/// cannot tell the colours apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
     /// Normal.
@@ -64,6 +65,8 @@ pub fn observed_as(request: &ObservedRequest) -> String {
         ObservedAs::Rejected => format!("rejected it: {}", request.rejected.replace('_', " ")),
     };
 
+    // `code` is what the client would have got: an error's code, or `replay`. Add it if there is
+    // one, except to a rejection, whose text has the reason from `rejected` already.
     if request.code.is_empty() || !request.rejected.is_empty() {
         text
     } else {
@@ -175,7 +178,10 @@ pub const fn is_about_a_key(action: Action) -> bool {
     changes_a_key(action) || matches!(action, Action::SeeBody | Action::Keep | Action::Expire)
 }
 
-/// Whether an action changes a key, and so has a result of its own.
+/// Whether an action changes a key's state or deletes the key. `Keep` only delays its expiry.
+///
+/// If the audit entry of such an action has no outcome, its result is unknown. For other actions,
+/// such as signing in, no outcome is needed.
 #[must_use]
 pub const fn changes_a_key(action: Action) -> bool {
     matches!(action, Action::Release | Action::Resolve | Action::Forget | Action::Reopen)

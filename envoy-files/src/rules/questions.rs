@@ -13,8 +13,12 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
     }
 
     let name = &rule.name;
-    // *Strangers* are callers without authentication. A fixed or anonymous client only suggests
-    // them, so report only if they are certain, or if the rule takes webhook events.
+    // *Strangers* are callers without authentication. Their forged requests can cause questions to
+    // the service that delay those about real keys, or push out a key that waits for its answer.
+    //
+    // `terms_for("")` gives the rule's settings for a client without a name. They also have
+    // `strangers` if all callers merely share one name, although an earlier filter may authenticate
+    // them. So warn only if the rule surely has no authentication, or takes webhook events.
     let strangers = rule.terms_for("").strangers;
     if strangers.is_some_and(|strangers| strangers.is_certain || strangers.are_events) {
         let what =
@@ -23,6 +27,8 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
         found.add(Lint::AskOpenToStrangers, place(".on_ambiguous"), what, instead);
     }
 
+    // An outdated server also counts an attempt that the service reports as not done. The key is
+    // then out of attempts, and needs an operator.
     if rule.terms.attempts_max == 1 {
         let what = format!("the rule `{name}` asks your service, and allows only one attempt");
         found.add(Lint::AskWithOneAttempt, place(".retry.attempts_max"), what, "2 or more");

@@ -1,10 +1,14 @@
 //! Decides whether a request passes, is rejected or is guarded, and has the error texts for invalid
 //! requests.
 //!
+//! A request is *guarded* if a rule applies to it, and Latchkey claims its key. The *claim* asks
+//! the server for the right to run the request, which only one request with that key gets at a
+//! time.
+//!
 //! [`admit_with`] makes a [`Decision`] from the headers. A guarded request gets a [`Plan`], which
 //! becomes a [`Guarded`] request with a claim once the body has arrived.
 //!
-//! A guarded route rejects gRPC instead of passing it, because any client can claim to speak gRPC.
+//! A guarded route rejects gRPC instead of passing it, because any client can pretend to use gRPC.
 
 mod admission;
 mod choice;

@@ -1,6 +1,9 @@
 //! Simulates a double click and a retry after a lost response, to see what a recorded request would
 //! get a second time. Each trial has its own gateway in memory, so that it does not affect the
 //! recording's later requests.
+//!
+//! The result for a request is a [`Handling`]: what the filter did with it, such as which rule took
+//! it and what its client got.
 
 use latchkey_core::http::page::is_navigation;
 use latchkey_core::time::SECOND_US;
@@ -23,7 +26,8 @@ pub(super) struct LostResponse {
     pub(super) retry: Handling,
 }
 
-/// The response gets lost on its way from the gateway, with its cookies.
+/// Sends the request, and later a retry, and returns how the filter handled each. The first
+/// response gets lost on its way from the gateway, with its cookies.
 pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> LostResponse {
     let mut gateway = Gateway::new(rules, exchange.began_us);
     let first = gateway.send(exchange);
@@ -36,8 +40,8 @@ pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> LostRespo
     LostResponse { first: gateway.handling(first), retry: gateway.handling(retry) }
 }
 
-/// The second click comes while the service works. If the click submits a form, the browser cancels
-/// the first request.
+/// Returns how the filter handles a second click, which comes while the service works on the first.
+/// If the click submits a form, the browser cancels the first request.
 pub(super) fn double_click(rules: &Rules<'_>, exchange: &Exchange) -> Handling {
     let exchange =
         &Exchange { duration_us: exchange.duration_us.max(WORK_US_MIN), ..exchange.clone() };

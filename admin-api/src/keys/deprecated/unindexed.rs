@@ -26,7 +26,11 @@ const TRIED_MAX: usize = 1_000;
 /// that was active in the last day is tried in each namespace.
 ///
 /// The identity of a webhook's event can depend on more than that, so older versions stored aliases
-/// for those. Unless the server is read-only, this also converts observed keys of 0.5.0 to records.
+/// for those. `open` has keys without a final result or with a waiting proposal, which the search
+/// has read already. Only their namespaces are used.
+///
+/// This also writes to the store, unless the server is read-only: it converts observed keys of
+/// 0.5.0 to records, and then leaves out the guesses that the store does not have.
 pub(crate) async fn identities(
     admin: &Admin,
     query: &FindKeys,
@@ -34,6 +38,7 @@ pub(crate) async fn identities(
     keys: &BTreeSet<String>,
     open: &[&KeySummary],
 ) -> ApiResult<BTreeSet<Identity>> {
+    // Step 1: find the namespaces and clients that may own the key.
     let mut namespaces = namespaces(admin, query, open).await?;
     namespaces.retain(|namespace| scope.has(namespace));
 
@@ -55,6 +60,8 @@ pub(crate) async fn identities(
         })
     };
 
+    // Step 2: guess each key under each owner, and look up its aliases. A `Subject` has the names
+    // from which an identity is computed.
     let mut subjects = Vec::new();
     let mut identities = BTreeSet::new();
     for key in keys {
@@ -65,6 +72,7 @@ pub(crate) async fn identities(
         }
     }
 
+    // Step 3: take the search text as an order's label, and guess that order under each owner.
     let orders =
         orders_named(query.text.trim(), active.iter().map(|whole| whole.rule.as_str()).collect());
     let of_owners = |(label, order): (String, _)| {
@@ -72,6 +80,7 @@ pub(crate) async fn identities(
     };
     subjects.extend(orders.into_iter().flat_map(of_owners).take(TRIED_MAX));
 
+    // Step 4: compute the identity of each guess.
     let subjects: BTreeMap<_, _> =
         subjects.into_iter().map(|subject| (Identity::of(&subject), subject)).collect();
     if admin.settings.read_only {
@@ -88,6 +97,8 @@ pub(crate) async fn identities(
 /// rule's setting `orders`, which a server does not know. So it tries no name, the name before a
 /// colon as in `payments:1001`, and the names of these `rules`.
 fn orders_named(text: &str, rules: BTreeSet<&str>) -> Vec<(String, OrderDigest)> {
+    // Pairs of a name and a label. With the rule `pay`, the text `shop:17` gives (`shop`, `17`) and
+    // (`pay`, `shop:17`). The loop first tries the whole text without a name.
     let named = text.split_once(':').into_iter().chain(rules.into_iter().map(|rule| (rule, text)));
     let mut orders = Vec::new();
     for (name, label) in
@@ -103,6 +114,7 @@ fn orders_named(text: &str, rules: BTreeSet<&str>) -> Vec<(String, OrderDigest)>
     orders
 }
 
+/// The query's namespace, or else all that the store, the gateways and the `open` keys name.
 async fn namespaces(
     admin: &Admin,
     query: &FindKeys,

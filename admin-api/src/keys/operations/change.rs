@@ -47,6 +47,7 @@ pub(crate) struct Change {
     pub(super) needs_pointer: bool,
     /// The key's business reference, such as an order number.
     pub(super) label: Option<String>,
+    /// The key's client, rule and upstream key, for the audit log. `None` until its record is read.
     pub(super) key: Option<AuditedKey>,
     /// What people call the key: its label, or else the `Idempotency-Key` value, which a completed
     /// record no longer has.
@@ -92,7 +93,8 @@ impl Change {
         }
     }
 
-    /// Copies what the response and the audit log say about the key from its `record`.
+    /// Fills in the key's names from its `record`, and the note of a release. They are for the
+    /// API's reply to the operator, and for the audit log.
     pub(super) fn describe_key(&mut self, admin: &Admin, record: &Record) {
         let subject = &record.subject;
         self.namespace = Some(subject.namespace.clone());

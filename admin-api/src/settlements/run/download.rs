@@ -29,6 +29,8 @@ struct Download {
     _slot: Slot,
 }
 
+/// Starts a download of the settlement that `progress` describes, and returns the response's body.
+/// Fails if `actor` has [`DOWNLOADS_MAX`] downloads running, or if a part cannot be read.
 pub(crate) async fn start(admin: Arc<Admin>, actor: &Actor, progress: Progress) -> ApiResult<Body> {
     let Some(slot) = admin.settlements.downloads.take(&actor.name, DOWNLOADS_MAX) else {
         let why = "Your other downloads are still running. Wait until one ends, or cancel it.";

@@ -6,7 +6,7 @@
 //! The filter's call can go through an *internal listener*, which only Envoy itself can reach. That
 //! listener adds `x-latchkey-` headers, which tell an upstream's 503 from Envoy's, and whether the
 //! request arrived. In *attached* mode, Envoy's router sends the client's own request, and Envoy's
-//! attributes say the same.
+//! attributes say the same. So attached mode counts as [`Route::Internal`] too.
 
 mod advice;
 pub mod challenge;

@@ -113,11 +113,14 @@ fn poll_stuck_keys(app: App) {
         if app.stream.connected.get_untracked() {
             return Ok(None);
         }
+        // Only `open`, the counts of keys without a final result, and the time are used. So ask for
+        // the least traffic statistics: one minute, one total, and no time series.
         fetch::get("/statistics?minutes=1&by=total&spans=false").await.map(Some)
     };
     let on_response = move |statistics: Option<Statistics>| {
         let Some(Statistics { now_us, open, .. }) = statistics else { return };
         app.sync_clock(now_us);
+        // `more` says that the store has more keys than the server counted, as in "1000+ stuck".
         app.stuck.set(Some(StuckKeys { count: open.stuck, more: open.more }));
     };
 

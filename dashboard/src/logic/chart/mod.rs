@@ -97,12 +97,14 @@ impl Chart {
     fn zone(&self, to_local: ToLocal) -> &'static str {
         let points = self.point_count();
         let ends = [self.from_s, self.from_s + self.step_s * points as u64];
+        // Only `to_local` knows the zone. If it moves neither end of the chart, the times are UTC.
         if ends.map(to_local) == ends { "UTC" } else { "local" }
     }
 
     /// Whether it is so long that a time of day does not name a point.
     fn has_days(&self) -> bool {
         let points = self.point_count();
+        // `DAY` is in minutes, so `2 * DAY * 60` is two days in seconds.
         self.step_s >= 3_600 || self.step_s * points as u64 > 2 * DAY * 60
     }
 
@@ -113,7 +115,8 @@ impl Chart {
         if self.has_days() { format!("{} {clock}", time::day(local_s)) } else { clock }
     }
 
-    /// The values of a point, in words.
+    /// The tooltip of a point: its time, and a line for each series whose value is above 0. `None`
+    /// if there is no such series.
     fn point(&self, index: u64, to_local: ToLocal) -> Option<String> {
         let position = usize::try_from(index).ok()?;
         let mut lines = Vec::new();

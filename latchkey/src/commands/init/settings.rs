@@ -1,7 +1,16 @@
 //! The server's settings as `init` finds them, and the lines that it adds.
 //!
 //! The *target* is the store that `--store` names. The *package* is the Debian package, whose
-//! settings are in `/etc/latchkey`.
+//! settings are in `/etc/latchkey`. The *first operator* is the one whose token `init` creates and
+//! prints, so that somebody can sign in to a new store.
+//!
+//! | file | has |
+//! |---|---|
+//! | `server.toml` | The settings. The next three files are in its folder. |
+//! | `server.env` | The secrets, as variables, and the store's URL if that has a password. |
+//! | `server.store` | The only store on which the server starts, and whether a token was printed. |
+//! | `environment` | The package's older variables. `init` only comments out a former store. |
+//! | `settings-path` in the data directory | Where commands in other folders find `server.toml`. |
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -122,6 +131,10 @@ impl Settings {
 
     /// Saves the target's address and `id` in `server.store`, unless that file has both already.
     /// With `has_token`, a new file also says that the first operator needs no token.
+    ///
+    /// A new file is written as `server.store.partial`, and then renamed. An existing one gets more
+    /// lines, of which the last count. Either way, this then calls [`Self::save_pointer`], which
+    /// writes `settings-path`.
     pub(super) fn save_store(
         &self,
         target: &Target,
@@ -168,6 +181,8 @@ impl Settings {
         }
     }
 
+    /// Notes in `server.store` that the first operator's token has been printed, so that the next
+    /// `init` does not create another.
     pub(super) fn note_token(&self) -> Result<(), Failure> {
         files::append(&Prepared::file_for(&self.file), HAS_TOKEN, Readers::All)
     }
