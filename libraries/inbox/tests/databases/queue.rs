@@ -63,6 +63,8 @@ async fn all_events_are_applied_once_except_one_that_always_fails_and_is_reporte
     for event in delayed {
         let _ = consume(&inbox, &event).await;
     }
+    // The last attempt so far may have been a timeout, which would hide the consumer's error.
+    let _ = inbox.deliver(async |event: Event| Ok(consume(&inbox, &event).await?)).await;
 
     let mut applied: Vec<i64> =
         sqlx::query_scalar("SELECT amount FROM payments").fetch_all(&pool).await.unwrap();
