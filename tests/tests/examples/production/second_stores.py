@@ -113,7 +113,7 @@ def live_decision():
         site.pay("a")
         site.run(f"store copy {OLD} {REDIS}")
         site.run(f"init --store {REDIS}")
-        site.serve(**site.secrets())
+        site.serve(port=site.port, **site.secrets())
         until("the key is deleted", lambda: site.run("keys delete a --client acme --reason refunded --yes", None).returncode == 0, pause_s=0.5)
 
         site.run(f"store copy --move {OLD} {REDIS}", 1, "--keep-decisions")
