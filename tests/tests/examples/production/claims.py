@@ -10,8 +10,12 @@ from io import BytesIO
 
 DAY_US = 86_400_000_000
 CLAIM, COMPLETE = 3, 5
-CLAIMED = 1
+CLAIMED, FAILED = 1, 10
 NEVER_VOID = {1: 1 << 53}
+REPORTS_MAX = 30
+
+# The execution of each key whose claim has had no answer. That claim may have landed, and only the same execution gets it again.
+unanswered = {}
 
 
 def varint(number):
@@ -43,7 +47,7 @@ def decode(message):
 
 
 def call(port, token, operation):
-    """The operation's result, which is empty if the server fails."""
+    """The operation's result, which is empty if the server or its store fails."""
     headers = {"authorization": f"Bearer {token}", "content-type": "application/x-protobuf"}
     with closing(HTTPConnection("127.0.0.1", port, timeout=120)) as connection:
         try:
@@ -53,22 +57,27 @@ def call(port, token, operation):
         except (ConnectionError, HTTPException):
             return {}
     assert response.status in (200, 503) and b"not an operation" not in body, (response.status, body)
-    return decode(decode(body)[2]) if response.status == 200 else {}
+    result = decode(decode(body)[2]) if response.status == 200 else {}
+    return {} if FAILED in result else result
 
 
 def pay(port, token, key):
     """Whether the payment has run. The rule has `on_store_loss: reject`."""
-    execution = os.urandom(16)
+    execution = unanswered.pop(key, None) or os.urandom(16)
     candidate = {1: {1: 1, 2: b"a", 3: bytes(32)}, 2: b"upstream-key"}
     terms = {1: 2, 2: 3, 3: 60_000_000, 4: DAY_US, 5: DAY_US}
     subject = {1: b"shop", 2: b"payments", 3: b"acme", 4: key.encode()}
     limits = {1: 200, 2: 10, 3: 10}
     claim = {1: execution, 2: candidate, 3: terms, 4: subject, 5: b"edge", 6: {1: limits, 2: limits}, 8: True}
     result = call(port, token, {CLAIM: claim})
+    if not result:
+        unanswered[key] = execution
     if CLAIMED not in result:
         return False
     fence = decode(result[CLAIMED])[1]
     ticket = {1: execution, 2: fence, 3: 1, 4: 1, 5: candidate, 6: terms, 7: subject, 8: b"edge"}
     response = {1: 201, 2: 1, 3: b"a", 4: bytes(16), 5: bytes(32)}
-    call(port, token, {COMPLETE: {1: ticket, 3: response}})
+    for _ in range(REPORTS_MAX):
+        if call(port, token, {COMPLETE: {1: ticket, 3: response}}):
+            break
     return True

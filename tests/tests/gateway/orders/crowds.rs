@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use latchkey_harness::redis::Cluster;
 use latchkey_harness::sizes::size;
-use latchkey_tests::client::Request;
+use latchkey_tests::client::{Request, Response};
 use latchkey_tests::payments::carts::{Carts, check_out};
 use latchkey_tests::scenario::IN_PROGRESS;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind};
@@ -23,6 +23,19 @@ fn order_count() -> usize {
     size(40, 200)
 }
 
+/// No gateway waits longer than 3 s for its server, which a busy machine can exceed. The request was then not sent, and
+/// its error says to retry.
+async fn send_patiently(request: &Request, to: SocketAddr) -> anyhow::Result<Response> {
+    for _ in 0..3 {
+        let response = request.send(to).await?;
+        if response.problem().as_deref() != Some("idempotency-state-unavailable") {
+            return Ok(response);
+        }
+        tokio::time::sleep(response.retry_after().context("no retry is invited")?).await;
+    }
+    request.send(to).await
+}
+
 async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::Result<()> {
     let pay = async |key: usize| {
         // Some keys bring the same request, and some another one.
@@ -30,7 +43,7 @@ async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::R
         let body =
             json!({ "amount": amount, "currency": "EUR", "reference": format!("order-{order}") });
         let request = Request::post("/direct").key(&format!("key-{order}-{key}")).json(&body);
-        request.send(gateways[key % 2]).await
+        send_patiently(&request, gateways[key % 2]).await
     };
     let mut first_responses = 0;
     for response in try_join_all((0..KEYS).map(pay)).await? {
@@ -47,7 +60,7 @@ async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::R
 /// Of the five tabs of each session, two are double clicks.
 async fn check_out_in_five_tabs(carts: &Carts, gateways: [SocketAddr; 2]) -> anyhow::Result<()> {
     let open_tab = async |cart, tab: usize, to| {
-        let response = check_out(cart, tab % 3).send(to).await?;
+        let response = send_patiently(&check_out(cart, tab % 3), to).await?;
         ensure!(
             response.json()["request"] == json!({ "cart": cart, "card": tab % 3 }),
             "cart {cart} got {response}"
@@ -57,7 +70,6 @@ async fn check_out_in_five_tabs(carts: &Carts, gateways: [SocketAddr; 2]) -> any
     let session = async |cart| {
         try_join_all((0..5).map(|tab| open_tab(cart, tab, gateways[tab % 2]))).await.map(drop)
     };
-    // Waiting tabs keep calling the servers, and no gateway waits longer than 3 s for an answer.
     stream::iter(0..100).map(Ok).try_for_each_concurrent(size(AT_ONCE, 25), &session).await?;
     let all = carts.all().await;
     ensure!(
