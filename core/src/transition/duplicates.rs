@@ -124,7 +124,12 @@ impl Finding {
             return Self::of_contradiction(event, record);
         }
 
-        Some(match event {
+        Some(Self::of_counted_duplicate(event, record, now))
+    }
+
+    /// The entry for a suspected duplicate that `event`, which is no granted claim, has counted.
+    fn of_counted_duplicate(event: &Event, record: &Record, now: StoreTime) -> Self {
+        match event {
             Event::Operator {
                 seen,
                 event: OperatorEvent::NoteDone { is_order_paid_twice, .. },
@@ -136,7 +141,7 @@ impl Finding {
             Event::Filter { .. } | Event::Operator { .. } => {
                 Self { cause: Cause::UnknownOutcome, fence: record.fence, at: now }
             }
-        })
+        }
     }
 
     /// The possible double payment if one key has paid an order, and another may have too. That
@@ -152,9 +157,9 @@ impl Finding {
         let paid = order.paid_try()?;
         // Skip requests from observe mode: they enter the list of duplicates when their gateway
         // reports them.
-        let mut guarded = order.tries().filter(|tried| !tried.is_observed());
+        let mut enforced = order.tries().filter(|tried| !tried.is_observed());
         // A key frees its order only if it is not running, and surely has not paid.
-        let other = guarded.find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
+        let other = enforced.find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
         Some(Self::of_second_payment(paid.fence.max(other.fence), now))
     }
 
@@ -186,12 +191,11 @@ impl Finding {
     fn of_earlier_retry(record: &Record, now: StoreTime) -> Option<Self> {
         let suspect = record.history.iter().filter(|past| past.suspected).last()?;
         let cause = Cause::UnknownOutcome;
-        Some(match record.history.iter().find(|past| past.fence.0 > suspect.fence.0) {
-            Some(retry) => {
-                Self { cause, fence: retry.fence, at: StoreTime(retry.fence.0).min(now) }
-            }
-            None => Self::of_latest_attempt(record, cause, now),
-        })
+        let Some(retry) = record.history.iter().find(|past| past.fence.0 > suspect.fence.0) else {
+            // The retry is not in the history, so it is the latest attempt.
+            return Some(Self::of_latest_attempt(record, cause, now));
+        };
+        Some(Self { cause, fence: retry.fence, at: StoreTime(retry.fence.0).min(now) })
     }
 
     /// The possible duplicate if the service has said "done" about the attempt with `fence`, but
@@ -240,10 +244,10 @@ impl Finding {
             return Some(keys_max.div_ceil(KEYS_PER_DAILY_ENTRY));
         }
 
-        let strangers = record.terms.strangers?;
+        let unauthenticated = record.terms.strangers?;
         let is_retry = matches!(self.cause, Cause::UnknownOutcome | Cause::GatewayLost);
-        if is_retry && strangers.limits(Leftover::Failed) {
-            Some(strangers.keys_max.div_ceil(KEYS_PER_DAILY_ENTRY))
+        if is_retry && unauthenticated.limits(Leftover::Failed) {
+            Some(unauthenticated.keys_max.div_ceil(KEYS_PER_DAILY_ENTRY))
         } else {
             None
         }
@@ -261,10 +265,10 @@ pub(super) const fn is_released(record: &Record) -> bool {
 #[must_use]
 pub fn release_of(record: &Record) -> Option<Cause> {
     if is_released(record) {
-        Some(Cause::Release)
-    } else {
-        record.is_closed().then_some(Cause::NotDone)
+        return Some(Cause::Release);
     }
+    let service_said_not_done = record.is_closed();
+    service_said_not_done.then_some(Cause::NotDone)
 }
 
 /// Why the attempt that this claim starts may be a duplicate. `None` if it cannot be one.

@@ -47,27 +47,35 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
 
     let hop = Hop { candidate: record.candidate.clone(), outcome: redirect.clone() };
     handed_over.trail.as_mut()?.hops.push(hop);
+    correct_redirected_attempts(&mut handed_over, record, redirect, env);
 
-    // A redirect that the client follows is not a success. Correct every attempt that got this
-    // redirect.
+    handed_over.bind_to_request();
+    handed_over.state = State::Retryable {
+        last_status: Some(redirect.status),
+        not_before: env.now,
+        unknown: false,
+        released: false,
+    };
+    Some(handed_over)
+}
+
+/// A redirect that the client follows is not a success. So this corrects every attempt that got
+/// `redirect` in `handed_over`, the copy of `record`.
+fn correct_redirected_attempts(
+    handed_over: &mut Record,
+    record: &Record,
+    redirect: &Sealed,
+    env: &Env,
+) {
     let fate = fate_once_followed(redirect);
     let status = Some(redirect.status);
     if record.attempts.get(record.fence).is_none() {
         let latest = record.attempt_with(record.fence, env);
         handed_over.attempts.put(Attempt { fate, status, call: Call::Ended, ..latest });
     }
-    let got_redirect =
-        |attempt: &Attempt| attempt.status == status && attempt.fate.may_be_success();
-    handed_over.attempts.set_fate(fate, got_redirect);
-
-    handed_over.bind_to_request();
-    handed_over.state = State::Retryable {
-        last_status: status,
-        not_before: env.now,
-        unknown: false,
-        released: false,
-    };
-    Some(handed_over)
+    handed_over
+        .attempts
+        .set_fate(fate, |attempt| attempt.status == status && attempt.fate.may_be_success());
 }
 
 /// The effect of an attempt whose redirect the client has followed. A handler may do its work

@@ -70,7 +70,7 @@ pub use placeholder::apply_to_placeholder;
 pub use safeguard::Safeguard;
 
 use crate::key::identity::Identity;
-use crate::operation::{Detour, Event, FilterEvent, Reply, Timing, Verdict};
+use crate::operation::{Detour, Event, Fail, FilterEvent, Reply, Timing, Verdict};
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{FinalKind, OnAmbiguous, Record, State, SubjectKind};
@@ -128,7 +128,7 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let mut record = if expiry_counts.is_some() { None } else { record };
     // A record from observe mode is adapted for the transition, and is restored below if the
     // transition changes nothing.
-    let observed_requests = observed::SetAside::take(&mut record, event);
+    let set_aside = observed::SetAside::take(&mut record, event);
 
     let mut step = match subject_kind(record.as_ref(), event) {
         SubjectKind::Key => apply_to_key(record, event, env),
@@ -140,7 +140,7 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         // Older servers compute a key's expiry from its settings alone, so write any longer
         // retention into those.
         Some(record) if step.changed => record.raise_terms_for_older_servers(),
-        record => observed_requests.put_back(record),
+        record => set_aside.put_back(record),
     }
     observed::replay_only_stored_responses(&mut step.reply);
 
@@ -195,15 +195,24 @@ pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
             Some(KeyStanding::of(record))
         }
         (Reply::Reported, Event::Filter { event: FilterEvent::Fail(fail), .. }) => {
-            let own = record.tries().find(|tried| tried.execution == fail.execution)?;
-            let is_timeout = matches!(fail.timing, Timing::TimedOut { .. });
-            // After an operator's release, a retry would not wait, but run next to the open call.
-            let retries_wait = matches!(own.own_state(), State::Held { .. })
-                && own.open_call_until(own.changed_at).is_some();
-            (is_timeout && retries_wait)
-                .then_some(KeyStanding { standing: Standing::Running, status: None })
+            standing_after_failure(record, fail)
         }
         _ => None,
+    }
+}
+
+/// "Running" if `fail` is a timeout, and the key's retries now wait for its late answer.
+fn standing_after_failure(record: &Record, fail: &Fail) -> Option<KeyStanding> {
+    // An order has a record for each of its keys.
+    let own = record.tries().find(|tried| tried.execution == fail.execution)?;
+    let is_timeout = matches!(fail.timing, Timing::TimedOut { .. });
+    // After an operator's release, a retry would not wait, but run next to the open call.
+    let retries_wait = matches!(own.own_state(), State::Held { .. })
+        && own.open_call_until(own.changed_at).is_some();
+    if is_timeout && retries_wait {
+        Some(KeyStanding { standing: Standing::Running, status: None })
+    } else {
+        None
     }
 }
 

@@ -56,7 +56,14 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         OperatorEvent::Reopen { .. } => unchanged(record, OperatorReply::NotFound),
         OperatorEvent::StopAsking => stop_asking(record, seen, env),
         OperatorEvent::NoteDone { execution, status, kind, is_order_paid_twice } => {
-            note_done(record, *execution, seen.fence, *status, *kind, *is_order_paid_twice, env)
+            let done = DoneAnswer {
+                execution: *execution,
+                fence: seen.fence,
+                status: *status,
+                kind: *kind,
+                is_order_paid_twice: *is_order_paid_twice,
+            };
+            note_done(record, &done, env)
         }
     }
 }
@@ -89,7 +96,8 @@ fn release(
     let was_blocked = !record.lets_retry_run(env.now);
     record.note_unreported_attempt(env);
     record.attempts.clear(ClearedBy::Operator, |attempt| {
-        was_blocked || attempt.may_run_until().is_none_or(|until| until <= env.now)
+        let may_still_run = attempt.may_run_until().is_some_and(|until| until > env.now);
+        was_blocked || !may_still_run
     });
     record.attempts.was_held |= was_blocked;
     if accepts_other_keys {
@@ -140,22 +148,24 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
 }
 
+/// The service's answer that the attempt of `execution` has taken effect.
+struct DoneAnswer {
+    execution: ExecutionId,
+    fence: Fence,
+    status: u16,
+    kind: FinalKind,
+    /// Whether another key with the same label has paid too, or is running.
+    is_order_paid_twice: bool,
+}
+
 /// Remembers a success that only the service knows of, and undoes what was decided without it.
 ///
 /// An operator releases `order-7` while the server is asking the service about it, and then the
 /// service says "done". If no retry has come yet, retries are blocked again. Otherwise the order
 /// may have been paid twice, which counts as a suspected duplicate.
-fn note_done(
-    mut record: Record,
-    execution: ExecutionId,
-    fence: Fence,
-    status: u16,
-    kind: FinalKind,
-    is_order_paid_twice: bool,
-    env: &Env,
-) -> Step {
-    let is_latest_attempt = record.execution == execution;
-    if !is_latest_attempt && !record.history.has(&execution) {
+fn note_done(mut record: Record, done: &DoneAnswer, env: &Env) -> Step {
+    let is_latest_attempt = record.execution == done.execution;
+    if !is_latest_attempt && !record.history.has(&done.execution) {
         // The key was deleted, and another request has it now.
         return unchanged(record, OperatorReply::Changed);
     }
@@ -165,22 +175,15 @@ fn note_done(
     let is_first_done = !record.is_said_done();
     // A client that got a failure may pay again with a new key.
     let has_failed = !record.unresolved() && !record.may_have_stored_receipt();
-    let is_duplicate = is_order_paid_twice || (is_first_done && (has_failed || !is_latest_attempt));
-    let is_newly_suspected = is_duplicate && record.history.suspect(execution, fence);
+    let may_run_twice = has_failed || !is_latest_attempt;
+    let is_duplicate = done.is_order_paid_twice || (is_first_done && may_run_twice);
+    let is_newly_suspected = is_duplicate && record.history.suspect(done.execution, done.fence);
     if !is_first_done && !is_newly_suspected {
         return unchanged(record, OperatorReply::NotedDone);
     }
 
     if is_first_done {
-        let mut attempt = record.attempt_with(fence, env);
-        attempt.contradicts_result |= attempt.is_closed();
-        if attempt.fate != Fate::Succeeded {
-            attempt.fate = Fate::of_result(kind);
-        }
-        attempt.cleared_by = None;
-        attempt.said_done = Some(status);
-        attempt.at = env.now;
-        record.attempts.put(attempt);
+        mark_attempt_done(&mut record, done, env);
     }
     record.bind_to_request();
 
@@ -197,6 +200,19 @@ fn note_done(
 
     let step = Step::changed(Some(record), Reply::Operator(OperatorReply::NotedDone));
     if is_newly_suspected { step.counting(Counter::SuspectedDuplicates) } else { step }
+}
+
+fn mark_attempt_done(record: &mut Record, done: &DoneAnswer, env: &Env) {
+    let mut attempt = record.attempt_with(done.fence, env);
+    let was_said_not_done = attempt.is_closed();
+    attempt.contradicts_result |= was_said_not_done;
+    if attempt.fate != Fate::Succeeded {
+        attempt.fate = Fate::of_result(done.kind);
+    }
+    attempt.cleared_by = None;
+    attempt.said_done = Some(done.status);
+    attempt.at = env.now;
+    record.attempts.put(attempt);
 }
 
 /// Stops asking the service whether the key's request took effect. The record's revision stays, so

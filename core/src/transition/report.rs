@@ -68,18 +68,15 @@ pub(super) fn complete(
     outcome: &Sealed,
     env: &Env,
 ) -> Step {
-    let by = CompletedBy::Execution(ticket.execution);
-    let completed = || State::Completed { outcome: outcome.clone(), by };
     let Some(mut record) = record else {
-        let mut record = restored(ticket, completed(), env);
+        let mut record = restored(ticket, completed(ticket, outcome), env);
         // Erase the client's key, as in every completed record, because that key decrypts the
         // outcome.
         record.subject.key = String::new();
         return Step::changed(Some(record), Reply::Reported).counting(Counter::Restored);
     };
 
-    let answer = Answer::of_result(outcome);
-    if answer.fate == Fate::Succeeded {
+    if Fate::of_result(outcome.kind) == Fate::Succeeded {
         forgery::give_back(&mut record, ticket);
     }
 
@@ -93,12 +90,12 @@ pub(super) fn complete(
         return fenced(record, Some(fingerprint), env);
     }
 
-    if let State::Completed { outcome: stored, by: stored_by } = &record.state
-        && *stored_by == by
+    if let State::Completed { outcome: stored, by } = &record.state
+        && *by == CompletedBy::Execution(ticket.execution)
     {
         // This execution has completed the key before.
         if ticket.is_late && adds_body(outcome, stored) {
-            record.enter(completed(), env);
+            record.enter(completed(ticket, outcome), env);
             return Step::changed(Some(record), Reply::Reported);
         }
         return Step::unchanged(Some(record), Reply::Reported);
@@ -109,17 +106,27 @@ pub(super) fn complete(
     if is_owner && is_running && record.attempts == Attempts::default() {
         // The usual case: the key's only attempt ends. The state has its result, so `attempts` can
         // stay empty.
-        record.enter_as_is(completed(), env);
+        record.enter_as_is(completed(ticket, outcome), env);
         return Step::changed(Some(record), Reply::Reported);
     }
+
+    complete_with_history(record, ticket, outcome, env)
+}
+
+/// Applies an `outcome` that comes late, or to a key with other attempts. It is noted on its
+/// attempt, and becomes the key's result only if it outranks what the record has.
+fn complete_with_history(mut record: Record, ticket: &Ticket, outcome: &Sealed, env: &Env) -> Step {
+    let answer = Answer::of_result(outcome);
+    let is_owner = owns(&record, ticket.execution, Some(ticket.fence));
+    let is_running = matches!(record.state, State::InProgress { .. });
 
     // If an execution that has lost the key may have succeeded, the request may have run twice. The
     // exception is an error for an attempt that the service has declared "not done", and so has
     // promised to reject.
     let may_be_receipt = outcome.may_be_receipt();
-    let is_rejected_as_closed =
+    let is_error_after_not_done =
         !may_be_receipt && record.attempt_with(ticket.fence, env).is_closed();
-    let may_be_duplicate = !is_owner && answer.fate.may_be_success() && !is_rejected_as_closed;
+    let may_be_duplicate = !is_owner && answer.fate.may_be_success() && !is_error_after_not_done;
     let is_newly_suspected =
         may_be_duplicate && record.history.suspect(ticket.execution, ticket.fence);
 
@@ -140,25 +147,36 @@ pub(super) fn complete(
     } else {
         let is_latest =
             is_owner || (!is_running && !env.is_enabled(Safeguard::FailureOfLatestOnly));
-        is_latest && record.unresolved() && !is_rejected_as_closed
+        is_latest && record.unresolved() && !is_error_after_not_done
     };
 
-    let mut step = if !becomes_result {
-        fenced(record, Some(fingerprint), env)
-    } else if !may_be_receipt && record.known_success().is_some() {
-        // The key is known to have succeeded, so this failure must not be replayed.
-        let counts_as_hold = hold_for_known_success(&mut record, Some(outcome.status), env);
-        let mut step = fenced(record, Some(fingerprint), env);
-        step.counts.add(Counter::Holds, counts_as_hold.into());
-        Step { changed: counts_as_hold, ..step }
+    let mut step = if becomes_result {
+        store_result(record, ticket, outcome, env)
     } else {
-        record.enter(completed(), env);
-        Step::changed(Some(record), Reply::Reported)
+        fenced(record, Some(&ticket.candidate.fingerprint), env)
     };
-
     step.changed |= is_newly_noted || is_newly_suspected;
     step.counts.add(Counter::SuspectedDuplicates, is_newly_suspected.into());
     step
+}
+
+/// Makes `outcome` the key's result. If it is a failure and the key is known to have succeeded, it
+/// must not be replayed, so the key is held instead.
+fn store_result(mut record: Record, ticket: &Ticket, outcome: &Sealed, env: &Env) -> Step {
+    if !outcome.may_be_receipt() && record.known_success().is_some() {
+        let is_newly_held = hold_for_known_success(&mut record, Some(outcome.status), env);
+        let mut step = fenced(record, Some(&ticket.candidate.fingerprint), env);
+        step.changed = is_newly_held;
+        step.counts.add(Counter::Holds, is_newly_held.into());
+        return step;
+    }
+
+    record.enter(completed(ticket, outcome), env);
+    Step::changed(Some(record), Reply::Reported)
+}
+
+fn completed(ticket: &Ticket, outcome: &Sealed) -> State {
+    State::Completed { outcome: outcome.clone(), by: CompletedBy::Execution(ticket.execution) }
 }
 
 /// Whether the record accepts a success that a gateway reports. Always true, unless a test disables
@@ -218,32 +236,34 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let has_result = matches!(record.state, State::Completed { by, .. } if by == reporter);
     let is_newly_noted = !has_result && record.note_answer(record.fence, answer, env);
 
-    let is_ambiguous = fail.kind == FailKind::Ambiguous;
-    let is_late = fail.timing == Timing::Late && env.is_enabled(Safeguard::LateAnswerDecides);
-    // Whether this report may still change the state of a key that has left `InProgress`: it brings
-    // the response after a timeout, or comes from a gateway that seemed lost.
-    let is_awaited = match record.state {
-        State::InProgress { .. } => return end_attempt(record, fail, env),
-        State::Completed { .. } => {
-            return Step {
-                changed: is_newly_noted,
-                ..fenced(record, fail.fingerprint.as_ref(), env)
-            };
-        }
-        State::Held { lost_lease, .. } => {
-            is_late || (lost_lease && env.is_enabled(Safeguard::OwnerReturns))
-        }
-        // A late failure does not change a released key, because an operator has decided it.
-        State::Retryable { unknown, released, .. } => is_late && unknown && !released,
-    };
+    if matches!(record.state, State::InProgress { .. }) {
+        return end_attempt(record, fail, env);
+    }
+    if matches!(record.state, State::Completed { .. }) {
+        return Step { changed: is_newly_noted, ..fenced(record, fail.fingerprint.as_ref(), env) };
+    }
 
-    if is_newly_noted && is_awaited {
-        if !is_ambiguous {
+    if is_newly_noted && is_awaited(&record, fail, env) {
+        if fail.kind != FailKind::Ambiguous {
             return end_attempt(record, fail, env);
         }
         stay_unknown(&mut record, fail, env);
     }
     Step { changed: is_newly_noted, ..Step::unchanged(Some(record), Reply::Reported) }
+}
+
+/// Whether `fail` may still change the state of a key that has left `InProgress`: it brings the
+/// response after a timeout, or comes from a gateway that seemed lost.
+fn is_awaited(record: &Record, fail: &Fail, env: &Env) -> bool {
+    let is_late = fail.timing == Timing::Late && env.is_enabled(Safeguard::LateAnswerDecides);
+    match record.state {
+        State::Held { lost_lease, .. } => {
+            is_late || (lost_lease && env.is_enabled(Safeguard::OwnerReturns))
+        }
+        // A late failure does not change a released key, because an operator has decided it.
+        State::Retryable { unknown, released, .. } => is_late && unknown && !released,
+        State::InProgress { .. } | State::Completed { .. } => false,
+    }
 }
 
 /// Notes the failure of an attempt that is no longer the latest. Returns whether the record has
@@ -306,9 +326,9 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     }
 
     if record.known_success().is_some() {
-        let counts_as_hold = hold_for_known_success(&mut record, last_status, env);
+        let is_newly_held = hold_for_known_success(&mut record, last_status, env);
         let mut step = Step { changed: true, ..fenced(record, fail.fingerprint.as_ref(), env) };
-        step.counts.add(Counter::Holds, counts_as_hold.into());
+        step.counts.add(Counter::Holds, is_newly_held.into());
         return step;
     }
 

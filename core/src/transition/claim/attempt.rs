@@ -130,7 +130,11 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
     if let Some(reply) = obstacle_to_next(&record, claim, last, env) {
         return Step::unchanged(Some(record), reply);
     }
+    grant_next(record, claim, last, env)
+}
 
+/// Notes what the `last` attempt may have done, and gives the key to `claim`.
+fn grant_next(mut record: Record, claim: &Claim, last: LastAttempt, env: &Env) -> Step {
     let is_released = duplicates::is_released(&record);
     let mut counts = Counts::default();
     // An operator has checked a released key, so its last attempt is not suspected now. It is
@@ -197,10 +201,11 @@ fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
 /// as they are.
 fn take_durations(record: &mut Record, claimed: &Terms) {
     record.terms.lease_us = claimed.lease_us;
-    if let Some(stored_strangers) = &mut record.terms.strangers
-        && let Some(claimed_strangers) = claimed.strangers
+    // `strangers` are the limits for requests without authentication.
+    if let Some(stored_limits) = &mut record.terms.strangers
+        && let Some(claimed_limits) = claimed.strangers
     {
-        stored_strangers.keys_max = claimed_strangers.keys_max;
+        stored_limits.keys_max = claimed_limits.keys_max;
     }
 
     // `hops` are the redirects that the client has followed with this key. A redirect can lead to

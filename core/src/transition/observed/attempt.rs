@@ -151,7 +151,9 @@ fn add_to_order(tries: &mut Vec<Record>, run: &ObservedRun, fence: Fence, env: &
         None if run.fate().may_have_acted() => tries.pop(),
         None => return,
     };
-    tries.extend(add_to_try(tried, run, fence, env));
+    if let Some(updated) = add_to_try(tried, run, fence, env) {
+        tries.push(updated);
+    }
 }
 
 /// Adds `run` to a login session under `one_at_a_time`. The record describes the request that ends
@@ -176,18 +178,22 @@ fn add_to_session(
 
     if run.claim.subject.has_cooldown() && run.fate().may_have_acted() {
         let cooldown = Ended::seen(ExecutionId::OBSERVED, fence, &run.claim.subject, run.ended_at);
-        let ended = &mut session.trail.get_or_insert_default().ended;
-        // Nothing stops observed requests, so a customer's new cooldown replaces the last one.
-        ended.retain(|last| {
-            last.unknown.is_some()
-                || last.guest != cooldown.guest
-                || last.cooldown_until > cooldown.cooldown_until
-        });
-        if ended.len() < TRIES_MAX {
-            ended.push(cooldown);
-        }
+        add_cooldown(&mut session.trail.get_or_insert_default().ended, cooldown);
     }
     Some(session)
+}
+
+/// Nothing stops observed requests, so a customer's new `cooldown` replaces the last one in the
+/// session's list of `ended` requests. A request with an unknown outcome stays.
+fn add_cooldown(ended: &mut Vec<Ended>, cooldown: Ended) {
+    ended.retain(|last| {
+        let is_same_customer = last.guest == cooldown.guest;
+        let is_replaced = is_same_customer && last.cooldown_until <= cooldown.cooldown_until;
+        last.unknown.is_some() || !is_replaced
+    });
+    if ended.len() < TRIES_MAX {
+        ended.push(cooldown);
+    }
 }
 
 /// Whether the request in the `session` record has ended after `run`, or still blocks the session.
@@ -209,26 +215,14 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
     let mut strength = Strength::of_record(&tried, env);
     // The decline of one card says nothing about another card that has had the same key. So if a
     // different request may have had an effect, this run's failure must not replace its state.
-    let is_same_request = run
-        .claim
-        .candidates
-        .iter()
-        .any(|candidate| candidate.fingerprint == tried.candidate.fingerprint);
-    if !is_same_request && tried.may_have_acted() {
+    if !is_same_request(&tried, run) && tried.may_have_acted() {
         strength = strength.max(Strength::Failed);
         if run.fate().may_have_acted() {
             tried.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::Partial);
         }
     }
 
-    let numbers = tried.attempts.iter().map(|attempt| attempt.number);
-    let number = numbers.fold(tried.attempt, u32::max).saturating_add(1);
-    tried.attempts.put(Attempt {
-        fate: run.fate(),
-        status: run.status(),
-        call: Call::Ended,
-        ..Attempt::unreported(fence, number, env.now)
-    });
+    let number = append_attempt(&mut tried, run, fence, env);
     // After this failure the service may know the key, so no different request may take it.
     if run.result.as_ref().is_err_and(|fail| fail.kind.binds_key()) {
         tried.bind_to_request();
@@ -246,6 +240,24 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
         tried.leave_to_person();
     }
     Some(tried)
+}
+
+fn is_same_request(tried: &Record, run: &ObservedRun) -> bool {
+    let stored = &tried.candidate.fingerprint;
+    run.claim.candidates.iter().any(|candidate| candidate.fingerprint == *stored)
+}
+
+/// Lists `run` as the next attempt of `tried`, and returns that attempt's number.
+fn append_attempt(tried: &mut Record, run: &ObservedRun, fence: Fence, env: &Env) -> u32 {
+    let numbers = tried.attempts.iter().map(|attempt| attempt.number);
+    let number = numbers.fold(tried.attempt, u32::max).saturating_add(1);
+    tried.attempts.put(Attempt {
+        fate: run.fate(),
+        status: run.status(),
+        call: Call::Ended,
+        ..Attempt::unreported(fence, number, env.now)
+    });
+    number
 }
 
 /// A new, retryable record for the request of `run`, with no attempts yet.
@@ -285,9 +297,10 @@ fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -
     // As in enforce mode, the key passes to this request if it follows the stored redirect, or if
     // the stored result has refused a webhook with another body.
     let claim = with_derived_key_of(&tried.candidate, &run.claim);
-    let passed_on =
-        forgery::without_refusal(&tried, &claim, env).or_else(|| hand_over(&tried, &claim, env));
-    passed_on.unwrap_or(tried)
+    if let Some(freed) = forgery::without_refusal(&tried, &claim, env) {
+        return freed;
+    }
+    hand_over(&tried, &claim, env).unwrap_or(tried)
 }
 
 /// Makes the observe-mode request `run` the owner of the key.

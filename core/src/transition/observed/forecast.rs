@@ -107,11 +107,7 @@ impl Forecast {
     #[must_use]
     pub fn new(run: &ObservedRun, answer: Option<Answer>, before: Option<&Record>) -> Self {
         let subject = &run.claim.subject;
-        let mut tries = before.into_iter().flat_map(Record::tries);
-        // The earlier record of this request's key. In an order, a request without a key has none.
-        let same_key = tries.rfind(|tried| {
-            !tried.is_order() || (tried.try_key().is_some() && is_own(tried, &run.claim))
-        });
+        let same_key = before.and_then(|record| record_of_same_key(record, &run.claim));
 
         let has_run = run.has_run();
         let has_run_twice = has_run && same_key.is_some_and(has_run_before);
@@ -131,6 +127,10 @@ impl Forecast {
             Some(Answer::Error(_) | Answer::Replay) | None => None,
         };
 
+        let earlier_request_id = match same_key.or(before) {
+            Some(earlier) => earlier.subject.request_id.clone(),
+            None => String::new(),
+        };
         Self {
             execution: run.claim.execution,
             subject: subject.clone(),
@@ -140,12 +140,17 @@ impl Forecast {
             finding,
             pays_again,
             is_resent: run.is_resent,
-            earlier_request_id: same_key
-                .or(before)
-                .map(|tried| tried.subject.request_id.clone())
-                .unwrap_or_default(),
+            earlier_request_id,
         }
     }
+}
+
+/// The part of `record` that belongs to the key of `claim`. In an order, a request without a key
+/// has none.
+fn record_of_same_key<'a>(record: &'a Record, claim: &Claim) -> Option<&'a Record> {
+    record
+        .tries()
+        .rfind(|tried| !tried.is_order() || (tried.try_key().is_some() && is_own(tried, claim)))
 }
 
 /// Whether an earlier request with this key counts as having run: it may have succeeded with a
@@ -233,6 +238,13 @@ enum Phase {
     Claim,
 }
 
+/// The result of a simulated claim.
+struct ClaimResult {
+    reply: Reply,
+    /// The budgets from which the claim would have needed a retry token.
+    budget: Budget,
+}
+
 /// The record as it would be if its rule had enforced.
 struct Simulation {
     record: Option<Record>,
@@ -275,8 +287,9 @@ impl Simulation {
             // Otherwise the event is a claim. Only a duplicate that has waited claims a second
             // time.
             let has_waited = predictions.contains_key(&index);
-            let prediction = match self.claim(run, has_waited) {
-                (Reply::Claimed(claimed), budget) => {
+            let ClaimResult { reply, budget } = self.claim(run, has_waited);
+            let prediction = match reply {
+                Reply::Claimed(claimed) => {
                     running.insert(index, claimed);
                     let ends_at = now.plus(run.ended_at.since(run.began_at));
                     schedule.insert(Scheduled { at: ends_at, phase: Phase::Report, index });
@@ -285,7 +298,7 @@ impl Simulation {
                         cannot_tell: self.cannot_tell.or(run.cannot_tell),
                     }
                 }
-                (Reply::NotClaimed(verdict), _) => {
+                Reply::NotClaimed(verdict) => {
                     if matches!(verdict, Verdict::InProgress { .. }) {
                         let deadline = run.began_at.plus(u64::from(run.wait_ms) * 1_000);
                         waiters.push(Waiter { deadline, index });
@@ -294,16 +307,26 @@ impl Simulation {
                 }
                 // The simulation cannot change and resend a claim as a gateway would, because it
                 // lacks the original request.
-                _ => Prediction { answer: None, cannot_tell: Some(CannotTell::RuleChanged) },
+                Reply::ClaimAgain(_)
+                | Reply::NeedsRetryToken(_)
+                | Reply::Suspended
+                | Reply::Full
+                | Reply::Renewed { .. }
+                | Reply::Reported
+                | Reply::Fenced(_)
+                | Reply::Gone
+                | Reply::Void
+                | Reply::Operator(_) => {
+                    Prediction { answer: None, cannot_tell: Some(CannotTell::RuleChanged) }
+                }
             };
             predictions.insert(index, prediction);
         }
         predictions
     }
 
-    /// The reply to the claim of `run`, and the budgets from which the claim would have needed a
-    /// retry token.
-    fn claim(&mut self, run: &ObservedRun, waited: bool) -> (Reply, Budget) {
+    /// Claims the simulated record for `run`.
+    fn claim(&mut self, run: &ObservedRun, waited: bool) -> ClaimResult {
         let mut claim =
             Claim { waited, age_us: self.env.now.since(run.began_at), ..run.claim.clone() };
         // The gateway would have renewed its lease.
@@ -311,11 +334,13 @@ impl Simulation {
             claim.terms.lease_us.saturating_add(run.ended_at.since(run.began_at));
 
         let reply = self.apply(FilterEvent::Claim(claim.clone()));
-        let Reply::NeedsRetryToken(budget) = reply else { return (reply, Budget::default()) };
+        let Reply::NeedsRetryToken(budget) = reply else {
+            return ClaimResult { reply, budget: Budget::default() };
+        };
 
         // Assume that the budgets grant the token. An empty `Budget` needs none.
         let with_token = Claim { budget: Budget::default(), ..claim };
-        (self.apply(FilterEvent::Claim(with_token)), budget)
+        ClaimResult { reply: self.apply(FilterEvent::Claim(with_token)), budget }
     }
 
     /// Reports the result of `run` to the simulated record, as its gateway would have after

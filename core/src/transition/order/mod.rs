@@ -143,24 +143,26 @@ fn apply_decision(
         return Decided::unchanged(Reply::Operator(OperatorReply::NotedDone));
     }
 
-    let decided = tries.change(index, |tried| {
-        let revision_before = tried.as_ref().map(|tried| tried.revision);
-        let mut step = apply_to_key(tried, event, env);
-        if let Some(tried) = &mut step.record
-            && revision_before != Some(tried.revision)
-        {
-            // While an order is held only to block its other keys, this key's retries still see
-            // `own_state`. The decision applies to them too, so drop that state.
-            tried.order_fields().own_state = None;
-        }
-        step
-    });
+    let decided = tries.change(index, |tried| apply_decision_to_try(tried, event, env));
 
     // Deleting the current key deletes the whole order.
     if *decision == OperatorEvent::Forget && decided.changed {
         *tries = Tries::unpack(None);
     }
     decided
+}
+
+fn apply_decision_to_try(tried: Option<Record>, event: &Event, env: &Env) -> Step {
+    let revision_before = tried.as_ref().map(|tried| tried.revision);
+    let mut step = apply_to_key(tried, event, env);
+    if let Some(tried) = &mut step.record
+        && revision_before != Some(tried.revision)
+    {
+        // While an order is held only to block its other keys, this key's retries still see
+        // `own_state`. The decision applies to them too, so drop that state.
+        tried.order_fields().own_state = None;
+    }
+    step
 }
 
 /// Whether the request with `key` has taken effect, and its status. `None` if that key has not

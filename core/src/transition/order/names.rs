@@ -62,49 +62,75 @@ pub fn obstacle(
     keys: &[NameInStore<'_>],
     records: &[NameInStore<'_>],
 ) -> Option<Obstacle> {
-    let mut own_records =
-        keys.iter().filter_map(|key| key.stored).filter(|stored| is_in_use(stored));
-    let mut placeholders = keys.iter().filter_map(|key| placeholder_kind(key.stored?));
-
-    // The request names no order. Follow the key's pointer to one, unless the key has its own
-    // record.
     if claim.subject.order.is_none() {
-        let digest = placeholders.find_map(order_of)?;
-        if own_records.next().is_some() {
-            return None;
-        }
-        return Some(Obstacle::Detour(Detour::Order(Some(digest))));
+        return detour_to_order(keys);
     }
 
     // A key with its own record is sent to that record. The exception is a key that would run again
     // there, while the order may be paid or knows the key: then the order decides.
     let mut orders = records.iter().filter_map(|order| order.stored);
     let is_order_in_the_way = orders.any(|order| is_in_the_way(order, keys));
-    for own_record in own_records {
+    for own_record in own_records(keys) {
         let order_decides = would_run(own_record, claim) && is_order_in_the_way;
         if !order_decides {
             return Some(Obstacle::Detour(Detour::Order(None)));
         }
     }
 
-    // What is left are pointers under the key. Each must lead to an order or a name that the claim
-    // knows.
-    let is_known = |name: Identity| keys.iter().chain(records).any(|known| known.name == name);
-    placeholders.find_map(|kind| match kind {
-        PlaceholderKind::Order { digest, identity } => {
-            let is_named = claim.subjects().any(|subject| subject.order == Some(*digest));
-            (!is_named).then_some(Obstacle::OtherOrder(*identity))
+    stray_pointer(claim, keys, records)
+}
+
+/// For a request that names no order: follows the key's pointer to one, unless the key has its own
+/// record.
+fn detour_to_order(keys: &[NameInStore<'_>]) -> Option<Obstacle> {
+    let digest = placeholders(keys).find_map(order_of)?;
+    if own_records(keys).next().is_some() {
+        return None;
+    }
+    Some(Obstacle::Detour(Detour::Order(Some(digest))))
+}
+
+/// Finds a pointer under the key that leads to an order or a name that `claim` does not know.
+fn stray_pointer(
+    claim: &Claim,
+    keys: &[NameInStore<'_>],
+    records: &[NameInStore<'_>],
+) -> Option<Obstacle> {
+    for kind in placeholders(keys) {
+        match kind {
+            PlaceholderKind::Order { digest, identity } => {
+                let is_named = claim.subjects().any(|subject| subject.order == Some(*digest));
+                if !is_named {
+                    return Some(Obstacle::OtherOrder(*identity));
+                }
+            }
+            PlaceholderKind::Moved(target) => {
+                let is_known = keys.iter().chain(records).any(|known| known.name == *target);
+                if !is_known {
+                    return Some(Obstacle::UnknownName);
+                }
+            }
+            PlaceholderKind::Observed { .. } => {}
         }
-        PlaceholderKind::Moved(target) => (!is_known(*target)).then_some(Obstacle::UnknownName),
-        PlaceholderKind::Observed { .. } => None,
-    })
+    }
+    None
+}
+
+/// What requests have left under the key's own names.
+fn own_records<'a>(keys: &'a [NameInStore<'a>]) -> impl Iterator<Item = &'a Stored> {
+    keys.iter().filter_map(|key| key.stored).filter(|stored| is_in_use(stored))
+}
+
+fn placeholders<'a>(keys: &'a [NameInStore<'a>]) -> impl Iterator<Item = &'a PlaceholderKind> {
+    keys.iter().filter_map(|key| placeholder_kind(key.stored?))
 }
 
 /// Whether `order` may be paid or being paid, or has a try of the key with the names `keys`.
 fn is_in_the_way(order: &Stored, keys: &[NameInStore<'_>]) -> bool {
     let Stored::Record(order) = order else { return is_in_use(order) };
-    let is_this_key = |tried: &Record| keys.iter().any(|key| tried.try_key() == Some(key.name));
-    order.tries().any(|tried| !tried.frees_order() || is_this_key(tried))
+    order.tries().any(|tried| {
+        !tried.frees_order() || keys.iter().any(|key| tried.try_key() == Some(key.name))
+    })
 }
 
 /// Whether `claim` could start another attempt on what is `stored` under its key.

@@ -27,6 +27,13 @@ struct Payment {
     is_cleared: bool,
 }
 
+impl Payment {
+    /// Whether a call about the attempts up to `last_failed` includes this one.
+    fn is_covered_by(&self, last_failed: Option<Fence>) -> bool {
+        last_failed.is_some_and(|last_failed| self.fence <= last_failed)
+    }
+}
+
 /// Marks the payment that the service knows by `derived_key` as declined, so that its order can be
 /// paid again.
 pub(super) fn reopen(
@@ -35,28 +42,23 @@ pub(super) fn reopen(
     fence: Option<Fence>,
     env: &Env,
 ) -> Decided {
-    // Requests without a key share a derived key until one is declined. Use the latest payment with
-    // that derived key.
-    let is_named = |tried: &Record| tried.upstream_key() == derived_key;
-    let latest = tries.iter().filter(|tried| is_named(tried)).map(|tried| tried.fence).max();
-    let index = tries.last_index(|tried| is_named(tried) && Some(tried.fence) == latest);
+    let index = latest_index(tries, derived_key);
     let Some(tried) = tries.get(index) else { return unchanged(OperatorReply::NotFound) };
     if tried.is_reopened() {
         return unchanged(OperatorReply::AlreadyReopened);
     }
     let is_declined = tried.try_standing() == Standing::Declined;
 
-    let payments: Vec<_> =
-        tries.iter().filter(|tried| is_named(tried)).flat_map(payments).collect();
+    let named_tries = tries.iter().filter(|tried| tried.upstream_key() == derived_key);
+    let payments: Vec<_> = named_tries.flat_map(payments).collect();
     // The service's call covers the attempts up to this fencing token.
     let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
-    let has_failed = |payment: &Payment| Some(payment.fence) <= last_failed;
-    let has_newer_payment = !payments.iter().all(has_failed);
+    let has_newer_payment = payments.iter().any(|payment| !payment.is_covered_by(last_failed));
     if has_newer_payment {
         // The call must not decline the newer attempt. It has nothing left to do if the attempts
         // that it covers are already known to have failed, or the key is declined. Without a
         // fencing token, the call could also be about the newer attempt.
-        let mut failed = payments.iter().filter(|payment| has_failed(payment));
+        let mut failed = payments.iter().filter(|payment| payment.is_covered_by(last_failed));
         let is_failure_known = fence.is_some() && failed.all(|payment| payment.is_cleared);
         if is_failure_known || is_declined {
             return unchanged(OperatorReply::AlreadyReopened);
@@ -76,6 +78,14 @@ pub(super) fn reopen(
         }
         Step::changed(tried, Reply::Operator(OperatorReply::Reopened))
     })
+}
+
+/// The index of the latest try with `derived_key`. There can be several, because requests without
+/// a key share a derived key until one is declined.
+fn latest_index(tries: &Tries, derived_key: &str) -> Option<usize> {
+    let named_tries = tries.iter().filter(|tried| tried.upstream_key() == derived_key);
+    let latest_fence = named_tries.map(|tried| tried.fence).max()?;
+    tries.last_index(|tried| tried.upstream_key() == derived_key && tried.fence == latest_fence)
 }
 
 /// Makes the try a decline, and all its attempts count as having had no effect. `is_declined` says

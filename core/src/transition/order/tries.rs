@@ -88,11 +88,18 @@ impl Tries {
     /// The index of another key that may pay or have paid the order, and so blocks the key at
     /// `index`. Prefers a key that has succeeded.
     pub(super) fn holder_besides(&self, index: Option<usize>) -> Option<usize> {
-        let others = self.list.iter().enumerate().filter(|(other, _)| Some(*other) != index);
-        let holders = others.filter(|(_, tried)| !tried.frees_order());
-        let (holder, _) =
-            holders.max_by_key(|(_, tried)| tried.try_standing() == Standing::Succeeded)?;
-        Some(holder)
+        let mut last_holder = None;
+        let mut last_success = None;
+        for (other, tried) in self.list.iter().enumerate() {
+            if Some(other) == index || tried.frees_order() {
+                continue;
+            }
+            last_holder = Some(other);
+            if tried.try_standing() == Standing::Succeeded {
+                last_success = Some(other);
+            }
+        }
+        last_success.or(last_holder)
     }
 
     pub(super) fn latest_fence(&self) -> Fence {

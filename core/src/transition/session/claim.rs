@@ -25,7 +25,7 @@ const GUESTS_MAX: usize = 1024;
 /// instead.
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     // A new session, or a repeat of the running request's claim, works as for a key.
-    let mut record = match record {
+    let record = match record {
         Some(record) if !is_running(&record, claim.execution) => record,
         absent_or_own => return key_claim::claim(absent_or_own, claim, env),
     };
@@ -48,19 +48,25 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     if !record.is_past_session(env.now) {
         next.created_at = record.created_at;
     }
-    next.history = std::mem::take(&mut record.history);
+    carry_over(record, ended, next, env.now);
+    step
+}
+
+/// Moves what the session remembers from its old `record` into the `next` one: past executions,
+/// the last responses, and the `ended` requests.
+fn carry_over(record: Record, ended: Vec<Ended>, next: &mut Record, now: StoreTime) {
+    let is_observed = record.is_observed();
+    next.history = record.history;
     next.history.remember(record.execution, record.fence);
 
-    let is_observed = record.is_observed();
     let mut answered = record.trail.map(|trail| trail.answered).unwrap_or_default();
     if let State::Completed { outcome, .. } = record.state
         && !is_observed
     {
         answered.push(Answered { candidate: record.candidate, outcome, at: record.changed_at });
     }
-    earlier::trim_responses(&mut answered, env.now);
+    earlier::trim_responses(&mut answered, now);
     next.trail = Some(Trail { answered, ended, ..Trail::default() });
-    step
 }
 
 /// What the client gets if the request of `claim` may not run now. `None` if it may run.
@@ -75,15 +81,8 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
 
     let request = claim.subject.session_request();
     let mut of_same_customer = ended.iter().filter(|earlier| earlier.concerns(request));
-    for earlier in of_same_customer.clone() {
-        let is_cooling_down = claim.subject.has_cooldown() && env.now < earlier.cooldown_until;
-        // A request that has waited has overlapped with the latest one, whatever the clocks say.
-        let has_waited_for_it = claim.waited && earlier.fence == record.fence;
-        let overlaps = has_waited_for_it || has_overlapped(claim, earlier.at, env);
-        // `outdates`: the earlier response has changed a cookie that this request still carries.
-        if is_cooling_down || (overlaps && earlier.outdates(request)) {
-            return Some(Verdict::MayHavePaid);
-        }
+    if of_same_customer.clone().any(|earlier| may_pay_again(claim, earlier, record, env)) {
+        return Some(Verdict::MayHavePaid);
     }
 
     // A running request stops all guests. After an unseen end, it stops only requests that may be
@@ -98,7 +97,24 @@ fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Optio
         return Some(Verdict::InProgress { age_us, lease_left_us: 0 });
     }
 
-    (ended.len() >= GUESTS_MAX).then_some(Verdict::RetryLater { after_us: SECOND_US })
+    if ended.len() >= GUESTS_MAX {
+        return Some(Verdict::RetryLater { after_us: SECOND_US });
+    }
+    None
+}
+
+/// Whether the request of `claim` may repeat the payment of its customer's `earlier` request: it
+/// comes during the cooldown, or has overlapped with that request and carries a cookie that the
+/// earlier response has changed.
+fn may_pay_again(claim: &Claim, earlier: &Ended, record: &Record, env: &Env) -> bool {
+    if claim.subject.has_cooldown() && env.now < earlier.cooldown_until {
+        return true;
+    }
+
+    // A request that has waited has overlapped with the latest one, whatever the clocks say.
+    let has_waited_for_it = claim.waited && earlier.fence == record.fence;
+    let overlaps = has_waited_for_it || has_overlapped(claim, earlier.at, env);
+    overlaps && earlier.outdates(claim.subject.session_request())
 }
 
 /// The stored response of an identical request that has overlapped with this one. `None` if there

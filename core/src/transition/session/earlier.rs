@@ -71,9 +71,9 @@ pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
     let mut ended = record.ended().to_vec();
     // Take out the latest request's unseen end, if its gateway has reported one. The state below
     // says what it has become.
-    let is_latest_unseen =
-        |earlier: &mut Ended| earlier.fence == record.fence && earlier.is_unseen();
-    let reported_at = ended.extract_if(.., is_latest_unseen).last().map(|latest| latest.at);
+    let latest_unseen =
+        ended.extract_if(.., |earlier| earlier.fence == record.fence && earlier.is_unseen()).last();
+    let reported_at = latest_unseen.map(|latest| latest.at);
 
     match &record.state {
         State::InProgress { lease_until, .. } => {

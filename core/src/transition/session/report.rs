@@ -137,28 +137,30 @@ fn note_response(
 ) -> Step {
     let is_latest = record.fence == response.fence;
     let ended = &mut record.trail.get_or_insert_default().ended;
-    let before = ended.extract_if(.., |earlier| earlier.fence == response.fence).last();
+    let old_entry = ended.extract_if(.., |earlier| earlier.fence == response.fence).last();
 
     // An answer usually clears its request's unknown outcome. But if the lock has ended and the
     // next request has begun, it comes too late for that.
-    response.unknown = match before {
-        Some(before) if !is_latest && !before.locks_at(response.at) => before.unknown,
+    response.unknown = match old_entry {
+        Some(old_entry) if !is_latest && !old_entry.locks_at(response.at) => old_entry.unknown,
         Some(_) | None => None,
     };
 
     // A shop usually answers a payment with a redirect to its receipt, so a redirect counts as a
     // success. But if the rule has `outcomes.succeeded`, this redirect has not fitted it, and is
     // unclear.
-    let fits_no_outcome = kind == FinalKind::Redirected && subject.session_request().names_success;
-    if kind == FinalKind::Unclear || fits_no_outcome {
+    let is_unclear_redirect =
+        kind == FinalKind::Redirected && subject.session_request().names_success;
+    if kind == FinalKind::Unclear || is_unclear_redirect {
         response.unknown.get_or_insert_with(|| Unknown::new(subject, None));
     }
 
-    let is_success = kind.may_be_receipt() && !fits_no_outcome;
+    let is_success = kind.may_be_receipt() && !is_unclear_redirect;
     let duplicates = if is_success { note_success(&mut response, ended, subject) } else { 0 };
 
-    let matters_later = subject.has_cooldown() || !response.set_cookies.is_empty();
-    if Fate::of_result(kind).may_have_acted() && (matters_later || response.unknown.is_some()) {
+    let matters_later =
+        subject.has_cooldown() || !response.set_cookies.is_empty() || response.unknown.is_some();
+    if Fate::of_result(kind).may_have_acted() && matters_later {
         ended.push(response);
     }
 

@@ -10,6 +10,7 @@
 
 use super::earlier;
 use crate::operation::{Event, Fail, FilterEvent, Reply};
+use crate::record::session::Ended;
 use crate::record::{ExecutionId, Fence, Record, State, Subject};
 use crate::time::StoreTime;
 use crate::transition::duplicates::{Cause, Finding};
@@ -52,11 +53,12 @@ impl Entry {
     #[must_use]
     pub fn changes(before: Option<Self>, event: &Event, step: &Step, env: &Env) -> Vec<Self> {
         let Some(record) = &step.record else { return Vec::new() };
-        let Some(EndReport { execution, fence, subject }) = EndReport::of(event) else {
+        let Some(report) = EndReport::of(event) else {
             return Vec::from_iter(Self::without_report(before, event, step, env));
         };
 
-        let mut entries = Vec::from_iter(Self::of_request(record, execution, subject, env));
+        let mut entries =
+            Vec::from_iter(Self::of_request(record, report.execution, report.subject, env));
         // The request was unknown before this report, and no longer is.
         if entries.is_empty()
             && step.reply == Reply::Reported
@@ -66,27 +68,34 @@ impl Entry {
         }
 
         for earlier in record.ended() {
-            let Some(unknown) = &earlier.unknown else { continue };
-            let Some(success) = unknown.repeated_by else { continue };
-
-            if earlier.execution == execution && step.counts.suspected_duplicates > 0 {
-                // A released request has succeeded after its retry.
-                let finding =
-                    Finding { cause: Cause::LateResponse, fence: earlier.fence, at: env.now };
-                entries.push(Self::new(finding, subject));
-            } else if Some(success) == fence {
-                // This report is the success that has followed the unknown request.
-                let cause = if unknown.is_alarming() {
-                    Cause::UnknownOutcome
-                } else {
-                    Cause::SessionRetried
-                };
-                let finding = Finding { cause, fence: earlier.fence, at: StoreTime(success.0) };
-                let earlier_request_id = Some(unknown.request_id.clone());
-                entries.push(Self { earlier_request_id, ..Self::new(finding, subject) });
+            if let Some(entry) = Self::of_repeat(earlier, &report, step, env) {
+                entries.push(entry);
             }
         }
         entries
+    }
+
+    /// The entry that `report` adds for the `earlier` request, if its outcome is unknown and a
+    /// success has followed it.
+    fn of_repeat(earlier: &Ended, report: &EndReport<'_>, step: &Step, env: &Env) -> Option<Self> {
+        let unknown = earlier.unknown.as_ref()?;
+        let success = unknown.repeated_by?;
+
+        // A released request has succeeded after its retry.
+        if earlier.execution == report.execution && step.counts.suspected_duplicates > 0 {
+            let finding = Finding { cause: Cause::LateResponse, fence: earlier.fence, at: env.now };
+            return Some(Self::new(finding, report.subject));
+        }
+
+        // Only the report of that success adds the pair.
+        if report.fence != Some(success) {
+            return None;
+        }
+        let cause =
+            if unknown.is_alarming() { Cause::UnknownOutcome } else { Cause::SessionRetried };
+        let finding = Finding { cause, fence: earlier.fence, at: StoreTime(success.0) };
+        let earlier_request_id = Some(unknown.request_id.clone());
+        Some(Self { earlier_request_id, ..Self::new(finding, report.subject) })
     }
 
     /// The entry that a claim, a renewal or an operator's decision adds.
