@@ -395,17 +395,23 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
 /// operator limits the payment provider's export to one rule. Even then they count for a release,
 /// which would pay again, unless the request is a refund or the like.
 fn is_same_payment(case: &Case<'_>, other: &OtherKey) -> bool {
-    let waives_other_rules = case.evidence.is_some_and(|evidence| {
-        evidence.is_limited_to_rule
-            && (case.decision != Decision::Release || evidence.is_other_operation)
-    });
+    let label_names_payment = other.shares == NamedBy::Label && !case.record.terms.label_repeats;
     // Two orders with one label are different operations, such as a payment and its refund.
-    other.shares == NamedBy::Label
-        && !case.record.terms.label_repeats
-        && !(case.record.is_order() && other.is_order)
-        && other.is_same_namespace
-        && other.is_same_client
-        && (other.is_same_rule || !waives_other_rules)
+    let are_two_orders = case.record.is_order() && other.is_order;
+    let is_same_client = other.is_same_namespace && other.is_same_client;
+    if !label_names_payment || are_two_orders || !is_same_client {
+        return false;
+    }
+
+    other.is_same_rule || !ignores_other_rules(case)
+}
+
+/// Whether the operator has limited the export to the key's rule, and the decision cannot make a
+/// customer pay again.
+fn ignores_other_rules(case: &Case<'_>) -> bool {
+    let Some(evidence) = &case.evidence else { return false };
+    let would_pay_again = case.decision == Decision::Release && !evidence.is_other_operation;
+    evidence.is_limited_to_rule && !would_pay_again
 }
 
 /// Whether `other` has the same namespace, client and rule as the key that an operator is deciding,
@@ -415,32 +421,41 @@ const fn is_same_series(other: &OtherKey) -> bool {
 }
 
 /// Whether the line of the payment provider's export could refer to the key `other`.
+fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
+    let Some(evidence) = &case.evidence else { return false };
+    if other.shares != evidence.names_key_by {
+        return false;
+    }
+
+    let is_client_ruled_out = evidence.is_limited_to_client && !other.is_same_client;
+    let is_rule_ruled_out = evidence.is_limited_to_rule && !other.is_same_rule;
+    if is_client_ruled_out || is_rule_ruled_out {
+        return false;
+    }
+    !is_earlier_instalment(case, evidence, other)
+}
+
+/// Whether `other` is an instalment from before the export's line, which so cannot refer to it.
 ///
 /// Instalment 1 succeeded in May, and instalment 2 got stuck in June. If their rule says that
 /// labels repeat, a line that is dated in June is about instalment 2. A line without a date fits
 /// both. So does a "paid" line, unless the export also lists instalment 1, which may have been
 /// settled in June.
-fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
-    let Some(evidence) = &case.evidence else { return false };
-    // The line's identifier fits `other` too, and the operator has not ruled out its client or
-    // rule.
-    let is_named = other.shares == evidence.names_key_by
-        && (other.is_same_client || !evidence.is_limited_to_client)
-        && (other.is_same_rule || !evidence.is_limited_to_rule);
+fn is_earlier_instalment(case: &Case<'_>, evidence: &Evidence, other: &OtherKey) -> bool {
+    let is_instalment = case.record.terms.label_repeats && is_same_series(other);
+    let has_ended = matches!(other.standing, Standing::Succeeded | Standing::Declined);
+    if !is_instalment || !has_ended {
+        return false;
+    }
+    let Some(line) = evidence.line_time else { return false };
 
     let first_claim = case.record.created_at;
-    let has_ended_before = matches!(other.standing, Standing::Succeeded | Standing::Declined)
-        && other.at.plus(CLOCKS_DIFFER_US) < first_claim;
-    let is_line_later = evidence.line_time.is_some_and(|line| {
-        line.latest >= first_claim && line.earliest > other.at.plus(CLOCKS_DIFFER_US)
-    });
-    let is_earlier_instalment = case.record.terms.label_repeats
-        && is_same_series(other)
-        && has_ended_before
-        && is_line_later
-        && (case.decision == Decision::Release || shows_earlier_instalments(case, evidence));
-
-    is_named && !is_earlier_instalment
+    let other_ended_by = other.at.plus(CLOCKS_DIFFER_US);
+    let is_line_later = line.latest >= first_claim && line.earliest > other_ended_by;
+    if other_ended_by >= first_claim || !is_line_later {
+        return false;
+    }
+    case.decision == Decision::Release || shows_earlier_instalments(case, evidence)
 }
 
 /// Whether the payment provider's export shows an earlier payment for each instalment with the
@@ -541,24 +556,30 @@ fn is_about_last_attempt(
         return line.earliest >= last_claim(record);
     }
 
-    let has_other_key = (record.tries().count() > 1 && !names_request)
-        || case.others.keys.iter().any(|other| line_fits(case, other));
+    let fits_other_key_of_order = record.tries().count() > 1 && !names_request;
+    if fits_other_key_of_order || case.others.keys.iter().any(|other| line_fits(case, other)) {
+        return false;
+    }
+
     let mut earlier_attempts =
         record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
-    let earlier_may_have_paid =
-        earlier_attempts.any(|attempt| attempt.counted_fate().may_be_success());
-    let needed_at = if record.attempt > 1 { ended } else { last_claim(record) };
+    if earlier_attempts.any(|attempt| attempt.counted_fate().may_be_success()) {
+        return false;
+    }
 
-    !has_other_key
-        && !earlier_may_have_paid
-        && evidence.payment_began.is_some_and(|began| began >= needed_at)
+    let needed_at = if record.attempt > 1 { ended } else { last_claim(record) };
+    evidence.payment_began.is_some_and(|began| began >= needed_at)
 }
 
 /// Warns if the provider's export shows a payment from before the key's first attempt, which
 /// belongs to another request.
 fn too_old_to_resolve(record: &Record, evidence: &Evidence) -> Option<Doubt> {
-    let line_at = evidence.line_time.map(|line| line.latest);
-    let evidence_at = line_at.into_iter().chain(evidence.exported_at).min()?;
+    let evidence_at = match (evidence.line_time, evidence.exported_at) {
+        (Some(line), Some(exported_at)) => line.latest.min(exported_at),
+        (Some(line), None) => line.latest,
+        (None, Some(exported_at)) => exported_at,
+        (None, None) => return None,
+    };
     // Use the earlier time: a record that was recreated after a data loss is newer than its
     // attempt's claim.
     let needed_at = record.created_at.min(last_claim(record));

@@ -126,21 +126,27 @@ impl LabelHistory {
             return has_changed;
         }
 
-        let is_full = self.overflows_until_us.is_some();
+        let has_overflowed = self.overflows_until_us.is_some();
         // A key is first listed while it runs. So if a stranger's key is past that and is not
         // listed, it was evicted while this update was queued. Do not list it again.
-        if key.may_be_dropped && key.standing != Standing::Running && !is_full {
+        if key.may_be_dropped && key.standing != Standing::Running && !has_overflowed {
             return false;
         }
-        if self.keys.len() < KEYS_MAX && !is_full {
+        if self.keys.len() < KEYS_MAX && !has_overflowed {
             self.keys.push(key.clone());
             return true;
         }
 
-        // The key does not fit, so the list only notes that it lacks a key.
-        let before = (self.overflows_by_strangers, self.clients_complete_from_us);
-        self.overflows_by_strangers =
-            key.may_be_dropped && (self.overflows_by_strangers || !is_full);
+        self.note_left_out(key)
+    }
+
+    /// Notes in the shared list that `key` does not fit. Returns whether the list has changed.
+    fn note_left_out(&mut self, key: &LabelledKey) -> bool {
+        let was_by_strangers = self.overflows_by_strangers;
+        let complete_from_before = self.clients_complete_from_us;
+
+        let is_first_left_out = self.overflows_until_us.is_none();
+        self.overflows_by_strangers = key.may_be_dropped && (was_by_strangers || is_first_left_out);
 
         // Two kinds of keys are in no client's own list: those that an older server has left out,
         // and strangers' keys. So the clients' lists are complete only once these have expired.
@@ -152,7 +158,9 @@ impl LabelHistory {
         }
 
         let is_extended = self.extend_retention(key);
-        is_extended || before != (self.overflows_by_strangers, self.clients_complete_from_us)
+        is_extended
+            || self.overflows_by_strangers != was_by_strangers
+            || self.clients_complete_from_us != complete_from_before
     }
 
     /// The keys to copy to the label's per-client list after [`Self::add`]. Empty unless the
@@ -176,29 +184,38 @@ impl LabelHistory {
             return has_changed;
         }
 
-        let is_full = self.overflows_until_us.is_some();
+        let has_overflowed = self.overflows_until_us.is_some();
+        let is_at_limit = self.keys.len() >= KEYS_MAX;
         // A declined key has not paid, so a full list loses nothing without it.
-        if key.standing == Standing::Declined && (is_full || self.keys.len() >= KEYS_MAX) {
+        if key.standing == Standing::Declined && (has_overflowed || is_at_limit) {
             return false;
         }
-        if !is_full
-            && self.keys.len() >= KEYS_MAX
-            && let Some(index) =
-                self.keys.iter().position(|listed| listed.standing == Standing::Declined)
-        {
-            self.keys.remove(index);
+        if !has_overflowed && is_at_limit {
+            self.evict_oldest_decline();
         }
-        if !is_full && self.keys.len() < KEYS_MAX {
+        if !has_overflowed && self.keys.len() < KEYS_MAX {
             self.keys.push(key.clone());
             return true;
         }
 
-        // The key does not fit. Of such keys, only the latest success is kept.
-        let is_new_success = key.standing == Standing::Succeeded
-            && self
-                .latest_success
-                .as_ref()
-                .is_none_or(|latest| latest.identity != key.identity && latest.at_us <= key.at_us);
+        self.note_left_out_for_client(key)
+    }
+
+    fn evict_oldest_decline(&mut self) {
+        let oldest = self.keys.iter().position(|listed| listed.standing == Standing::Declined);
+        if let Some(index) = oldest {
+            self.keys.remove(index);
+        }
+    }
+
+    /// Notes in a client's list that `key` does not fit. Of such keys, only the latest success is
+    /// kept. Returns whether the list has changed.
+    fn note_left_out_for_client(&mut self, key: &LabelledKey) -> bool {
+        let follows_latest = match &self.latest_success {
+            Some(latest) => latest.identity != key.identity && latest.at_us <= key.at_us,
+            None => true,
+        };
+        let is_new_success = key.standing == Standing::Succeeded && follows_latest;
         if is_new_success {
             self.latest_success = Some(key.clone());
             self.successes_left_out = self.successes_left_out.saturating_add(1);
@@ -221,11 +238,11 @@ impl LabelHistory {
             return false;
         }
 
-        self.keys.iter().any(|other| {
-            other.identity != key.identity
-                && other.has_client_of(key)
-                && (other.rule == key.rule || (other.is_order && key.is_order))
-                && other.standing != Standing::Declined
+        let mut others = self.keys.iter().filter(|other| other.identity != key.identity);
+        others.any(|other| {
+            // Several rules can share their orders.
+            let is_comparable = other.rule == key.rule || (other.is_order && key.is_order);
+            other.has_client_of(key) && is_comparable && other.standing != Standing::Declined
         })
     }
 

@@ -3,7 +3,7 @@
 
 use super::{LabelledKey, Standing};
 use crate::key::identity::Identity;
-use crate::record::order::is_uuid;
+use crate::record::order::{OrderDigest, is_uuid};
 use crate::record::{Record, Subject};
 use crate::time::StoreTime;
 use crate::transition::duplicates::Finding;
@@ -45,13 +45,13 @@ pub fn second_successes<'a>(
     // service says that A was done too. A is then flagged as a suspected duplicate at once. Sort A
     // last, so that this function also flags A, and not B. If the write of A's entry in the list of
     // duplicates was lost, it is then made again.
-    let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
         (record.is_some_and(is_suspected_by_done), key.fence, &key.identity)
     });
 
     let mut found = Vec::new();
-    for (index, success @ (key, record)) in successes.iter().enumerate() {
+    for (index, success) in successes.iter().enumerate() {
+        let (key, record) = success;
         let earlier = successes.get(..index).unwrap_or_default();
         if repeats_one_of(success, earlier)
             && let Some(identity) = Identity::from_hex(&key.identity)
@@ -73,7 +73,8 @@ fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
 
     // The method and path of each earlier payment with the same rule and method.
     let mut earlier_requests = Vec::new();
-    for other @ (other_key, other_record) in earlier {
+    for other in earlier {
+        let (other_key, other_record) = other;
         if key.is_order && other_key.is_order {
             // Two orders with one label are different operations, such as a payment and its refund,
             // unless their ids are one UUID in two spellings.
@@ -90,8 +91,11 @@ fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
 
     // The same request again is a duplicate. So is any other, unless it is a later step of the
     // first: capturing an earlier payment is not a double payment, but capturing it twice is.
-    earlier_requests.contains(&request)
-        || earlier_requests.first().is_some_and(|first| !is_later_step(first, request))
+    if earlier_requests.contains(&request) {
+        return true;
+    }
+    let Some(first) = earlier_requests.first() else { return false };
+    !is_later_step(first, request)
 }
 
 /// The method and path of the key's request: from its record, or else from the index.
@@ -102,13 +106,16 @@ fn request_of<'k>((key, record): &'k Key<'_>) -> &'k str {
 /// Whether two orders' ids are the same UUID, ignoring letter case. Older filters send no digest of
 /// the lower-case id, so the labels are compared too.
 fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
-    let in_lower_case =
-        |subject: &Subject| subject.lower_case_order.as_deref().copied().or(subject.order);
     // Both orders are in one label's list, which ignores case. So labels that differ do so only in
     // case.
     let differ_in_label =
         one.rule == other.rule && one.label != other.label && is_uuid(one.label.as_bytes());
-    in_lower_case(one) == in_lower_case(other) || differ_in_label
+    order_in_lower_case(one) == order_in_lower_case(other) || differ_in_label
+}
+
+/// The digest of the order's id, with any UUID in it in lower case.
+fn order_in_lower_case(subject: &Subject) -> Option<OrderDigest> {
+    subject.lower_case_order.as_deref().copied().or(subject.order)
 }
 
 /// Whether `request` continues what `first` has begun, as `POST /payments/7/capture` follows
@@ -154,6 +161,11 @@ fn counts_as_payment((key, record): &Key<'_>) -> bool {
     let may_have_paid = Standing::of(record) == Standing::Unknown
         && earlier.any(|attempt| attempt.counted_fate().may_have_acted());
     may_have_paid && !record.unresolved() && !is_suspected(record)
+}
+
+/// Whether the service has said "done" about the key, and the key is a suspected duplicate.
+fn is_suspected_by_done(record: &Record) -> bool {
+    record.is_said_done() && is_suspected(record)
 }
 
 fn is_suspected(record: &Record) -> bool {

@@ -10,7 +10,7 @@ use crate::operation::FailKind;
 use crate::record::attempts::Fate;
 use crate::record::journal::{CannotTell, ObservedRun};
 use crate::record::order::OrderDigest;
-use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Subject};
+use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, SubjectKind};
 use crate::time::StoreTime;
 use crate::wire::state_v1::{Observation, ObservedOrder, OrderResult};
 
@@ -32,19 +32,7 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
 
     match &run.result {
         Ok(outcome) => {
-            // Older servers keep only a status, so send a status that has the outcome's meaning.
-            observation.status = match outcome.kind {
-                kind if kind == FinalKind::of(outcome.status, None) => outcome.status.into(),
-                FinalKind::Succeeded => 200,
-                FinalKind::Pending => 202,
-                FinalKind::Declined => 402,
-                // 0 means "no final outcome". The real status would pass for a success.
-                FinalKind::Unclear if FinalKind::of(outcome.status, None).is_success() => 0,
-                FinalKind::Refused
-                | FinalKind::Moved
-                | FinalKind::Redirected
-                | FinalKind::Unclear => outcome.status.into(),
-            };
+            observation.status = status_for_older_servers(outcome);
             observation.redirects =
                 outcome.redirect.as_ref().is_some_and(|redirect| redirect.from != redirect.to);
         }
@@ -58,20 +46,48 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
     // The key counts as used only if the request has one, and no retry may run.
     observation.ran |= !subject.key.is_empty() && !observation.may_rerun;
 
+    observation.order = order_of(run, observation.redirects);
+}
+
+/// Older servers keep only a status, so they get a status that has the outcome's meaning.
+fn status_for_older_servers(outcome: &Sealed) -> u32 {
+    let kind_by_status = FinalKind::of(outcome.status, None);
+    if outcome.kind == kind_by_status {
+        return outcome.status.into();
+    }
+
+    match outcome.kind {
+        FinalKind::Succeeded => 200,
+        FinalKind::Pending => 202,
+        FinalKind::Declined => 402,
+        // 0 means "no final outcome". The real status would pass for a success.
+        FinalKind::Unclear if kind_by_status.is_success() => 0,
+        FinalKind::Refused | FinalKind::Moved | FinalKind::Redirected | FinalKind::Unclear => {
+            outcome.status.into()
+        }
+    }
+}
+
+/// What `run` has done to its order. `None` unless its rule has `once_per`.
+fn order_of(run: &ObservedRun, is_redirected: bool) -> Option<ObservedOrder> {
+    let subject = &run.claim.subject;
+    if subject.kind() != SubjectKind::Order {
+        return None;
+    }
+    let candidate = run.claim.candidates.first()?;
+
     let result = match run.fate() {
-        _ if observation.redirects => OrderResult::Unspecified,
+        _ if is_redirected => OrderResult::Unspecified,
         Fate::Succeeded => OrderResult::Paid,
         Fate::Declined | Fate::NoEffect => OrderResult::Declined,
         Fate::MayRun | Fate::Partial | Fate::Unknown => OrderResult::Unknown,
     };
-    // Only a request under `once_per` has an order to report.
-    observation.order =
-        subject.order.and(run.claim.candidates.first()).map(|candidate| ObservedOrder {
-            identity: Identity::of(subject).0.to_vec(),
-            label: subject.label.clone(),
-            fingerprint: candidate.fingerprint.digest.to_vec(),
-            result: result.into(),
-        });
+    Some(ObservedOrder {
+        identity: Identity::of(subject).0.to_vec(),
+        label: subject.label.clone(),
+        fingerprint: candidate.fingerprint.digest.to_vec(),
+        result: result.into(),
+    })
 }
 
 /// Converts an older filter's `observation`, received at `now`, into observed requests and their

@@ -99,10 +99,7 @@ impl AskedRules {
             return Err(AskedRuleError::Wildcard);
         }
 
-        let after_scheme = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
-        let starts_with_host =
-            |rest: &str| is_visible_ascii(rest) && !rest.starts_with(['/', '?', '#']);
-        if !after_scheme.is_some_and(starts_with_host) {
+        if !is_http_url(url) {
             return Err(AskedRuleError::InvalidUrl(name.to_owned()));
         }
 
@@ -192,6 +189,13 @@ impl Reply {
             claimed.terms.on_ambiguous = OnAmbiguous::Hold;
         }
     }
+}
+
+/// Whether `url` has the scheme `http` or `https`, and then a host.
+fn is_http_url(url: &str) -> bool {
+    let after_scheme = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+    let Some(rest) = after_scheme else { return false };
+    is_visible_ascii(rest) && !rest.starts_with(['/', '?', '#'])
 }
 
 /// Whether `text` is not empty, and has only printable ASCII without spaces.

@@ -110,26 +110,27 @@ impl Record {
             return None;
         }
 
-        let (reason, last_status, since) = match self.state {
-            State::InProgress { lease_until, .. } => (Reason::GatewayLost, None, lease_until),
-            State::Held { last_status, lost_lease } => {
-                let reason = if lost_lease {
-                    Reason::GatewayLost
-                } else if self.attempts.get(self.fence).is_some_and(Attempt::has_timed_out) {
-                    Reason::Timeout
-                } else if last_status.is_some() {
-                    Reason::UnclearStatus
-                } else {
-                    Reason::NoResponse
-                };
-                (reason, last_status, self.changed_at)
-            }
+        let (reason, since) = match self.state {
+            State::InProgress { lease_until, .. } => (Reason::GatewayLost, lease_until),
+            State::Held { lost_lease: true, .. } => (Reason::GatewayLost, self.changed_at),
+            State::Held { .. } => (self.reported_reason(), self.changed_at),
             State::Completed { .. } | State::Retryable { .. } => return None,
         };
 
         // Do not ask while a gateway still waits for a late answer.
         let ask_from = since.max(self.listens_until().unwrap_or_default());
-        Some(UnknownOutcome { reason, last_status, since, ask_from })
+        Some(UnknownOutcome { reason, last_status: self.last_status(), since, ask_from })
+    }
+
+    /// Why the outcome of a held key is unknown, by what its gateway has reported.
+    fn reported_reason(&self) -> Reason {
+        if self.attempts.get(self.fence).is_some_and(Attempt::has_timed_out) {
+            Reason::Timeout
+        } else if self.last_status().is_some() {
+            Reason::UnclearStatus
+        } else {
+            Reason::NoResponse
+        }
     }
 
     /// Whether the key waits for the service, and not an operator, to resolve its unknown outcome.

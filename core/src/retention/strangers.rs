@@ -13,7 +13,7 @@
 use crate::http::classify::Meaning;
 use crate::http::classify::status::may_hide_success;
 use crate::operation::FailKind;
-use crate::record::{CompletedBy, FinalKind, REST_US, Record, State, Strangers, Terms};
+use crate::record::{CompletedBy, FinalKind, REST_US, Record, Sealed, State, Strangers, Terms};
 use crate::time::StoreTime;
 
 /// The default of `stranger_keys_max`, which limits a rule's unauthenticated keys. With the longest
@@ -129,35 +129,45 @@ impl Record {
             | State::Completed { by: CompletedBy::Operator, .. }
             | State::Retryable { released: true, .. } => return None,
             State::Held { .. } => Leftover::Held,
-            // `only_for` marks the refusal of an event that may be forged. A key is bound to its
-            // request if the service may have stored something for it.
-            State::Completed { outcome, .. } if outcome.only_for.is_some() => {
-                if self.is_bound_to_request() { Leftover::Failed } else { Leftover::Refused }
-            }
-            State::Completed { outcome, .. } if outcome.kind.may_be_receipt() => return None,
-            State::Completed { .. } if self.known_success().is_some() => return None,
-            State::Completed { .. } if self.is_bound_to_request() => Leftover::Held,
-            State::Completed { outcome, .. } if outcome.kind == FinalKind::Refused => {
-                Leftover::Refused
-            }
-            // Count a decline or a conflict towards the same limit as keys that are held for an
-            // operator. If its key were evicted, the same request could succeed later, when its
-            // customer has paid in another way.
-            State::Completed { .. } => Leftover::Held,
-            State::Retryable { unknown, .. } => {
-                let would_be_held = self.terms.on_ambiguous.holds() && !self.is_observed();
-                // `unknown`: the last attempt may have succeeded.
-                if !unknown && !self.is_bound_to_request() {
-                    Leftover::Refused
-                } else if would_be_held || self.has_used_all_attempts() {
-                    Leftover::Held
-                } else {
-                    Leftover::Failed
-                }
-            }
+            State::Completed { outcome, .. } => self.leftover_with_result(outcome)?,
+            State::Retryable { unknown, .. } => self.leftover_before_retry(*unknown),
         };
-
         strangers.limits(leftover).then_some(leftover)
+    }
+
+    /// The kind of a key with the result `outcome`. `None` if its request may have succeeded.
+    fn leftover_with_result(&self, outcome: &Sealed) -> Option<Leftover> {
+        let service_may_know_key = self.is_bound_to_request();
+
+        // `only_for` marks the refusal of an event that may be forged.
+        if outcome.only_for.is_some() {
+            return Some(if service_may_know_key { Leftover::Failed } else { Leftover::Refused });
+        }
+        if outcome.kind.may_be_receipt() || self.known_success().is_some() {
+            return None;
+        }
+        if outcome.kind == FinalKind::Refused && !service_may_know_key {
+            return Some(Leftover::Refused);
+        }
+
+        // Count a decline or a conflict towards the same limit as keys that are held for an
+        // operator. If its key were evicted, the same request could succeed later, when its
+        // customer has paid in another way.
+        Some(Leftover::Held)
+    }
+
+    /// The kind of a key that waits for a retry.
+    fn leftover_before_retry(&self, last_may_have_succeeded: bool) -> Leftover {
+        if !last_may_have_succeeded && !self.is_bound_to_request() {
+            return Leftover::Refused;
+        }
+
+        let would_be_held = self.terms.on_ambiguous.holds() && !self.is_observed();
+        if would_be_held || self.has_used_all_attempts() {
+            Leftover::Held
+        } else {
+            Leftover::Failed
+        }
     }
 
     /// Whether this is a webhook event whose retries are blocked. It counts towards the limit on

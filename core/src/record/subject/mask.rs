@@ -48,21 +48,20 @@ impl Subject {
         let Some(mask) = self.mask.take() else { return };
         let real_identities = self.identities();
 
-        for (text, masked) in [(&mut self.client, mask.client), (&mut self.key, mask.key)] {
-            if !masked.is_empty() && !text.is_empty() {
-                *text = masked;
-            }
-        }
+        replace_with_digest(&mut self.client, mask.client);
+        replace_with_digest(&mut self.key, mask.key);
 
-        let identities = self.identities().zip(real_identities).map(Into::into).collect();
-        // Each pair in `identities` is `[masked, real]`.
+        let pairs = self.identities().zip(real_identities);
+        let identities = pairs.map(|(masked, real)| [masked, real]).collect();
         self.mask = Some(Box::new(Mask { identities, aliases: mask.aliases, ..Mask::default() }));
     }
 
     /// The identity of the record, and for an order also that of the client's key. Both are
     /// computed from the fields as they are now.
     fn identities(&self) -> impl Iterator<Item = Identity> + use<> {
-        [Identity::of(self)].into_iter().chain(self.order.and(Identity::of_key(self)))
+        let of_record = Identity::of(self);
+        let of_key = if self.order.is_some() { Identity::of_key(self) } else { None };
+        [of_record].into_iter().chain(of_key)
     }
 
     /// See [`Mask::aliases`].
@@ -96,7 +95,17 @@ impl Subject {
 
     /// Maps an identity that was computed from the masked client and key to the real identity.
     pub(crate) fn unmasked(&self, computed: Identity) -> Identity {
-        let mut pairs = self.mask.iter().flat_map(|mask| &mask.identities);
-        pairs.find(|[masked, _]| *masked == computed).map_or(computed, |[_, real]| *real)
+        let Some(mask) = &self.mask else { return computed };
+        match mask.identities.iter().find(|[masked, _]| *masked == computed) {
+            Some([_, real]) => *real,
+            None => computed,
+        }
+    }
+}
+
+/// An empty `digest` means that `text` is no credential.
+fn replace_with_digest(text: &mut String, digest: String) {
+    if !digest.is_empty() && !text.is_empty() {
+        *text = digest;
     }
 }

@@ -17,6 +17,8 @@ pub use order::{Order, OrderError};
 pub use spelling::Spelling;
 pub use when::{Arrived, BEGINNING_BYTES, SMALL_BYTES, Selection};
 
+use std::borrow::Cow;
+
 use sha2::{Digest as _, Sha256};
 
 use super::headers::ours;
@@ -24,6 +26,9 @@ use crate::config::{KeyRule, Match, Part};
 use crate::http::body_fields::{Field, Fields, Reading};
 use crate::key::identity::framed_digest;
 use crate::key::{KEY_LENGTH_MAX_BYTES, Key, KeyError, checked, parse, printable};
+
+/// The value of one part of a request, or why it is invalid.
+type PartValue<'a> = Result<Cow<'a, [u8]>, KeyError>;
 
 /// The request data in which an idempotency key is looked for.
 #[derive(Clone, Copy, Debug)]
@@ -81,8 +86,9 @@ impl Found {
     /// key.
     #[must_use]
     pub fn former_names(&self) -> Vec<Self> {
-        let former = self.former.as_deref().cloned();
-        former.into_iter().chain(self.with_one_part()).collect()
+        let as_of_0_3 = self.former.as_deref().cloned();
+        let as_of_0_2 = self.with_one_part();
+        as_of_0_3.into_iter().chain(as_of_0_2).collect()
     }
 
     /// The key as 0.2.0 stored it, if that was by the last part alone.
@@ -241,30 +247,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     ) -> Result<Option<Found>, KeyError> {
         let mut next_fields = fields.values.iter();
         for form in forms {
-            // If the key reads body fields, use the decompressed body: compressing an event again
-            // can give other bytes.
-            let body = if has_body_field(form) { &*fields.content } else { self.body };
-
-            let mut values = Vec::new();
-            // The last part is the id, which cannot be `true` or `false`.
-            let mut ends_with_flag = false;
-            for part in form {
-                let next_field = if part.path().is_some() { next_fields.next() } else { None };
-                // Fields count only if the whole body could be read.
-                let field = match next_field {
-                    Some(field) if fields.reading == Reading::Complete => field,
-                    Some(_) | None => &Field::Missing,
-                };
-                ends_with_flag = matches!(field, Field::Flag(_));
-                values.extend(self.value(part, field, body, spelling));
-            }
-
-            let has_all_parts = values.len() == form.len();
-            if has_all_parts && !ends_with_flag {
-                let values = values.into_iter().collect::<Result<Vec<_>, _>>()?;
-                let values: Vec<&[u8]> = values.iter().map(|value| &**value).collect();
-                return key_from_values(rule, form, &values);
-            }
+            let Some(values) = self.values_of_form(form, fields, &mut next_fields, spelling) else {
+                continue;
+            };
+            let values = values.into_iter().collect::<Result<Vec<_>, _>>()?;
+            let values: Vec<&[u8]> = values.iter().map(|value| &**value).collect();
+            return key_from_values(rule, form, &values);
         }
 
         // No form fits. If the body is unreadable, it may still have a key, which must not be
@@ -273,6 +261,40 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             Reading::Unreadable(error) => Err(error.into()),
             Reading::Complete | Reading::OtherFormat => Ok(None),
         }
+    }
+
+    /// The value of each part of `form`. `None` if the request lacks one, or the last part is `true`
+    /// or `false`, which cannot be an id.
+    ///
+    /// Takes one of the `next_fields` for each body field in `form`, whatever the result.
+    fn values_of_form<'v>(
+        &'v self,
+        form: &'v [Part],
+        fields: &'v Fields<'_>,
+        next_fields: &mut std::slice::Iter<'v, Field>,
+        spelling: Spelling,
+    ) -> Option<Vec<PartValue<'v>>> {
+        // If the key reads body fields, use the decompressed body: compressing an event again can
+        // give other bytes.
+        let body = if has_body_field(form) { &*fields.content } else { self.body };
+
+        let mut values = Vec::new();
+        let mut ends_with_flag = false;
+        for part in form {
+            let next_field = if part.path().is_some() { next_fields.next() } else { None };
+            // Fields count only if the whole body could be read.
+            let field = match next_field {
+                Some(field) if fields.reading == Reading::Complete => field,
+                Some(_) | None => &Field::Missing,
+            };
+            ends_with_flag = matches!(field, Field::Flag(_));
+            if let Some(value) = self.value(part, field, body, spelling) {
+                values.push(value);
+            }
+        }
+
+        let has_all_parts = values.len() == form.len();
+        (has_all_parts && !ends_with_flag).then_some(values)
     }
 
     /// Whether the key's query parameter is present but empty, as in `?requestid=`. The client has
@@ -311,18 +333,21 @@ fn key_from_values(
         checked(text, rule.length_max)?
     };
 
-    // Hash the key's parts with BLAKE3: one can be a large body, and SHA-256 is much slower in the
-    // filter.
-    let digests: Vec<_> = hashed_values.into_iter().map(blake3::hash).collect();
-    let within = if digests.is_empty() {
-        None
-    } else {
-        Some(framed_digest(digests.iter().map(|digest| digest.as_bytes().as_slice())))
-    };
-
+    let within = digest_of_parts(hashed_values);
     // `first_id` is the part by which 0.2.0 identified this sender's events.
     let had_one_part = within.is_some() && form.last() == rule.first_id.as_ref();
     Ok(Some(Found { key, other_parts, within, had_one_part, former: None, is_of_guests: false }))
+}
+
+/// The digest of a composite key's `values`. `None` if there are none.
+fn digest_of_parts(values: Vec<&[u8]>) -> Option<[u8; 32]> {
+    // Hash the key's parts with BLAKE3: one can be a large body, and SHA-256 is much slower in the
+    // filter.
+    let digests: Vec<_> = values.into_iter().map(blake3::hash).collect();
+    if digests.is_empty() {
+        return None;
+    }
+    Some(framed_digest(digests.iter().map(|digest| digest.as_bytes().as_slice())))
 }
 
 /// The `values` of the parts in `form` as text for operators, without bodies and credentials.

@@ -120,33 +120,56 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let mut fields = fields.into_iter();
         let mut values = Vec::new();
         for part in &rule.parts {
-            let unreadable = |error| OrderError::Unreadable(part.clone(), error);
             let next_field = if part.path().is_some() { fields.next() } else { None };
-            let field = match (next_field, reading) {
-                (Some(_), Reading::Unreadable(error)) => return Err(unreadable(error.into())),
-                // `true` or `false` alone cannot name an order.
-                (Some(Field::Flag(_)), _) if rule.parts.len() == 1 => {
-                    return Err(unreadable(FieldError::Invalid.into()));
-                }
-                (Some(field), Reading::Complete) => field,
-                // The body has a format without fields, or this part is not in the body.
-                (Some(_) | None, _) => Field::Missing,
-            };
-
-            let value =
-                self.value(part, &field, self.body, spelling).transpose().map_err(unreadable)?;
-            let value = value.as_deref().unwrap_or_default().trim_ascii();
-            if value.is_empty() {
-                return Err(OrderError::Missing(part.clone()));
-            }
-            if let Some(placeholder) = std::str::from_utf8(value).ok().and_then(placeholder) {
-                return Err(OrderError::Placeholder(part.clone(), placeholder));
-            }
-            values.push(value.to_vec());
+            let field = usable_field(next_field, reading, rule)
+                .map_err(|error| OrderError::Unreadable(part.clone(), error.into()))?;
+            values.push(self.order_value(part, &field, spelling)?);
         }
 
         Ok(Order(values))
     }
+
+    /// The value of one `part` of an order id. `field` is used only if `part` is a body field.
+    fn order_value(
+        &self,
+        part: &Part,
+        field: &Field,
+        spelling: Spelling,
+    ) -> Result<Vec<u8>, OrderError> {
+        let value = match self.value(part, field, self.body, spelling) {
+            Some(Ok(value)) => value,
+            Some(Err(error)) => return Err(OrderError::Unreadable(part.clone(), error)),
+            None => return Err(OrderError::Missing(part.clone())),
+        };
+
+        let value = value.trim_ascii();
+        if value.is_empty() {
+            return Err(OrderError::Missing(part.clone()));
+        }
+        if let Some(placeholder) = std::str::from_utf8(value).ok().and_then(placeholder) {
+            return Err(OrderError::Placeholder(part.clone(), placeholder));
+        }
+        Ok(value.to_vec())
+    }
+}
+
+/// The body's `field` for one part of an order id, given how the `reading` of the body has ended.
+/// `field` is `None` for a part that is not in the body.
+fn usable_field(
+    field: Option<Field>,
+    reading: Reading,
+    rule: &OncePer,
+) -> Result<Field, FieldError> {
+    let Some(field) = field else { return Ok(Field::Missing) };
+    if let Reading::Unreadable(error) = reading {
+        return Err(error);
+    }
+    // `true` or `false` alone cannot name an order.
+    if matches!(field, Field::Flag(_)) && rule.parts.len() == 1 {
+        return Err(FieldError::Invalid);
+    }
+    let has_fields = reading == Reading::Complete;
+    Ok(if has_fields { field } else { Field::Missing })
 }
 
 impl KeyRule {
@@ -156,41 +179,46 @@ impl KeyRule {
     /// amount.
     #[must_use]
     pub fn left_out_of(&self, recipe: &Recipe) -> Option<Recipe> {
-        let is_key_header = |name: &String| self.headers.contains(name);
+        if recipe.body == BodyMode::Ignore {
+            return None;
+        }
         let is_only_in_headers = self.body.is_none() && self.forms.is_empty();
-        if recipe.body == BodyMode::Ignore
-            || (is_only_in_headers && !recipe.headers.iter().any(is_key_header))
-        {
+        if is_only_in_headers && !recipe.headers.iter().any(|name| self.headers.contains(name)) {
             return None;
         }
 
         let mut without = recipe.clone();
-        without.headers.retain(|name| !is_key_header(name));
+        without.headers.retain(|name| !self.headers.contains(name));
 
         let in_body = self.body.clone().map(Part::Field);
         let single_parts = self.forms.iter().filter(|form| form.len() == 1).flatten();
         for part in single_parts.chain(&in_body) {
-            match part {
-                Part::Header(name) => without.headers.retain(|header| header != name),
-                Part::Query(name) if !without.query_exclude.contains(name) => {
-                    without.query_exclude.push(name.clone())
-                }
-                Part::Field(path) if !without.body_exclude.contains(&path.join(".")) => {
-                    without.body_exclude.push(path.join("."));
-                    // Excluding a field needs a parsed body, so turn parsing on.
-                    without.normalize.extend([Format::Multipart, Format::Form]);
-                    if without.body == BodyMode::Raw {
-                        without.body = BodyMode::Json;
-                    }
-                }
-                Part::Cookie(_) | Part::Path(_) | Part::Query(_) | Part::Field(_) | Part::Body => {}
-            }
+            exclude(part, &mut without);
         }
 
         sort(&mut without.body_exclude);
         sort(&mut without.normalize);
         without.normalize.dedup();
         (without != *recipe).then_some(without)
+    }
+}
+
+/// Makes the fingerprint settings in `recipe` ignore `part`, if they can.
+fn exclude(part: &Part, recipe: &mut Recipe) {
+    match part {
+        Part::Header(name) => recipe.headers.retain(|header| header != name),
+        Part::Query(name) if !recipe.query_exclude.contains(name) => {
+            recipe.query_exclude.push(name.clone());
+        }
+        Part::Field(path) if !recipe.body_exclude.contains(&path.join(".")) => {
+            recipe.body_exclude.push(path.join("."));
+            // Excluding a field needs a parsed body, so turn parsing on.
+            recipe.normalize.extend([Format::Multipart, Format::Form]);
+            if recipe.body == BodyMode::Raw {
+                recipe.body = BodyMode::Json;
+            }
+        }
+        Part::Cookie(_) | Part::Path(_) | Part::Query(_) | Part::Field(_) | Part::Body => {}
     }
 }
 

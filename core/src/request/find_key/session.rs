@@ -51,9 +51,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let OrderDigest(digest) = OrderDigest::new(Some("one at a time"), &values);
         let found = Found::alone(checked(hex::encode(&digest), KEY_LENGTH_MAX_BYTES)?);
 
-        let is_cookie = matches!(part, Part::Cookie(_));
-        let has_one_owner = |value: &Vec<u8>| is_secret(value) || (is_cookie && is_number(value));
-        let is_of_guests = part.is_credential() && !values.iter().any(has_one_owner);
+        let is_of_guests =
+            part.is_credential() && !values.iter().any(|value| has_one_owner(part, value));
         Ok(Some(Found { is_of_guests, ..found }))
     }
 
@@ -156,6 +155,12 @@ fn means_no_session(value: &[u8]) -> bool {
     let text = String::from_utf8_lossy(value);
     let token = text.strip_prefix("Bearer").unwrap_or(&text).trim();
     matches!(token, "" | "deleted") || placeholder(token).is_some()
+}
+
+/// Whether the `value` of the credential `part` belongs to one customer, and not to all guests.
+fn has_one_owner(part: &Part, value: &[u8]) -> bool {
+    let is_cookie = matches!(part, Part::Cookie(_));
+    is_secret(value) || (is_cookie && is_number(value))
 }
 
 /// Whether a cookie has a cart's short number, such as `48213` or `c-17`.

@@ -21,26 +21,23 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         body: &'a [u8],
         spelling: Spelling,
     ) -> Option<Result<Cow<'a, [u8]>, KeyError>> {
-        let value: Cow<'a, [u8]> = match (part, field) {
-            (Part::Header(_) | Part::Query(_) | Part::Cookie(_) | Part::Path(_), _) => {
+        let value: Cow<'a, [u8]> = match part {
+            Part::Header(_) | Part::Query(_) | Part::Cookie(_) | Part::Path(_) => {
                 let mut values = self.head_values(part, spelling);
-                match (values.len(), part) {
-                    // Several values are an error, because services differ in which one they read.
-                    (0 | 1, _) => values.pop()?,
-                    (lines, Part::Header(_)) => return Some(Err(KeyError::SeveralLines(lines))),
-                    (_, Part::Query(_)) => return Some(Err(FieldError::TwiceInQuery.into())),
-                    // A path parameter has at most one value, so this is a cookie.
-                    (_, _) => return Some(Err(FieldError::TwiceInCookies.into())),
+                if values.len() > 1 {
+                    return Some(Err(several_values(part, values.len())));
                 }
+                values.pop()?
             }
-            (Part::Body, _) => body.into(),
-            (Part::Field(_), Field::Text(text)) => text.as_bytes().into(),
-            (Part::Field(_), Field::Flag(flag)) => flag.to_string().into_bytes().into(),
-            (
-                Part::Field(_),
-                Field::Missing | Field::Nested(_) | Field::Unread(FieldError::Invalid),
-            ) => return None,
-            (Part::Field(_), Field::Unread(error)) => return Some(Err((*error).into())),
+            Part::Body => body.into(),
+            Part::Field(_) => match field {
+                Field::Text(text) => text.as_bytes().into(),
+                Field::Flag(flag) => flag.to_string().into_bytes().into(),
+                Field::Missing | Field::Nested(_) | Field::Unread(FieldError::Invalid) => {
+                    return None;
+                }
+                Field::Unread(error) => return Some(Err((*error).into())),
+            },
         };
 
         if value.is_empty() { None } else { Some(Ok(value)) }
@@ -96,5 +93,17 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             .iter()
             .filter(move |(header, _)| header.as_ref() == name.as_bytes())
             .map(|(_, value)| value.as_ref())
+    }
+}
+
+/// The error for a `part` with `count` values. Services differ in which one they read.
+fn several_values(part: &Part, count: usize) -> KeyError {
+    match part {
+        Part::Header(_) => KeyError::SeveralLines(count),
+        Part::Query(_) => FieldError::TwiceInQuery.into(),
+        // Of these, only a cookie can have several values.
+        Part::Cookie(_) | Part::Path(_) | Part::Field(_) | Part::Body => {
+            FieldError::TwiceInCookies.into()
+        }
     }
 }

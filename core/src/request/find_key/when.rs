@@ -180,16 +180,18 @@ fn by_whole(
         {
             Selection::Fits
         }
-        // A batch is a JSON list of operations. It passes only if none of them can fit.
-        Reading::Complete if fields.is_batch(paths) => {
-            let Some(members) = fields.of_batch(paths) else { return Selection::Batch };
-            let none_fits = members.iter().all(|member| when.fits_body(paths, member) == Fit::No);
-            if none_fits { Selection::Other } else { Selection::Batch }
-        }
+        Reading::Complete if fields.is_batch(paths) => by_batch(when, paths, &fields),
         Reading::Complete | Reading::OtherFormat | Reading::Unreadable(_) => {
             by_fields(when, paths, &fields.values)
         }
     }
+}
+
+/// Decides for a batch, which is a JSON list of operations. It passes only if none of them can fit.
+fn by_batch(when: &Condition, paths: &[&[String]], fields: &Fields<'_>) -> Selection {
+    let Some(members) = fields.of_batch(paths) else { return Selection::Batch };
+    let none_fits = members.iter().all(|member| when.fits_body(paths, member) == Fit::No);
+    if none_fits { Selection::Other } else { Selection::Batch }
 }
 
 /// Decides by the fields at the beginning of the `body`.

@@ -175,6 +175,54 @@ pub fn why<T: AsRef<[u8]>>(
     }
     let path = first_header(headers, ":path")?.split(|byte| matches!(byte, b'?' | b'#')).next()?;
 
+    let Comparison { mut reasons, template, mut hides_path } =
+        compare_with_rules(config, headers, method, path, reached);
+
+    let changing_method =
+        CHANGING.into_iter().find(|known| known.as_bytes().eq_ignore_ascii_case(method));
+    // If no rule comes close, the request counts only if it can change something.
+    if reasons.is_empty() && changing_method.is_none() {
+        return None;
+    }
+
+    let mut resembles_payment = true;
+    if reasons.is_empty() {
+        reasons.push((None, Reason::Path));
+        // If every rule requires a key header, a request without one is hardly a payment.
+        resembles_payment =
+            !config.rules.iter().all(needs_key_header) || has_key_header(config, headers);
+        hides_path |= config.rules.iter().all(|rule| !rule.store.request);
+    }
+
+    let shown_method = match changing_method {
+        Some(known) => known,
+        None if method == b"GET" => "GET",
+        None => "OTHER",
+    };
+    let request =
+        if hides_path { String::new() } else { request_line(shown_method, path, template) };
+    Some(Missed { reasons, request, resembles_payment })
+}
+
+/// What the rules that come close say about an unguarded request.
+struct Comparison<'a> {
+    /// See [`Missed::reasons`]. Empty if no rule comes close.
+    reasons: Vec<(Option<usize>, Reason)>,
+    /// A rule's template, such as `/carts/{cart}/pay`, to show in place of the path. Guessing which
+    /// segments are ids could reveal a credential.
+    template: Option<&'a str>,
+    /// Whether a rule forbids storing its requests' paths. That also covers paths that resemble its
+    /// own.
+    hides_path: bool,
+}
+
+fn compare_with_rules<'a, T: AsRef<[u8]>>(
+    config: &'a Config,
+    headers: &[(T, T)],
+    method: &[u8],
+    path: &[u8],
+    reached: Reached,
+) -> Comparison<'a> {
     let mut reasons = Vec::new();
     let mut template = None;
     let mut hides_path = false;
@@ -193,43 +241,18 @@ pub fn why<T: AsRef<[u8]>>(
             }
         };
 
-        // Show a rule's template, such as `/carts/{cart}/pay`, in place of the path. Guessing which
-        // segments are ids could reveal a credential.
         if template.is_none()
             && reason != Some(Reason::Path)
             && let Some(PathMatch::Regex(pattern)) = similar
         {
             template = pattern.template();
         }
-        // A rule can forbid storing its requests' paths. That also covers paths that resemble its
-        // own.
         hides_path |= !rule.store.request && (reason.is_some() || similar.is_some());
         if let Some(reason) = reason {
             reasons.push((Some(index), reason));
         }
     }
-
-    let changing_method =
-        CHANGING.into_iter().find(|known| known.as_bytes().eq_ignore_ascii_case(method));
-    let mut resembles_payment = true;
-    if reasons.is_empty() {
-        // No rule comes close, so the request counts only if it can change something.
-        changing_method?;
-        reasons.push((None, Reason::Path));
-        // If every rule requires a key header, a request without one is hardly a payment.
-        resembles_payment =
-            !config.rules.iter().all(needs_key_header) || has_key_header(config, headers);
-        hides_path |= config.rules.iter().all(|rule| !rule.store.request);
-    }
-
-    let shown_method = match changing_method {
-        Some(known) => known,
-        None if method == b"GET" => "GET",
-        None => "OTHER",
-    };
-    let request =
-        if hides_path { String::new() } else { request_line(shown_method, path, template) };
-    Some(Missed { reasons, request, resembles_payment })
+    Comparison { reasons, template, hides_path }
 }
 
 fn needs_key_header(rule: &Rule) -> bool {
@@ -270,15 +293,19 @@ fn only_difference<T: AsRef<[u8]>>(
     let has_method = matches.methods.iter().any(|own| own.as_bytes().eq_ignore_ascii_case(method));
     let has_host = matches.hosts.is_empty()
         || matches.has_host(&plain_host(first_header(headers, ":authority")?));
-    let reason = match (has_method, has_host, has_path) {
-        (true, true, true) if when.is_some() && !matches!(reached, Reached::NoRule(_)) => {
+    let was_condition_tested = when.is_some() && !matches!(reached, Reached::NoRule(_));
+    let reason = if has_method && has_host {
+        if has_path && was_condition_tested {
             return Some(Reason::Condition);
         }
         // Even with `has_path`: the path may only resemble the rule's.
-        (true, true, _) => Reason::Path,
-        (false, true, true) => Reason::Method,
-        (true, false, true) => Reason::Host,
-        _ => return None,
+        Reason::Path
+    } else if has_host && has_path {
+        Reason::Method
+    } else if has_method && has_path {
+        Reason::Host
+    } else {
+        return None;
     };
 
     let request = Request { headers, body: &[], matches };

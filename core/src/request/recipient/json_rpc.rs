@@ -143,7 +143,6 @@ impl Calls {
         let is_stream = headers.iter().any(|(name, value)| {
             name == "content-type" && is_media_type(value, "text/event-stream")
         });
-        let has_header = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
         let text = std::str::from_utf8(body).ok();
         // `None` if the body is not JSON-RPC, or answers a call that the first request lacks.
         let changed = match text {
@@ -152,26 +151,22 @@ impl Calls {
             None => None,
         };
 
-        match changed {
-            // The body already has the retry's ids.
-            Some(changed) if changed.as_bytes() == body => Fit::Whole,
-            // The ids have changed, and no signature or digest depends on the old body. The old
-            // `ETag` would not fit the new body, so it is dropped.
-            Some(changed) if !BODY_BOUND_HEADERS.into_iter().any(has_header) => {
-                let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
-                Fit::Changed(Response::new(status, headers, changed.into_bytes()))
-            }
-            // No client finds an id in an empty body.
-            None if body.is_empty() => Fit::Whole,
-            // Nor in uncompressed text without a JSON object, such as an error page.
-            None if !has_header("content-encoding")
-                && text.is_some_and(|text| !text.contains('{')) =>
-            {
-                Fit::Whole
-            }
-            // The body may have old ids, which cannot be replaced.
-            Some(_) | None => Fit::Refused,
+        let Some(changed) = changed else {
+            // Old ids cannot be replaced, so replay the body only if it has none.
+            return if has_no_ids(headers, text) { Fit::Whole } else { Fit::Refused };
+        };
+
+        // The body already has the retry's ids.
+        if changed.as_bytes() == body {
+            return Fit::Whole;
         }
+        if BODY_BOUND_HEADERS.into_iter().any(|name| has_header(headers, name)) {
+            return Fit::Refused;
+        }
+
+        // The old `ETag` would not fit the new body, so it is dropped.
+        let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
+        Fit::Changed(Response::new(status, headers, changed.into_bytes()))
     }
 
     /// Pairs the retry's JSON-RPC ids with the first request's ids in `made_for`. `None` if they
@@ -254,6 +249,17 @@ fn messages(json: &str) -> Option<Vec<&str>> {
     }
     let batch: Vec<&RawValue> = serde_json::from_str(json).ok()?;
     Some(batch.into_iter().map(RawValue::get).collect())
+}
+
+/// No client finds an id in an empty body, or in uncompressed text without a JSON object, such as
+/// an error page. `text` is the body, or `None` if that is not UTF-8.
+fn has_no_ids(headers: &[(String, Vec<u8>)], text: Option<&str>) -> bool {
+    let Some(text) = text else { return false };
+    text.is_empty() || (!has_header(headers, "content-encoding") && !text.contains('{'))
+}
+
+fn has_header(headers: &[(String, Vec<u8>)], wanted: &str) -> bool {
+    headers.iter().any(|(name, _)| name == wanted)
 }
 
 fn is_object(json: &str) -> bool {
