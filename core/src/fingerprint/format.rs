@@ -34,6 +34,12 @@ pub enum Format {
     MultipartByParts,
 }
 
+/// What is hashed in place of a request's content type and body.
+pub(super) struct Normalized {
+    pub(super) content_type: Vec<u8>,
+    pub(super) body: Vec<u8>,
+}
+
 impl Format {
     /// The normalized content type and body. `None` if the body has another format, or cannot be
     /// normalized safely. `coding` is its `Content-Encoding`, and `excluded` are the form fields to
@@ -44,7 +50,7 @@ impl Format {
         coding: &[u8],
         body: &[u8],
         excluded: &[String],
-    ) -> Option<(Vec<u8>, Vec<u8>)> {
+    ) -> Option<Normalized> {
         let has_type = |wanted: &[u8]| coding.is_empty() && media_type(content_type) == wanted;
         let body = match self {
             Self::Gzip if coding.eq_ignore_ascii_case(b"gzip") => gzip(body)?,
@@ -56,11 +62,12 @@ impl Format {
                 let digest = multipart::digest(content_type, body, excluded)?;
                 // Headers cannot contain NUL, so this never collides with the content type of a
                 // request that is hashed raw.
-                return Some((b"\0multipart".to_vec(), digest.to_vec()));
+                let content_type = b"\0multipart".to_vec();
+                return Some(Normalized { content_type, body: digest.to_vec() });
             }
             Self::Gzip | Self::Form | Self::Multipart | Self::MultipartByParts => return None,
         };
-        Some((content_type.to_vec(), body))
+        Some(Normalized { content_type: content_type.to_vec(), body })
     }
 }
 
@@ -159,7 +166,7 @@ fn split_type_if_small(content_type: &[u8], body: &[u8]) -> Option<(String, Stri
 
 /// Normalizes a multipart upload by stripping the boundary (RFC 2046 §5.1.1) from its delimiter lines. A flag
 /// byte marks those lines, so content cannot imitate a boundary.
-fn upload(content_type: &[u8], body: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+fn upload(content_type: &[u8], body: &[u8]) -> Option<Normalized> {
     let (content_type, delimiter) = split_type_if_small(content_type, body)?;
     let mut out = Vec::with_capacity(body.len());
     for line in body.split_inclusive(|byte| *byte == b'\n') {
@@ -167,5 +174,5 @@ fn upload(content_type: &[u8], body: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
         out.push(u8::from(rest.is_some()));
         out.extend_from_slice(rest.unwrap_or(line));
     }
-    Some((content_type.into_bytes(), out))
+    Some(Normalized { content_type: content_type.into_bytes(), body: out })
 }

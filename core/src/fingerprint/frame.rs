@@ -138,7 +138,7 @@ impl Recipe {
             format.normalize(content_type, content_encoding, body, &self.body_exclude)
         });
         let (content_type, bytes): (Cow<'a, [u8]>, Cow<'a, [u8]>) = match normalized {
-            Some((content_type, body)) => (content_type.into(), body.into()),
+            Some(normalized) => (normalized.content_type.into(), normalized.body.into()),
             None => (content_type.into(), body.into()),
         };
 

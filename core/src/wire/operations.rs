@@ -263,17 +263,7 @@ pub(super) fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };
 
-    // `listens_us` is how long the gateway still waits for a late answer after its timeout.
-    // `is_late` says that the failure is such an answer. So a message cannot have both.
-    let timing = match (fail.listens_us, fail.is_late) {
-        (0, false) if fail.has_hung_up => Timing::HungUp,
-        (0, false) => Timing::InTime,
-        (0, true) => Timing::Late,
-        (listens_us, false) if listens_us <= u64::from(LISTEN_MAX_MS) * 1_000 => {
-            Timing::TimedOut { listens_us }
-        }
-        (_, _) => return Err(WireError::OutOfRange("listens_us")),
-    };
+    let timing = decode_timing(&fail)?;
 
     Ok(Fail {
         execution: execution(&fail.execution)?,
@@ -285,6 +275,26 @@ pub(super) fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         subject: decode_subject(fail.subject)?,
         timing,
     })
+}
+
+fn decode_timing(fail: &wire::Fail) -> Decoded<Timing> {
+    // How long the gateway still waits for a late answer after its timeout, or 0 if it does not.
+    let listens_us = fail.listens_us;
+    if listens_us > 0 {
+        // `is_late` says that this failure is the late answer, so a message cannot have both.
+        if fail.is_late || listens_us > u64::from(LISTEN_MAX_MS) * 1_000 {
+            return Err(WireError::OutOfRange("listens_us"));
+        }
+        return Ok(Timing::TimedOut { listens_us });
+    }
+
+    if fail.is_late {
+        Ok(Timing::Late)
+    } else if fail.has_hung_up {
+        Ok(Timing::HungUp)
+    } else {
+        Ok(Timing::InTime)
+    }
 }
 
 fn decode_retry_after(retry_after_us: u64) -> Decoded<u64> {

@@ -113,13 +113,12 @@ impl Value<'_> {
                 }
             }
             Self::Object(members) => members.retain_mut(|(name, value)| {
-                let steps = steps_in(name, path).filter(|steps| *steps <= steps_max);
-                match steps.and_then(|steps| path.get(steps..)) {
+                let Some(rest) = path_inside(name, path, steps_max) else { return true };
+                if rest.is_empty() {
                     // The path ends at this member, so drop it.
-                    Some([]) => return false,
-                    Some(rest) => value.remove(rest, steps_max),
-                    None => {}
+                    return false;
                 }
+                value.remove(rest, steps_max);
                 true
             }),
             Self::Plain(_) | Self::Text(_) => {}
@@ -175,6 +174,16 @@ impl Value<'_> {
             }
         }
     }
+}
+
+/// What is left of `path` inside the member `name`. `None` if `path` does not lead through that
+/// member, or its name spans more than `steps_max` segments.
+fn path_inside<'p>(name: &[u8], path: &'p [&'p str], steps_max: usize) -> Option<&'p [&'p str]> {
+    let steps = steps_in(name, path)?;
+    if steps > steps_max {
+        return None;
+    }
+    path.get(steps..)
 }
 
 /// A number's exact value: its digits without zeros at either end, and its exponent. `1.50` and

@@ -113,38 +113,26 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
     let delimiter = [b"--", boundary].concat();
     let mut parts = Vec::new();
     // The offset of the current part. `None` before the first delimiter.
-    let mut part_start = None;
+    let mut part_start: Option<usize> = None;
     // Hand-written multipart bodies often end lines with a bare LF. In such a body, a CR belongs to
     // the content.
     let mut line_break: &[u8] = b"\r\n";
     for at in memmem::find_iter(body, &delimiter) {
-        // A delimiter's line is `--boundary`, then `--` if it is the last one, then blanks.
         let before = body.get(..at)?;
         let after = body.get(at + delimiter.len()..)?;
-        let is_last = after.starts_with(b"--");
-        let after = after.strip_prefix(b"--").unwrap_or(after);
-        let padding = after.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
-        let after = after.get(padding..)?;
-
-        let is_line_start = before.is_empty() || before.ends_with(b"\n");
-        let next_line = if !is_line_start {
-            None
-        } else if is_last && after.is_empty() {
-            Some(after)
-        } else {
-            after_line_break(after)
-        };
-        let Some(next_line) = next_line else {
+        let Some(line) = DelimiterLine::between(before, after) else {
             // The boundary is not on a line of its own. Inside a part, treat it as content. Before
             // the first part, give up, because a lenient server could start a part here.
-            part_start?;
-            continue;
+            if part_start.is_some() {
+                continue;
+            }
+            return None;
         };
 
         if let Some(start) = part_start {
             let part = before.get(start..)?.strip_suffix(line_break)?;
             parts.push(BodyPart::parse(part)?);
-        } else if after.starts_with(b"\n") {
+        } else if line.ends_with_bare_lf {
             // The first delimiter's line shows how this body ends its lines.
             line_break = b"\n";
         }
@@ -152,15 +140,44 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
             return None;
         }
 
-        if is_last {
+        if line.is_last {
             // A lenient server could read parts after the last delimiter, so give up on them.
-            let has_later_delimiter = memmem::find(next_line, &delimiter).is_some();
+            let has_later_delimiter = memmem::find(line.rest, &delimiter).is_some();
             return if has_later_delimiter { None } else { Some(parts) };
         }
-        part_start = Some(body.len() - next_line.len());
+        part_start = Some(body.len() - line.rest.len());
     }
 
     None
+}
+
+/// A line with `--boundary`, then `--` if it is the last one, then blanks.
+struct DelimiterLine<'a> {
+    is_last: bool,
+    ends_with_bare_lf: bool,
+    /// The body after this line.
+    rest: &'a [u8],
+}
+
+impl<'a> DelimiterLine<'a> {
+    /// Reads the line from what is `before` and `after` its `--boundary`. `None` if that is not on
+    /// a line of its own.
+    fn between(before: &[u8], after: &'a [u8]) -> Option<Self> {
+        let is_line_start = before.is_empty() || before.ends_with(b"\n");
+        if !is_line_start {
+            return None;
+        }
+
+        let is_last = after.starts_with(b"--");
+        let after = after.strip_prefix(b"--").unwrap_or(after);
+        let padding = after.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
+        let line_end = after.get(padding..)?;
+
+        // The last line needs no line break.
+        let rest =
+            if is_last && line_end.is_empty() { line_end } else { after_line_break(line_end)? };
+        Some(Self { is_last, ends_with_bare_lf: line_end.starts_with(b"\n"), rest })
+    }
 }
 
 /// Splits a header's value at each `;` outside quotes, and removes quotes and their escapes.

@@ -106,20 +106,9 @@ impl Challenge {
         let asks_for_credentials = (400..500).contains(&status)
             && headers.iter().any(|(name, value)| is_authentication_challenge(name, value));
         let is_before_work = match status {
-            402 => {
-                asks_for_credentials
-                    || has_header(headers, "payment-required")
-                    || has_header(headers, "x-cashu")
-                    || json::<Requirements>(body)
-                        .is_some_and(|offer| offer.version > 0 && !offer.accepts.is_empty())
-            }
-            400 => {
-                has_header(headers, "dpop-nonce")
-                    && json::<OauthError>(body).is_some_and(|oauth| oauth.error == "use_dpop_nonce")
-            }
-            202 | 405 => headers.iter().any(|(name, value)| {
-                name == "x-amzn-waf-action" && matches!(&value[..], b"challenge" | b"captcha")
-            }),
+            402 => asks_for_credentials || asks_for_payment(headers, body),
+            400 => asks_for_dpop_nonce(headers, body),
+            202 | 405 => is_aws_waf_challenge(headers),
             _ => false,
         };
 
@@ -128,6 +117,25 @@ impl Challenge {
         }
         asks_for_credentials.then_some(Self::WithRejection)
     }
+}
+
+/// Whether a 402 is a challenge of x402, in either version, or of Cashu.
+fn asks_for_payment(headers: &[(String, Vec<u8>)], body: &[u8]) -> bool {
+    if has_header(headers, "payment-required") || has_header(headers, "x-cashu") {
+        return true;
+    }
+    json::<Requirements>(body).is_some_and(|offer| offer.version > 0 && !offer.accepts.is_empty())
+}
+
+fn asks_for_dpop_nonce(headers: &[(String, Vec<u8>)], body: &[u8]) -> bool {
+    has_header(headers, "dpop-nonce")
+        && json::<OauthError>(body).is_some_and(|oauth| oauth.error == "use_dpop_nonce")
+}
+
+fn is_aws_waf_challenge(headers: &[(String, Vec<u8>)]) -> bool {
+    headers.iter().any(|(name, value)| {
+        name == "x-amzn-waf-action" && matches!(&value[..], b"challenge" | b"captcha")
+    })
 }
 
 fn has_header(headers: &[(String, Vec<u8>)], wanted: &str) -> bool {

@@ -36,6 +36,27 @@ pub enum Described {
     OtherHost(usize),
 }
 
+/// A condition that fits a response's status and headers, if any host in `Location` counts.
+struct Candidate<'a> {
+    /// The index among the rule's conditions.
+    index: usize,
+    word: Word,
+    condition: &'a Condition,
+}
+
+/// What the candidates say once they are compared with the body and the request's own hosts.
+#[derive(Default)]
+struct Tally {
+    /// The word of the conditions that fit.
+    fitting: Option<Word>,
+    /// Whether a condition that fits tests `Location`.
+    is_location_named: bool,
+    /// The words of the conditions that need a field which cannot be read.
+    unreadable: Vec<Word>,
+    /// The index of a condition that would fit, if `Location` had one of the request's hosts.
+    at_other_host: Option<usize>,
+}
+
 impl Described {
     /// Whether the conditions leave open what the response means.
     #[must_use]
@@ -54,6 +75,11 @@ impl Word {
     /// Whether the word keeps another key from paying the order, whatever the status is.
     const fn stops_order(self) -> bool {
         matches!(self, Self::Succeeded | Self::Pending | Self::Ambiguous)
+    }
+
+    /// Whether a response with this word and `status` may be a success.
+    const fn may_mean_success(self, status: u16) -> bool {
+        self.stops_order() || (matches!(self, Self::Final) && status < 400)
     }
 }
 
@@ -123,22 +149,16 @@ impl Statuses {
     ) -> Described {
         // Select the conditions by status and headers first, so that the body is parsed only once.
         let mut candidates = Vec::new();
-        let mut paths = Vec::new();
-        for (index, entry @ (word, condition)) in self.conditions.iter().enumerate() {
-            if !fits_head(*word, condition, status, headers, ANY_HOST) {
-                continue;
-            }
-            candidates.push((index, entry));
-            for path in condition.fields() {
-                if !paths.contains(&path) {
-                    paths.push(path);
-                }
+        for (index, (word, condition)) in self.conditions.iter().enumerate() {
+            if fits_head(*word, condition, status, headers, ANY_HOST) {
+                candidates.push(Candidate { index, word: *word, condition });
             }
         }
         if candidates.is_empty() {
             return Described::Nothing;
         }
 
+        let paths = body_paths(&candidates);
         let fields = match body {
             Some(bytes) if !paths.is_empty() => {
                 let codings = values(headers, "content-encoding").join(&b',');
@@ -148,56 +168,53 @@ impl Statuses {
         };
 
         let own_hosts = own_hosts.unwrap_or_default();
-        // The word of the conditions that fit.
-        let mut fitting = None;
-        // The words of the conditions that need a field which cannot be read.
-        let mut unreadable = Vec::new();
-        // The index of a condition that would fit, if `Location` had one of the request's hosts.
-        let mut at_other_host = None;
-        // Whether a condition that fits tests `Location`.
-        let mut is_location_named = false;
-        for (index, (word, condition)) in candidates {
+        let mut tally = Tally::default();
+        for Candidate { index, word, condition } in candidates {
             let reads_location = condition.parts.iter().any(|(part, _)| is_location(part));
             let is_other_host =
-                reads_location && !fits_head(*word, condition, status, headers, own_hosts);
+                reads_location && !fits_head(word, condition, status, headers, own_hosts);
             match condition.fits_body(&paths, fields.as_deref().unwrap_or_default()) {
                 Fit::No => {}
-                Fit::Yes | Fit::Unreadable if is_other_host => at_other_host = Some(index),
-                Fit::Yes if fitting.is_some_and(|other| other != *word) => {
+                Fit::Yes | Fit::Unreadable if is_other_host => tally.at_other_host = Some(index),
+                Fit::Yes if tally.fitting.is_some_and(|other| other != word) => {
                     return Described::Contradiction;
                 }
                 Fit::Yes => {
-                    fitting = Some(*word);
-                    is_location_named |= reads_location;
+                    tally.fitting = Some(word);
+                    tally.is_location_named |= reads_location;
                 }
-                Fit::Unreadable => unreadable.push(*word),
+                Fit::Unreadable => tally.unreadable.push(word),
             }
         }
 
-        let word = fitting.or_else(|| self.word(status));
+        self.conclude(&tally, status)
+    }
+
+    /// What the `tally` of conditions says about a response with `status`.
+    fn conclude(&self, tally: &Tally, status: u16) -> Described {
+        let word = tally.fitting.or_else(|| self.word(status));
+
         // A condition would fit but for the host in `Location`. That host may be the shop under a
         // name that the gateway does not know. So the response is unclear, unless another condition
         // fits this `Location`, or the response does not free the order anyway.
-        if let Some(index) = at_other_host
-            && !is_location_named
+        if let Some(index) = tally.at_other_host
+            && !tally.is_location_named
             && !word.is_some_and(Word::stops_order)
         {
             return Described::OtherHost(index);
         }
 
         // An unreadable body matters only if a condition that needs it could say something else.
-        if unreadable.iter().any(|possible| Some(*possible) != word) {
-            let may_be_success = unreadable.into_iter().chain(fitting).any(|possible| {
-                possible.stops_order() || (possible == Word::Final && status < 400)
-            });
-            return if may_be_success {
-                Described::Unreadable
-            } else {
-                Described::UnreadableFailure
-            };
+        if tally.unreadable.iter().all(|possible| Some(*possible) == word) {
+            return tally.fitting.map_or(Described::Nothing, Described::As);
         }
 
-        fitting.map_or(Described::Nothing, Described::As)
+        let mut possible_words = tally.unreadable.iter().chain(&tally.fitting);
+        if possible_words.any(|possible| possible.may_mean_success(status)) {
+            Described::Unreadable
+        } else {
+            Described::UnreadableFailure
+        }
     }
 
     /// If only the host kept a condition from fitting this `response`: the condition to add to the
@@ -217,6 +234,19 @@ impl Statuses {
         let text = location::with_host(*word, condition, response.status?, headers);
         (text.len() <= OUTCOMES_BYTES_MAX).then(|| text.into())
     }
+}
+
+/// The body fields that the `candidates` read, each once.
+fn body_paths<'a>(candidates: &[Candidate<'a>]) -> Vec<&'a [String]> {
+    let mut paths = Vec::new();
+    for candidate in candidates {
+        for path in candidate.condition.fields() {
+            if !paths.contains(&path) {
+                paths.push(path);
+            }
+        }
+    }
+    paths
 }
 
 fn reads_body(condition: &Condition) -> bool {

@@ -92,8 +92,16 @@ pub fn meaning(
         },
     };
 
-    // Earlier work, such as a redirect or a retry by Envoy, may have had an effect that this
-    // response does not show.
+    after_earlier_work(meaning, response, header_word)
+}
+
+/// Corrects `meaning` for earlier work, such as a redirect or a retry by Envoy, which may have had
+/// an effect that `response` does not show. `header_word` is the service's own classification.
+fn after_earlier_work(
+    meaning: Meaning,
+    response: &UpstreamResponse<'_>,
+    header_word: Option<Word>,
+) -> Meaning {
     match meaning {
         Meaning::Final(FinalKind::Refused) if response.has_sign_of_work() => {
             Meaning::Final(FinalKind::Unclear)
@@ -168,7 +176,20 @@ fn without_word(
 
     let usual = status::usual(status, on_ambiguous);
     let Meaning::Final(kind) = usual else { return usual };
+    match retry_request(status, kind, response, challenge) {
+        Some(failure) => Meaning::Failed(failure),
+        None => usual,
+    }
+}
 
+/// How a `response` asks for its request again, although its `status` is usually a final result of
+/// this `kind`. `None` if it does not ask.
+fn retry_request(
+    status: u16,
+    kind: FinalKind,
+    response: &UpstreamResponse<'_>,
+    challenge: Option<Challenge>,
+) -> Option<FailKind> {
     // The service may still be working on an earlier attempt with an unknown outcome. It says so
     // with 409 (IETF Idempotency-Key draft, §2.7) or 423. Such a response is not final, whatever
     // its retry headers say.
@@ -185,11 +206,11 @@ fn without_word(
     };
 
     if only_needs_header {
-        Meaning::Failed(FailKind::NeedsHeader)
+        Some(FailKind::NeedsHeader)
     } else if is_still_running || asks_again || challenge.is_some() {
-        Meaning::Failed(FailKind::SendAgain)
+        Some(FailKind::SendAgain)
     } else {
-        usual
+        None
     }
 }
 

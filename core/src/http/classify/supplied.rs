@@ -23,8 +23,11 @@ impl Subject {
         let Some(statuses) = Statuses::from_json(json) else { return Some(Word::Ambiguous) };
 
         let described = statuses.describe_at(self.own_hosts.as_deref(), status, headers, body);
+        if let Some(word) = statuses.word_for(status, described) {
+            return Some(word);
+        }
         let is_unclear = statuses.leaves_unclear(described, FinalKind::of(status, None));
-        statuses.word_for(status, described).or(is_unclear.then_some(Word::Ambiguous))
+        is_unclear.then_some(Word::Ambiguous)
     }
 
     /// Classifies an `outcome` that an operator has entered. `None` if the rule contradicts what

@@ -94,30 +94,15 @@ impl Ending {
         let Some(body) = body else { return failure_in_headers.map(Self::FailedAfterMessage) };
         let body = match frames::inflated(body, encoding) {
             Ok(body) => body,
-            Err(error) => {
-                if let Some(code) = failure_in_headers {
-                    return Some(Self::Failed(code));
-                }
-                // A corrupt body may have been cut off before its status. A body that is only too
-                // large to decompress counts as complete.
-                let has_frames = !matches!(protocol, Protocol::ConnectUnary);
-                let is_missing =
-                    has_frames && in_headers.is_none() && error == InflateError::Invalid;
-                return is_missing.then_some(Self::Missing);
-            }
+            Err(error) => return Self::without_frames(error, protocol, in_headers),
         };
 
-        let (has_message, in_last_frame) = match protocol {
-            Protocol::GrpcWeb(_) => {
-                (frames::has_message(&body, TRAILERS), in_trailers(&body, headers))
-            }
+        let Frames { has_message, in_last_frame } = match protocol {
+            Protocol::GrpcWeb(_) => Frames::of_grpc_web(&body, headers),
             Protocol::GrpcWebText(_) => {
-                let bytes = frames::from_text(&body).unwrap_or_default();
-                (frames::has_message(&bytes, TRAILERS), in_trailers(&bytes, headers))
+                Frames::of_grpc_web(&frames::from_text(&body).unwrap_or_default(), headers)
             }
-            Protocol::ConnectStream(_) => {
-                (frames::has_message(&body, END_OF_STREAM), in_end_of_stream(&body, headers))
-            }
+            Protocol::ConnectStream(_) => Frames::of_connect(&body, headers),
             Protocol::ConnectUnary => return failure_in_headers.map(Self::Failed),
         };
 
@@ -128,6 +113,41 @@ impl Ending {
             Some(code) => Some(Self::Failed(code)),
             None => Some(Self::Missing),
         }
+    }
+
+    /// The failure of a call whose body cannot be decompressed. `in_headers` is its `grpc-status`.
+    fn without_frames(
+        error: InflateError,
+        protocol: Protocol,
+        in_headers: Option<Code>,
+    ) -> Option<Self> {
+        if let Some(code) = in_headers {
+            return if code == Code::OK { None } else { Some(Self::Failed(code)) };
+        }
+
+        // A corrupt body may have been cut off before its status. A body that is only too large to
+        // decompress counts as complete.
+        let has_frames = !matches!(protocol, Protocol::ConnectUnary);
+        let is_missing = has_frames && error == InflateError::Invalid;
+        is_missing.then_some(Self::Missing)
+    }
+}
+
+/// What the frames of a body say.
+struct Frames {
+    has_message: bool,
+    in_last_frame: Option<Code>,
+}
+
+impl Frames {
+    fn of_grpc_web(body: &[u8], headers: &Headers) -> Self {
+        let has_message = frames::has_message(body, TRAILERS);
+        Self { has_message, in_last_frame: in_trailers(body, headers) }
+    }
+
+    fn of_connect(body: &[u8], headers: &Headers) -> Self {
+        let has_message = frames::has_message(body, END_OF_STREAM);
+        Self { has_message, in_last_frame: in_end_of_stream(body, headers) }
     }
 }
 

@@ -60,17 +60,14 @@ impl OlderFields {
         }
 
         let is_released = matches!(record.state, State::Retryable { released: true, .. });
-        let is_resolved_as_failed = matches!(
-            &record.state,
-            State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
-        );
-        // An operator's release or "failed" clears all attempts, unless the service said "done"
-        // only afterwards. The older fields show that order in one way: a "done" after a recorded
-        // failure flags its attempt as a suspected duplicate.
-        let is_done_later = self.is_said_done
-            && is_resolved_as_failed
-            && record.history.iter().any(|past| past.suspected);
-        if is_released || is_resolved_as_failed {
+        if is_released {
+            attempts.clear(ClearedBy::Operator, |_| true);
+        } else if is_resolved_as_failed(record) {
+            // An operator's "failed" does not clear an attempt of which the service said "done"
+            // only afterwards. The older fields show that order in one way: a "done" after a
+            // recorded failure flags its attempt as a suspected duplicate.
+            let is_done_later =
+                self.is_said_done && record.history.iter().any(|past| past.suspected);
             attempts.clear(ClearedBy::Operator, |attempt| {
                 attempt.said_done.is_none() || !is_done_later
             });
@@ -90,35 +87,41 @@ impl OlderFields {
     /// Marks the attempts that have timed out as possibly still running.
     fn add_timeouts(&self, record: &Record, attempts: &mut Attempts) {
         let at = StoreTime(self.timed_out_at_us);
-        let mut timeouts: Vec<_> = self
-            .listening
-            .iter()
-            .map(|call| (Fence(call.fence), Call::Open { until: StoreTime(call.until_us) }))
-            .collect();
-
-        // A timeout without an open call names no attempt. Assume the latest one that may have
-        // succeeded, or else the last one in the history.
-        if timeouts.is_empty() && at.0 > 0 {
-            let fence = match attempts.iter().rfind(|attempt| attempt.fate.may_be_success()) {
-                Some(latest_unknown) => Some(latest_unknown.fence),
-                None => record.history.iter().last().map(|past| past.fence),
-            };
-            if let Some(fence) = fence {
-                timeouts.push((fence, Call::HungUp));
-            }
+        for open in &self.listening {
+            let call = Call::Open { until: StoreTime(open.until_us) };
+            add_timeout(attempts, Fence(open.fence), call, at);
         }
 
-        for (fence, call) in timeouts {
-            // An earlier attempt that was not flagged as a suspected duplicate must have been
-            // released by an operator.
-            let released = Attempt {
-                cleared_by: Some(ClearedBy::Operator),
-                ..Attempt::unreported(fence, 0, at)
-            };
-            let attempt = attempts.get(fence).copied().unwrap_or(released);
-            attempts.put(Attempt { fate: Fate::MayRun, call, at, ..attempt });
+        let has_hung_up = self.listening.is_empty() && self.timed_out_at_us > 0;
+        if has_hung_up && let Some(fence) = likely_timed_out(record, attempts) {
+            add_timeout(attempts, fence, Call::HungUp, at);
         }
     }
+}
+
+/// A timeout without an open call names no attempt. Assume the latest one that may have succeeded,
+/// or else the last one in the history.
+fn likely_timed_out(record: &Record, attempts: &Attempts) -> Option<Fence> {
+    match attempts.iter().rfind(|attempt| attempt.fate.may_be_success()) {
+        Some(latest_unknown) => Some(latest_unknown.fence),
+        None => record.history.iter().last().map(|past| past.fence),
+    }
+}
+
+fn add_timeout(attempts: &mut Attempts, fence: Fence, call: Call, at: StoreTime) {
+    // An earlier attempt that was not flagged as a suspected duplicate must have been released by
+    // an operator.
+    let released =
+        Attempt { cleared_by: Some(ClearedBy::Operator), ..Attempt::unreported(fence, 0, at) };
+    let attempt = attempts.get(fence).copied().unwrap_or(released);
+    attempts.put(Attempt { fate: Fate::MayRun, call, at, ..attempt });
+}
+
+const fn is_resolved_as_failed(record: &Record) -> bool {
+    matches!(
+        &record.state,
+        State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
+    )
 }
 
 /// Marks the attempt of which the service has said "done" as succeeded.
