@@ -435,7 +435,7 @@ fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     !is_earlier_instalment(case, evidence, other)
 }
 
-/// Whether `other` is an instalment from before the export's line, which so cannot refer to it.
+/// Whether `other` is an earlier instalment, to which the export's line cannot refer.
 ///
 /// Instalment 1 succeeded in May, and instalment 2 got stuck in June. If their rule says that
 /// labels repeat, a line that is dated in June is about instalment 2. A line without a date fits

@@ -142,14 +142,19 @@ fn complete_previous(
 
         let mut field = field.unwrap_or_else(|| json!({}));
         for defaults in all_defaults.iter_mut().flatten() {
-            if name == "key" {
-                keep_own_key(&field, defaults, source);
-            }
-            if let Some(default) = defaults.get(name) {
-                merge(&mut field, default.clone());
-            }
+            complete_field(name, &mut field, defaults, source);
         }
         entry.insert(name.to_owned(), field);
+    }
+}
+
+/// Adds what a profile's or a source's `defaults` have for the `field` with this `name`.
+fn complete_field(name: &str, field: &mut Value, defaults: &mut Value, source: Option<Source>) {
+    if name == "key" {
+        keep_own_key(field, defaults, source);
+    }
+    if let Some(default) = defaults.get(name) {
+        merge(field, default.clone());
     }
 }
 
@@ -205,19 +210,29 @@ fn is_set(object: &Value, name: &str) -> bool {
 /// Merges the HTTP status lists of the default `outcomes` into the rule's. A status that the rule
 /// lists itself keeps the rule's classification.
 fn keep_own_statuses(rule: &mut Value, defaults: &mut Value) {
-    let Some(Value::Object(lists)) = defaults.get_mut("outcomes").map(Value::take) else { return };
-    let own = rule.get("outcomes").and_then(Value::as_object).cloned().unwrap_or_default();
-    let is_own =
-        |status: &Value| own.values().filter_map(Value::as_array).any(|list| list.contains(status));
+    let Some(Value::Object(default_lists)) = defaults.get_mut("outcomes").map(Value::take) else {
+        return;
+    };
+    let own_lists = rule.get("outcomes").and_then(Value::as_object).cloned().unwrap_or_default();
 
-    let mut outcomes = own.clone();
-    for (name, list) in lists {
-        let added = list.as_array().into_iter().flatten().filter(|status| !is_own(status)).cloned();
-        let own = own.get(&name).and_then(Value::as_array).into_iter().flatten().cloned();
-        outcomes.insert(name, own.chain(added).collect());
+    let mut outcomes = own_lists.clone();
+    for (name, default_list) in default_lists {
+        let mut merged = own_lists.get(&name).map(items).unwrap_or_default().to_vec();
+        for status in items(&default_list) {
+            let is_own = own_lists.values().any(|own_list| items(own_list).contains(status));
+            if !is_own {
+                merged.push(status.clone());
+            }
+        }
+        outcomes.insert(name, Value::Array(merged));
     }
 
     if let Some(rule) = rule.as_object_mut() {
         rule.insert("outcomes".to_owned(), Value::Object(outcomes));
     }
+}
+
+/// The items of `list`. Empty if it is no array.
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
 }

@@ -6,6 +6,12 @@
 
 use super::{Config, REQUEST_BYTES_MAX, Rule, Target};
 
+/// A set of orders. All rules with `once_per` but without `orders` share the set without a name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct OrderSet<'a> {
+    name: Option<&'a str>,
+}
+
 impl Config {
     /// Whether a stored order, which `rule` has found under a previous storage name, belongs to
     /// another set of orders.
@@ -21,7 +27,7 @@ impl Config {
         let target = stored_target(request);
         let reached = self.rules_reached_by(target.as_ref(), rule_name);
         // The sets of all rules that could have stored the order.
-        let mut possible_sets: Vec<_> = reached.into_iter().filter_map(orders_of).collect();
+        let mut possible_sets: Vec<_> = reached.into_iter().filter_map(order_set).collect();
 
         // The rule named in the order's record may also have stored the order: an Envoy route can
         // select a rule by name, and that rule then needs no path, and need not be the first match.
@@ -30,14 +36,14 @@ impl Config {
                 || named.matches.paths.is_empty()
                 || has_endpoint(named, target.as_ref()))
         {
-            possible_sets.extend(orders_of(named));
+            possible_sets.extend(order_set(named));
         }
 
         // No current rule explains the order, so it is unclear whose it is.
         if possible_sets.is_empty() {
             return false;
         }
-        possible_sets.into_iter().all(|orders| Some(orders) != orders_of(rule))
+        possible_sets.into_iter().all(|set| Some(set) != order_set(rule))
     }
 
     /// The rules that may have guarded a request to `target`, whose record names `rule_name`.
@@ -82,8 +88,8 @@ fn has_endpoint(rule: &Rule, target: Option<&Target<'_>>) -> bool {
     target.is_some_and(|target| rule.matches.has_endpoint(target))
 }
 
-/// The name of the rule's set of orders. `None` if the rule has no `once_per`, and `Some(None)` if
-/// it has `once_per` without `orders`.
-fn orders_of(rule: &Rule) -> Option<&Option<String>> {
-    rule.once_per.as_ref().map(|once_per| &once_per.orders)
+/// `None` if the rule has no `once_per`.
+fn order_set(rule: &Rule) -> Option<OrderSet<'_>> {
+    let once_per = rule.once_per.as_ref()?;
+    Some(OrderSet { name: once_per.orders.as_deref() })
 }

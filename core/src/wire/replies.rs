@@ -25,18 +25,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
         Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
             refusal_for_any_filter(encode_verdict(verdict), None)
         }
-        Reply::ClaimAgain(Detour::Order(Some(order))) => {
-            refusal_for_any_filter(encode_verdict(Verdict::RuleChanged), Some(order))
-        }
-        Reply::ClaimAgain(Detour::Order(None)) => wire::result::Kind::WithoutOrder(true),
-        Reply::ClaimAgain(Detour::OrderName { index, rule, request }) => {
-            let index = index as u32;
-            wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request })
-        }
-        Reply::ClaimAgain(Detour::Name(index)) => wire::result::Kind::OtherName(index as u32),
-        Reply::ClaimAgain(Detour::Deliveries) => wire::result::Kind::WithDeliveries(true),
-        Reply::ClaimAgain(Detour::FirstFraming) => wire::result::Kind::FirstFraming(true),
-        Reply::ClaimAgain(Detour::Host(host)) => wire::result::Kind::OtherHost(host),
+        Reply::ClaimAgain(detour) => encode_detour(detour),
         Reply::NotClaimed(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
         Reply::Renewed { lease_left_us } => {
             wire::result::Kind::Renewed(wire::Renewed { lease_left_us })
@@ -67,6 +56,24 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
     wire::Result { kind: Some(kind), ..wire::Result::default() }
 }
 
+fn encode_detour(detour: Detour) -> wire::result::Kind {
+    match detour {
+        // Old filters do not know orders, so this reply travels inside `Unreadable` too.
+        Detour::Order(Some(order)) => {
+            refusal_for_any_filter(encode_verdict(Verdict::RuleChanged), Some(order))
+        }
+        Detour::Order(None) => wire::result::Kind::WithoutOrder(true),
+        Detour::OrderName { index, rule, request } => {
+            let index = index as u32;
+            wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request })
+        }
+        Detour::Name(index) => wire::result::Kind::OtherName(index as u32),
+        Detour::Deliveries => wire::result::Kind::WithDeliveries(true),
+        Detour::FirstFraming => wire::result::Kind::FirstFraming(true),
+        Detour::Host(host) => wire::result::Kind::OtherHost(host),
+    }
+}
+
 /// Decodes the server's result for one operation.
 ///
 /// # Errors
@@ -82,9 +89,6 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request }) => {
             Reply::ClaimAgain(Detour::OrderName { index: index as usize, rule, request })
         }
-        wire::result::Kind::Unreadable(unreadable) if !unreadable.order.is_empty() => {
-            Reply::ClaimAgain(Detour::Order(decode_order(&unreadable.order)?))
-        }
         wire::result::Kind::Refused(verdict) => Reply::NotClaimed(decode_verdict(verdict)?),
         wire::result::Kind::Renewed(renewed) => {
             Reply::Renewed { lease_left_us: micros(renewed.lease_left_us, "lease_left_us")? }
@@ -93,12 +97,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         wire::result::Kind::Fenced(verdict) => Reply::Fenced(decode_verdict(verdict)?),
         wire::result::Kind::Gone(_) => Reply::Gone,
         wire::result::Kind::Void(_) => Reply::Void,
-        wire::result::Kind::Unreadable(unreadable) => {
-            match unreadable.verdict.map(decode_verdict) {
-                Some(Ok(verdict)) => Reply::NotClaimed(verdict),
-                Some(Err(_)) | None => return Ok(OperationResult::Unreadable(unreadable.why)),
-            }
-        }
+        wire::result::Kind::Unreadable(unreadable) => return decode_unreadable(unreadable),
         wire::result::Kind::Alone(wire::Alone { unpaid: true }) => {
             // Only the server needs the budgets, so they are not sent.
             Reply::NeedsRetryToken(Budget::default())
@@ -113,6 +112,17 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
     };
 
     Ok(OperationResult::Reply(reply))
+}
+
+/// `Unreadable` can wrap a reply that old filters do not know: the key's order, or a verdict.
+fn decode_unreadable(unreadable: wire::Unreadable) -> Decoded<OperationResult> {
+    if let Some(order) = decode_order(&unreadable.order)? {
+        return Ok(OperationResult::Reply(Reply::ClaimAgain(Detour::Order(Some(order)))));
+    }
+    match unreadable.verdict.map(decode_verdict) {
+        Some(Ok(verdict)) => Ok(OperationResult::Reply(Reply::NotClaimed(verdict))),
+        Some(Err(_)) | None => Ok(OperationResult::Unreadable(unreadable.why)),
+    }
 }
 
 fn encode_claimed(claimed: Claimed) -> wire::Claimed {

@@ -258,7 +258,6 @@ impl PathRegex {
     /// If the pattern is not a valid regular expression.
     pub fn new(pattern: &str, ignore_case: bool) -> Result<Self, String> {
         // Compile it alone first: `a)|(b` would close the group that anchors it.
-        let compile = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
         compile(pattern)?;
 
         let flag = if ignore_case { "i" } else { "" };
@@ -331,11 +330,17 @@ impl PathRegex {
     }
 }
 
+fn compile(pattern: &str) -> Result<Regex, String> {
+    Regex::new(pattern).map_err(|error| error.to_string())
+}
+
 /// The texts before the first and after the last special character of `pattern`.
 fn fixed_ends(pattern: &str) -> [String; 2] {
     let pattern = pattern.trim_start_matches('^').trim_end_matches(['$', '?', '/']);
-    let pieces = || pattern.split(|character| r"\.+*?()|[]{}".contains(character));
-    [pieces().next(), pieces().next_back()].map(|piece| piece.unwrap_or_default().to_owned())
+    let is_special = |character: char| r"\.+*?()|[]{}".contains(character);
+    let start = pattern.split(is_special).next().unwrap_or_default();
+    let end = pattern.rsplit(is_special).next().unwrap_or_default();
+    [start.to_owned(), end.to_owned()]
 }
 
 impl PartialEq for PathRegex {

@@ -263,8 +263,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         }
     }
 
-    /// The value of each part of `form`. `None` if the request lacks one, or the last part is `true`
-    /// or `false`, which cannot be an id.
+    /// The value of each part of `form`. `None` if the request lacks one, or the last part is
+    /// `true` or `false`, which cannot be an id.
     ///
     /// Takes one of the `next_fields` for each body field in `form`, whatever the result.
     fn values_of_form<'v>(

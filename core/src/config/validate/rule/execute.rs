@@ -21,7 +21,7 @@ fn detached(field: &Field<'_>, raw: raw::Execute) -> Execute {
     let timeout_ms = raw.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
     field.at("timeout_ms").range(timeout_ms, 1, EXECUTE_TIMEOUT_MAX_MS);
 
-    // The function `rule` sets the default of `listen_ms` later, because it depends on the rule's
+    // `derive_settings` sets the default of `listen_ms` later, because it depends on the rule's
     // other fields.
     let listen_ms = raw.listen_ms.unwrap_or_default();
     field.at("listen_ms").range(listen_ms, 0, LISTEN_MAX_MS);

@@ -17,25 +17,8 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
     let mut headers = headers(&field, raw);
     let mut forms = forms(&field, raw);
 
-    // The key is either in headers, in `body`, in `parts` or in `query`.
-    let names_header = raw.header.is_some() || !raw.also.is_empty();
-    if let Some(body) = &raw.body {
-        field.at("body").name(body);
-        if names_header {
-            field.at("body").error("does not work with `header` and `also`. Remove them");
-        }
-    }
-    if !forms.is_empty() && (names_header || raw.body.is_some()) {
-        let reason = "does not work with `header`, `also` and `body`. Move them to `fallback`";
-        field.at("parts").error(reason);
-    }
+    check_one_place(&field, raw);
     if let Some(query) = &raw.query {
-        if names_header || raw.body.is_some() || !forms.is_empty() {
-            let reason = "does not work with `header`, `also`, `body` and `parts`. For several \
-                          places, use `parts` and `fallback`, with a part such as \
-                          `query:requestid`";
-            field.at("query").error(reason);
-        }
         forms = vec![vec![part(&field.at("query"), &format!("query:{query}"))]];
     }
     if !forms.is_empty() || raw.body.is_some() {
@@ -66,6 +49,29 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
         syntax: raw.syntax,
         length_max: raw.length_max,
         upstream: raw.upstream,
+    }
+}
+
+/// Checks that the key is either in headers, in `body`, in `parts` or in `query`.
+fn check_one_place(field: &Field<'_>, raw: &raw::Key) {
+    let names_header = raw.header.is_some() || !raw.also.is_empty();
+    let names_parts = !raw.parts.is_empty() || !raw.fallback.is_empty();
+
+    if let Some(body) = &raw.body {
+        field.at("body").name(body);
+        if names_header {
+            field.at("body").error("does not work with `header` and `also`. Remove them");
+        }
+    }
+    if names_parts && (names_header || raw.body.is_some()) {
+        let reason = "does not work with `header`, `also` and `body`. Move them to `fallback`";
+        field.at("parts").error(reason);
+    }
+    if raw.query.is_some() && (names_header || raw.body.is_some() || names_parts) {
+        let reason = "does not work with `header`, `also`, `body` and `parts`. For several \
+                      places, use `parts` and `fallback`, with a part such as \
+                      `query:requestid`";
+        field.at("query").error(reason);
     }
 }
 

@@ -11,47 +11,22 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
     let field = rule.at("match");
     check_methods(&field.at("methods"), &raw.methods);
 
-    // A rule has either `paths`, or one of the three path fields of `match`, or no path at all.
-    let path_fields_in_match = raw.path_count();
-    match (path_fields_in_match, &prefixes) {
-        (0, None) if !raw.hosts.is_empty() => {
-            field.error("hosts need a path. Use `\"paths\": [\"/\"]` for all paths");
-        }
-        // Only `paths`, or no path: the rule then guards the Envoy routes that name it.
-        (0, _) => {}
-        // Only one field of `match`.
-        (1, None) => {}
-        (_, None) => field.error("use at most one of `path_prefix`, `path_exact` and `path_regex`"),
-        (_, Some(_)) => {
-            rule.at("paths").error("does not work with a path in `match`. Remove one of them");
-        }
-    }
+    check_path_settings(rule, &raw, prefixes.as_deref());
 
     let hosts = field.at("hosts").items(raw.hosts, HOSTS_MAX);
     let hosts = hosts.iter().map(|(item, written)| host(item, written)).collect();
 
-    let folded = |text: String| if raw.ignore_case { text.to_ascii_lowercase() } else { text };
-    let mut paths = Vec::new();
-    if let Some(prefixes) = prefixes {
-        for (item, prefix) in rule.at("paths").non_empty_items(prefixes, PATHS_MAX) {
-            check_path(&item, &prefix);
-            check_plain_prefix(&item, &prefix);
-            let is_template = prefix.contains('{');
-            if is_template {
-                let pattern = item.valid(PathRegex::from_template(&prefix, raw.ignore_case));
-                paths.extend(pattern.map(PathMatch::Regex));
-            } else {
-                paths.push(PathMatch::Prefix(folded(prefix)));
-            }
-        }
-    }
+    let mut paths = match prefixes {
+        Some(prefixes) => listed_paths(&rule.at("paths"), prefixes, raw.ignore_case),
+        None => Vec::new(),
+    };
     if let Some(prefix) = raw.path_prefix {
         check_path(&field.at("path_prefix"), &prefix);
-        paths.push(PathMatch::Prefix(folded(prefix)));
+        paths.push(PathMatch::Prefix(folded(prefix, raw.ignore_case)));
     }
     if let Some(exact) = raw.path_exact {
         check_path(&field.at("path_exact"), &exact);
-        paths.push(PathMatch::Exact(folded(exact)));
+        paths.push(PathMatch::Exact(folded(exact, raw.ignore_case)));
     }
     if let Some(pattern) = raw.path_regex {
         paths.extend(regex(&field.at("path_regex"), &pattern, raw.ignore_case));
@@ -59,6 +34,42 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
 
     let when = raw.when.and_then(|when| field.at("when").valid(Condition::on_request(&when)));
     Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case, when }
+}
+
+/// Checks that a rule has either `paths`, or one of the three path fields of `match`, or no path at
+/// all. Without a path, it guards the Envoy routes that name it.
+fn check_path_settings(rule: &Field<'_>, raw: &raw::Match, prefixes: Option<&[String]>) {
+    let paths_in_match = raw.path_count();
+    if prefixes.is_some() {
+        if paths_in_match > 0 {
+            rule.at("paths").error("does not work with a path in `match`. Remove one of them");
+        }
+    } else if paths_in_match > 1 {
+        rule.at("match").error("use at most one of `path_prefix`, `path_exact` and `path_regex`");
+    } else if paths_in_match == 0 && !raw.hosts.is_empty() {
+        rule.at("match").error("hosts need a path. Use `\"paths\": [\"/\"]` for all paths");
+    }
+}
+
+/// Validates the entries of a rule's `paths`.
+fn listed_paths(list: &Field<'_>, prefixes: Vec<String>, ignore_case: bool) -> Vec<PathMatch> {
+    let mut paths = Vec::new();
+    for (item, prefix) in list.non_empty_items(prefixes, PATHS_MAX) {
+        check_path(&item, &prefix);
+        check_plain_prefix(&item, &prefix);
+        let is_template = prefix.contains('{');
+        if !is_template {
+            paths.push(PathMatch::Prefix(folded(prefix, ignore_case)));
+        } else if let Some(pattern) = item.valid(PathRegex::from_template(&prefix, ignore_case)) {
+            paths.push(PathMatch::Regex(pattern));
+        }
+    }
+    paths
+}
+
+/// `path` in lower case, if the rule ignores case.
+fn folded(path: String, ignore_case: bool) -> String {
+    if ignore_case { path.to_ascii_lowercase() } else { path }
 }
 
 /// Checks that each of the rule's paths captures every path parameter (`path:NAME`) that the rule

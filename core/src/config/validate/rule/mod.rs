@@ -99,8 +99,17 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         unkeyed_retries: raw.unkeyed_retries,
     };
 
-    // These settings depend on several fields of the rule.
-    let default_ms = default_listen_ms(&rule);
+    derive_settings(&mut rule, written_listen_ms, session);
+
+    matching::check_path_parts(field, &rule);
+    check_time_to_ask(field, &rule);
+    rule
+}
+
+/// Fills in the settings that depend on several fields of the rule. `session` is its
+/// `one_at_a_time`.
+fn derive_settings(rule: &mut Rule, written_listen_ms: Option<u32>, session: Option<Part>) {
+    let default_ms = default_listen_ms(rule);
     if let Execute::Detached { listen_ms, .. } = &mut rule.execute {
         *listen_ms = written_listen_ms.unwrap_or(default_ms);
     }
@@ -109,13 +118,9 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         rule.terms.outcomes = rule.statuses.checksum();
     }
     if let Some(part) = session {
-        sessions::apply(&mut rule, part);
+        sessions::apply(rule, part);
     }
-    rule.is_label_credential = has_credential_in_label(&rule);
-
-    matching::check_path_parts(field, &rule);
-    check_time_to_ask(field, &rule);
-    rule
+    rule.is_label_credential = has_credential_in_label(rule);
 }
 
 /// The headers that select the account for which a request acts, such as `Stripe-Account`.
