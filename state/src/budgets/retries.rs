@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, btree_map};
 
-use latchkey_core::budget::{AccountId, Entry, Posted, Posting};
+use latchkey_core::budget::{AccountId, Entry, Limits, Posted, Posting};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Reply, Verdict};
 
@@ -32,14 +32,25 @@ struct Denial {
     result: Result<Reply, StoreError>,
 }
 
-impl Budgets {
-    /// Withdraws retry tokens for the claims that need them, sends these claims again, and puts
-    /// their replies into `applied`.
-    pub(super) async fn grant_retries(&self, retries: Vec<BudgetedClaim>, applied: &mut Applied) {
-        // Only one claim of a key can be granted, so only the first takes a retry token.
+/// The retries of a batch, by whether they are the first claim for their key.
+struct ClaimsByKey {
+    first_claims: Vec<BudgetedClaim>,
+    further_claims: Vec<BudgetedClaim>,
+}
+
+/// What the accounts of one claim have answered to its withdrawals.
+struct Tokens {
+    /// The accounts that have granted a token.
+    withdrawn: Vec<(AccountId, Limits)>,
+    /// `None` if all accounts have.
+    denial: Option<Denial>,
+}
+
+impl ClaimsByKey {
+    fn of(claims: Vec<BudgetedClaim>) -> Self {
         let mut first_per_key = BTreeMap::new();
         let mut further_claims = Vec::new();
-        for claim in retries {
+        for claim in claims {
             match first_per_key.entry(claim.identity) {
                 btree_map::Entry::Vacant(entry) => {
                     entry.insert(claim);
@@ -47,8 +58,46 @@ impl Budgets {
                 btree_map::Entry::Occupied(_) => further_claims.push(claim),
             }
         }
-        let Withdrawals { granted, denied } =
-            self.withdraw(first_per_key.into_values().collect()).await;
+        Self { first_claims: first_per_key.into_values().collect(), further_claims }
+    }
+}
+
+impl Tokens {
+    /// Takes one result from `posted` for each account of `claim`.
+    fn read(
+        claim: &BudgetedClaim,
+        posted: &mut impl Iterator<Item = Result<Posted, StoreError>>,
+    ) -> Self {
+        let mut withdrawn = Vec::new();
+        let mut over_budget = None;
+        let mut store_error = None;
+        for (scope, id, limits) in claim.accounts() {
+            match posted.next().unwrap_or_else(|| Err(no_result())) {
+                Ok(Posted::Done) => withdrawn.push((id, limits)),
+                Ok(Posted::Denied(denied)) => {
+                    let window_s = limits.window_s;
+                    over_budget = Some(Verdict::OverBudget { scope, denied, window_s });
+                }
+                Err(error) => store_error = Some(error),
+            }
+        }
+
+        let result = match (store_error, over_budget) {
+            (Some(error), _) => Err(error),
+            (None, Some(verdict)) => Ok(Reply::NotClaimed(verdict)),
+            (None, None) => return Self { withdrawn, denial: None },
+        };
+        Self { withdrawn, denial: Some(Denial { index: claim.index, result }) }
+    }
+}
+
+impl Budgets {
+    /// Withdraws retry tokens for the claims that need them, sends these claims again, and puts
+    /// their replies into `applied`.
+    pub(super) async fn grant_retries(&self, retries: Vec<BudgetedClaim>, applied: &mut Applied) {
+        // Only one claim of a key can be granted, so only the first takes a retry token.
+        let ClaimsByKey { first_claims, further_claims } = ClaimsByKey::of(retries);
+        let Withdrawals { granted, denied } = self.withdraw(first_claims).await;
 
         // If a key's first claim is denied, its further claims get the same result.
         let mut without_token = Vec::new();
@@ -63,16 +112,7 @@ impl Budgets {
         }
 
         let results = self.claim_again(&granted, &without_token, applied).await;
-
-        // Refund the tokens of refused claims. After an error, the claim may have been granted.
-        let mut refunds = Vec::new();
-        for (claim, result) in granted.iter().zip(&results) {
-            if let Ok(reply) = result
-                && !matches!(reply, Reply::Claimed(_))
-            {
-                refunds.extend(claim.accounts().map(|(_, id, limits)| (id, limits)));
-            }
-        }
+        let refunds = unused_tokens(&granted, &results);
 
         for (claim, result) in granted.iter().chain(&without_token).zip(results) {
             set_result(applied, claim.index, result);
@@ -89,30 +129,13 @@ impl Budgets {
         let mut withdrawals = Withdrawals::default();
         let mut refunds = Vec::new();
         for claim in claims {
-            let mut withdrawn = Vec::new();
-            let mut over_budget = None;
-            let mut store_error = None;
-            for (scope, id, limits) in claim.accounts() {
-                match posted.next().unwrap_or_else(|| Err(no_result())) {
-                    Ok(Posted::Done) => withdrawn.push((id, limits)),
-                    Ok(Posted::Denied(denied)) => {
-                        let window_s = limits.window_s;
-                        over_budget = Some(Verdict::OverBudget { scope, denied, window_s });
-                    }
-                    Err(error) => store_error = Some(error),
-                }
-            }
-
-            let result = if let Some(error) = store_error {
-                Err(error)
-            } else if let Some(verdict) = over_budget {
-                Ok(Reply::NotClaimed(verdict))
+            let Tokens { withdrawn, denial } = Tokens::read(&claim, &mut posted);
+            if let Some(denial) = denial {
+                withdrawals.denied.insert(claim.identity, denial);
+                refunds.extend(withdrawn);
             } else {
                 withdrawals.granted.push(claim);
-                continue;
-            };
-            withdrawals.denied.insert(claim.identity, Denial { index: claim.index, result });
-            refunds.extend(withdrawn);
+            }
         }
 
         self.refund(refunds).await;
@@ -176,6 +199,23 @@ impl Budgets {
         }
         results
     }
+}
+
+/// The accounts to refund, because their claim was refused although it had its tokens. A claim with
+/// an error gets no refund, since it may have been granted.
+fn unused_tokens(
+    with_token: &[BudgetedClaim],
+    results: &[Result<Reply, StoreError>],
+) -> Vec<(AccountId, Limits)> {
+    let mut unused = Vec::new();
+    for (claim, result) in with_token.iter().zip(results) {
+        if let Ok(reply) = result
+            && !matches!(reply, Reply::Claimed(_))
+        {
+            unused.extend(claim.accounts().map(|(_, id, limits)| (id, limits)));
+        }
+    }
+    unused
 }
 
 fn set_result(applied: &mut Applied, index: usize, result: Result<Reply, StoreError>) {

@@ -12,9 +12,9 @@ use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::placeholder::Placeholder;
 use latchkey_core::record::{Fence, Record};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::duplicates::{Finding, release_of};
+use latchkey_core::transition::duplicates::{Cause, Finding, release_of};
 use latchkey_core::transition::session::Entry;
-use latchkey_core::transition::{self, Env};
+use latchkey_core::transition::{self, Env, Step};
 
 use crate::Name;
 use crate::bookkeeping::SideUpdates;
@@ -223,12 +223,7 @@ impl Decision {
     fn apply(&mut self, operation: &Operation, placeholder: Option<&Placeholder>, env: &Env) {
         let event = &operation.event;
         let record = self.record.take();
-        // The transition consumes the record, so first take two facts for the operators' list of
-        // duplicates. `release` says whether an operator or the service has allowed this retry.
-        // `entry_before` is only for a session (`one_at_a_time`), whose requests are listed if
-        // their outcome is unknown. It is the list's entry that this event may change or withdraw.
-        let release = record.as_ref().and_then(release_of);
-        let entry_before = record.as_ref().and_then(|record| Entry::before(event, record, env));
+        let before = record.as_ref().map(|record| BeforeStep::of(record, event, env));
 
         let step = match placeholder {
             // The key holds a forwarding pointer only until the first change, which replaces it
@@ -240,25 +235,51 @@ impl Decision {
         };
 
         self.incidents.extend(Incident::all_in_step(operation, &step));
-        // Add to the operators' list of duplicates. A `Finding` is a reason to list this key's
-        // attempt, and an `Entry` is a session's request with an unknown outcome.
-        let duplicates = &mut self.updates.duplicates;
-        if let Some(finding) = Finding::in_step(event, release, &step, env.now)
-            && let Some(record) = &step.record
-        {
-            duplicates.push(Duplicate::new(operation.identity, record, finding));
-        }
-        if let Some(record) = &step.record {
-            for entry in Entry::changes(entry_before, event, &step, env) {
-                duplicates.push(Duplicate::in_session(operation.identity, record, entry));
-            }
-        }
+        self.collect_duplicates(operation, before.unwrap_or_default(), &step, env);
 
         self.standings.push(transition::standing_after(event, &step));
         self.record = step.record;
         self.has_changed |= step.changed;
         self.counts.add_all(&step.counts);
         self.replies.push(step.reply);
+    }
+
+    /// Collects what `step` adds to the operators' list of duplicates, or withdraws from it.
+    fn collect_duplicates(
+        &mut self,
+        operation: &Operation,
+        before: BeforeStep,
+        step: &Step,
+        env: &Env,
+    ) {
+        let Some(record) = &step.record else { return };
+        let BeforeStep { release, session_entry } = before;
+        let duplicates = &mut self.updates.duplicates;
+
+        // A `Finding` is a reason to list this key's attempt.
+        if let Some(finding) = Finding::in_step(&operation.event, release, step, env.now) {
+            duplicates.push(Duplicate::new(operation.identity, record, finding));
+        }
+
+        for entry in Entry::changes(session_entry, &operation.event, step, env) {
+            duplicates.push(Duplicate::in_session(operation.identity, record, entry));
+        }
+    }
+}
+
+/// What the operators' list of duplicates needs from a record before a transition consumes it.
+#[derive(Default)]
+struct BeforeStep {
+    /// Set if an operator or the service has allowed the key's next retry.
+    release: Option<Cause>,
+    /// A session (`one_at_a_time`) lists its requests whose outcome is unknown. This is the list's
+    /// entry that the event may change or withdraw.
+    session_entry: Option<Entry>,
+}
+
+impl BeforeStep {
+    fn of(record: &Record, event: &Event, env: &Env) -> Self {
+        Self { release: release_of(record), session_entry: Entry::before(event, record, env) }
     }
 }
 

@@ -194,15 +194,32 @@ impl Driver {
             }
         }
 
-        // An *obstacle* keeps a claim for an order from running as it was sent. Without one,
-        // `locate` chooses between the current name and the previous ones.
-        let obstacle = order::names::obstacle(claim, &keys, &records);
-        Ok(match (obstacle, locate(&records)) {
-            (Some(Obstacle::Detour(detour)), _) => NextStep::reply(Reply::ClaimAgain(detour)),
-            (Some(Obstacle::UnknownName), _) => {
-                NextStep::reply(Reply::NotClaimed(Verdict::RuleChanged))
+        if let Some(obstacle) = order::names::obstacle(claim, &keys, &records) {
+            return self.reply_to_obstacle(obstacle, &keys).await;
+        }
+
+        Ok(match locate(&records) {
+            Location::Here { void_mark } => NextStep::Proceed { void_mark },
+            Location::Previous(index) => {
+                // `index` counts only the previous names, but `records` begins with the current
+                // one.
+                let stored = records.get(index + 1).and_then(|previous| previous.stored);
+                NextStep::reply(Reply::ClaimAgain(order::names::detour_to(index, stored)))
             }
-            (Some(Obstacle::OtherOrder(identity)), _) => {
+        })
+    }
+
+    /// The reply to a claim for an order that cannot run as it was sent. `keys` are the storage
+    /// names of its idempotency key.
+    async fn reply_to_obstacle(
+        &self,
+        obstacle: Obstacle,
+        keys: &[NameInStore<'_>],
+    ) -> Result<NextStep, StoreError> {
+        Ok(match obstacle {
+            Obstacle::Detour(detour) => NextStep::reply(Reply::ClaimAgain(detour)),
+            Obstacle::UnknownName => NextStep::reply(Reply::NotClaimed(Verdict::RuleChanged)),
+            Obstacle::OtherOrder(identity) => {
                 // The key belongs to another order. Tell the client whether it has paid that one.
                 let other_order = Box::pin(self.get(identity)).await?;
                 let standing = other_order.and_then(|other| {
@@ -210,13 +227,6 @@ impl Driver {
                 });
                 NextStep::Reply { reply: Box::new(Reply::NotClaimed(Verdict::Mismatch)), standing }
             }
-            (None, Location::Previous(index)) => {
-                // `index` counts only the previous names, but `records` begins with the current
-                // one.
-                let stored = records.get(index + 1).and_then(|previous| previous.stored);
-                NextStep::reply(Reply::ClaimAgain(order::names::detour_to(index, stored)))
-            }
-            (None, Location::Here { void_mark }) => NextStep::Proceed { void_mark },
         })
     }
 
@@ -268,30 +278,34 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
     let mut names = BTreeMap::new();
     for renamed in claims {
         names.entry(renamed.own_name).or_insert(NameUse::Own);
-
-        for previous in &renamed.claim.previous {
-            let name_use = NameUse::Previous { renamed: *renamed, namespace: &previous.namespace };
-            // Never write a pointer to itself. An order's previous and current storage names are
-            // equal if only the idempotency key differs.
-            if Identity::of(previous) != renamed.own_name {
-                names.insert(Identity::of(previous), name_use);
-            }
-        }
-
-        let claim = renamed.claim;
-        for subject in claim.subjects().filter(|subject| subject.order.is_some()) {
-            if let Some(key) = Identity::of_key(subject) {
-                // If a batch uses one key for two orders, the key points to the first claim's
-                // order.
-                let name_use = NameUse::KeyOfOrder { claim, namespace: &subject.namespace };
-                let known = names.entry(key).or_insert(NameUse::Own);
-                if matches!(known, NameUse::Own) {
-                    *known = name_use;
-                }
-            }
-        }
+        add_previous_names(&mut names, *renamed);
+        add_keys_of_order(&mut names, renamed.claim);
     }
     names
+}
+
+fn add_previous_names<'a>(names: &mut BTreeMap<Identity, NameUse<'a>>, renamed: RenamedClaim<'a>) {
+    for previous in &renamed.claim.previous {
+        let name = Identity::of(previous);
+        // Never write a pointer to itself. An order's previous and current storage names are equal
+        // if only the idempotency key differs.
+        if name != renamed.own_name {
+            names.insert(name, NameUse::Previous { renamed, namespace: &previous.namespace });
+        }
+    }
+}
+
+/// If `claim` is for an order, adds the storage names of its idempotency key.
+fn add_keys_of_order<'a>(names: &mut BTreeMap<Identity, NameUse<'a>>, claim: &'a Claim) {
+    for subject in claim.subjects().filter(|subject| subject.order.is_some()) {
+        let Some(key) = Identity::of_key(subject) else { continue };
+
+        // If a batch uses one key for two orders, the key points to the first claim's order.
+        let name_use = names.entry(key).or_insert(NameUse::Own);
+        if matches!(name_use, NameUse::Own) {
+            *name_use = NameUse::KeyOfOrder { claim, namespace: &subject.namespace };
+        }
+    }
 }
 
 /// Fills in `results` for the claims whose record is under another storage name, or whose lookup

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::operation::{Detour, Event, FilterEvent, Operation, Reply};
+use latchkey_core::operation::{Detour, Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::journal::{CannotTell, ObservedRun};
 use latchkey_core::record::placeholder::{PlaceholderKind, Stored};
 use latchkey_core::record::{Record, Subject};
@@ -125,22 +125,14 @@ impl Driver {
             let previous = std::mem::take(&mut run.claim.previous);
             let mut news = None;
             if let Some(Ok(NextStep::Reply { reply, .. })) = next_steps.remove(&index) {
-                // Enforce mode would have answered before the claim reached its record: with
-                // another name to claim, with a rejection, or with a redirect that only a gateway
-                // can follow.
+                // Enforce mode would have answered before the claim reached its record.
                 if let Some(location) = location_after(&reply, &run.claim.subject, &previous) {
                     name = Identity::of(&location);
-                    run.claim.subject = location;
-                    // Drop the response: its encryption is bound to the storage name that was just
-                    // replaced.
-                    if let Ok(outcome) = &mut run.result {
-                        outcome.text.clear();
-                    }
+                    redirect(&mut run, location);
                 } else if let Reply::NotClaimed(verdict) = &*reply {
-                    let forecast = Forecast::new(&run, Some(Answer::of(verdict)), None);
-                    news = Some(News { forecast, replaces: None });
-                    run.is_rejected = true;
+                    news = Some(reject(&mut run, verdict));
                 } else {
+                    // Only a gateway can follow this redirect.
                     run.cannot_tell = Some(CannotTell::RuleChanged);
                 }
             }
@@ -164,33 +156,12 @@ impl Driver {
     /// key's entry in the store. Writes nothing. If the result has no record, the entry must stay
     /// as it is.
     fn add_runs(&self, stored: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> AddedRuns {
-        let Some(ObservedRun { claim, began_at, .. }) = runs.first() else {
-            return AddedRuns::default();
-        };
+        let Some(first_run) = runs.first() else { return AddedRuns::default() };
         let env = Env { now, without: self.without, ..self.moment().into() };
 
-        // Choose the record to add to. With `None`, the key counts as new.
-        let mut record = match stored {
-            None => None,
-            Some(Stored::Mark(placeholder)) if now > placeholder.until => None,
-            Some(Stored::Record(record)) if record.has_expired(now, env.is_clock_in_doubt) => None,
-            // An older filter sends only the key's digest, and must not change another namespace's
-            // record.
-            Some(Stored::Record(record))
-                if record.subject.namespace == claim.subject.namespace
-                    && record.is_order() == claim.subject.order.is_some() =>
-            {
-                Some(record.clone())
-            }
-            // Up to 0.5.0, observe mode stored a placeholder (a `Mark`) instead of a record.
-            Some(Stored::Mark(placeholder))
-                if matches!(placeholder.kind, PlaceholderKind::Observed { .. })
-                    && placeholder.counts(&claim.subject.namespace, now) =>
-            {
-                placeholder.record_for(claim, *began_at)
-            }
-            // Anything else was stored under another configuration.
-            Some(_) => return cannot_tell(runs, CannotTell::RuleChanged),
+        let mut record = match record_to_extend(stored, first_run, &env) {
+            Ok(record) => record,
+            Err(reason) => return cannot_tell(runs, reason),
         };
 
         let payments_before = record.as_ref().map_or(0, Record::payments);
@@ -224,6 +195,60 @@ impl Driver {
             self.bookkeeping.note_label_later(note);
         }
     }
+}
+
+/// The record to which `run` is added. `None` if the key counts as new. Fails if `stored` was
+/// written under another configuration.
+fn record_to_extend(
+    stored: Option<&Stored>,
+    run: &ObservedRun,
+    env: &Env,
+) -> Result<Option<Record>, CannotTell> {
+    let subject = &run.claim.subject;
+    match stored {
+        None => Ok(None),
+        Some(Stored::Record(record)) => {
+            if record.has_expired(env.now, env.is_clock_in_doubt) {
+                return Ok(None);
+            }
+
+            // An older filter sends only the key's digest, and must not change another namespace's
+            // record.
+            let is_own = record.subject.namespace == subject.namespace
+                && record.is_order() == subject.order.is_some();
+            if is_own { Ok(Some(record.clone())) } else { Err(CannotTell::RuleChanged) }
+        }
+        Some(Stored::Mark(placeholder)) => {
+            if env.now > placeholder.until {
+                return Ok(None);
+            }
+
+            // Up to 0.5.0, observe mode stored a placeholder (a `Mark`) instead of a record.
+            let stands_for_record = matches!(placeholder.kind, PlaceholderKind::Observed { .. })
+                && placeholder.counts(&subject.namespace, env.now);
+            if stands_for_record {
+                Ok(placeholder.record_for(&run.claim, run.began_at))
+            } else {
+                Err(CannotTell::RuleChanged)
+            }
+        }
+    }
+}
+
+/// Moves `run` to the storage name of `location`. Drops its response, whose encryption is bound to
+/// the storage name that it had before.
+fn redirect(run: &mut ObservedRun, location: Subject) {
+    run.claim.subject = location;
+    if let Ok(outcome) = &mut run.result {
+        outcome.text.clear();
+    }
+}
+
+/// Marks `run` as a request that enforce mode would have rejected, and returns that forecast.
+fn reject(run: &mut ObservedRun, verdict: &Verdict) -> News {
+    let forecast = Forecast::new(run, Some(Answer::of(verdict)), None);
+    run.is_rejected = true;
+    News { forecast, replaces: None }
 }
 
 /// The claim that a gateway in enforce mode would have sent for `run`.

@@ -71,6 +71,12 @@ impl KeyUpdate {
         Some(ReadValue { version, stored: self.before?, moment })
     }
 
+    /// Whether the store must still write this update, or confirm that the key has no value. A
+    /// value that was just read, and stays as it is, needs no further compare-and-swap.
+    const fn needs_store(&self) -> bool {
+        self.written.is_some() || self.reading.is_none()
+    }
+
     /// The key's current value in the store.
     pub(super) fn current(&self) -> Option<&Stored> {
         match &self.written {
@@ -153,27 +159,19 @@ impl Driver {
             let answers = self.store.swap(Collection::Records, writes).await;
             for (planned, answer) in updates.into_iter().zip(answers) {
                 let identity = planned.identity;
-                let snapshot = match self.read_update_answer(planned, answer) {
-                    Ok(RoundResult::DecideAgain(snapshot)) => snapshot,
-                    Ok(RoundResult::Finished(update)) => {
-                        results.insert(identity, Ok(update));
-                        continue;
+                let result = match self.read_update_answer(planned, answer) {
+                    Ok(RoundResult::Finished(update)) => Ok(update),
+                    Ok(RoundResult::DecideAgain(snapshot)) => {
+                        let (planned, write) = plan(snapshot);
+                        if planned.update.needs_store() {
+                            next_round.push((planned, write));
+                            continue;
+                        }
+                        Ok(planned.update)
                     }
-                    Err(error) => {
-                        results.insert(identity, Err(error));
-                        continue;
-                    }
+                    Err(error) => Err(error),
                 };
-
-                let has_value = snapshot.reading.is_some();
-                let (planned, write) = plan(snapshot);
-                if has_value && planned.update.written.is_none() {
-                    // Nothing to write, and the key's value was just read, so skip the next
-                    // compare-and-swap.
-                    results.insert(identity, Ok(planned.update));
-                } else {
-                    next_round.push((planned, write));
-                }
+                results.insert(identity, result);
             }
         }
 
@@ -200,28 +198,21 @@ impl Driver {
             && now > record.expires_at()
         {
             let moment = Moment { now, ..self.moment() };
-            // While the store's clock is distrusted, some records are kept past their expiry. Never
-            // replace those.
             if !record.has_expired(now, moment.is_clock_in_doubt) {
+                // While the store's clock is distrusted, some records are kept past their expiry.
+                // Never replace those.
                 new_value = None;
-            }
-            if new_value.is_some() {
+            } else if new_value.is_some() {
                 replaced_expiry = Expiry::of(write.name, record, moment);
             }
-            if replaced_expiry.is_some() {
-                write.counts.add(Counter::ExpiredUnresolved, 1);
-            }
+        }
+        if replaced_expiry.is_some() {
+            write.counts.add(Counter::ExpiredUnresolved, 1);
         }
 
         let mut written = None;
         if let Some(new_value) = new_value {
-            let (kept, bytes) = match new_value.clone() {
-                Stored::Mark(placeholder) => {
-                    (Kept::Until(placeholder.until), encode_placeholder(placeholder))
-                }
-                Stored::Record(record) => (records::kept(&record), encode_record(record)),
-            };
-            let value = Value::new(bytes);
+            let (value, kept) = encode(new_value.clone());
             written = Some(Replacement { version: value.version, stored: new_value });
             write.change = Change::Put(value, kept);
             write.void_after = now.plus(WRITE_LIVES_US);
@@ -265,5 +256,19 @@ impl Driver {
                 RoundResult::DecideAgain(Snapshot::nothing(identity, now))
             }
         })
+    }
+}
+
+/// Encodes `stored` with a new version, and says how long the store keeps it.
+fn encode(stored: Stored) -> (Value, Kept) {
+    match stored {
+        Stored::Mark(placeholder) => {
+            let kept = Kept::Until(placeholder.until);
+            (Value::new(encode_placeholder(placeholder)), kept)
+        }
+        Stored::Record(record) => {
+            let kept = records::kept(&record);
+            (Value::new(encode_record(record)), kept)
+        }
     }
 }

@@ -121,6 +121,25 @@ impl Stamps {
         is_stale || self.moved_to.initialized()
     }
 
+    /// Why nobody may use the store, now that this server has read `stamp`: its data has moved, or
+    /// a copy has only partly filled it. Remembers a move for all later calls.
+    fn refusal_after(&self, stamp: &StoreStamp) -> Option<StoreError> {
+        if let Some(address) = &stamp.moved_to {
+            let _seen_before = self.moved_to.set(address.clone());
+        }
+
+        match self.moved_to.get() {
+            Some(address) => Some(StoreError::moved(address)),
+            None => stamps::refusal(stamp),
+        }
+    }
+
+    fn note_successful_check(&self, part: usize, evictions: &Evictions, began_at: StoreTime) {
+        let mut known = self.known();
+        known.evictions.insert(part, evictions.clone());
+        known.watched_at = known.watched_at.max(Some(began_at));
+    }
+
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock()
     }
@@ -270,32 +289,35 @@ impl Driver {
             });
         let (compared, lost_writes) = tokio::join!(comparing, self.lost_writes(parts, writes_max));
 
-        // Each `compared` has two layers of errors: the store's, and a refusal to use this store.
         let mut stamps = Vec::new();
         for (index, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
-            let compared = match lost_write {
-                Ok(None) => compared,
-                // The store has lost a write. The first data loss check did not know that, so
-                // repeat it to record the loss.
-                Ok(lost_write_at) => {
-                    let comparison = Comparison { lost_write_at, ..comparisons[index] };
-                    let compare =
-                        |text: Option<&str>, moment| self.compare_stamp(text, moment, comparison);
-                    self.side_data.update(Collection::Stamps, names[index], compare).await
-                }
+            let stamp = match lost_write {
+                // The two layers of errors are the store's, and a refusal to use this store.
+                Ok(None) => compared.flatten(),
+                Ok(Some(at)) => self.record_lost_write(names[index], comparisons[index], at).await,
                 Err(error) => Err(error),
             };
 
-            let stamp = compared.flatten();
             if let Ok(stamp) = &stamp {
                 self.remember_stamp(parts[index], stamp, &reports);
-                let mut known = self.stamps.known();
-                known.evictions.insert(parts[index], evictions.clone());
-                known.watched_at = known.watched_at.max(Some(began_at));
+                self.stamps.note_successful_check(parts[index], &evictions, began_at);
             }
             stamps.push(stamp);
         }
         stamps
+    }
+
+    /// Repeats the `comparison` with the stamp under `name`, because the first one did not know
+    /// that the store has lost a write. Returns the stamp, which now records that loss.
+    async fn record_lost_write(
+        &self,
+        name: Name,
+        comparison: Comparison<'_>,
+        written_at: StoreTime,
+    ) -> Result<StoreStamp, StoreError> {
+        let comparison = Comparison { lost_write_at: Some(written_at), ..comparison };
+        let compare = |text: Option<&str>, moment| self.compare_stamp(text, moment, comparison);
+        self.side_data.update(Collection::Stamps, name, compare).await.flatten()
     }
 
     /// For each of `parts`: what its stamp must be compared with.
@@ -337,15 +359,7 @@ impl Driver {
     ) -> (Option<Text>, Result<StoreStamp, StoreError>) {
         let stored = text.and_then(stamps::parse);
         let mut stamp = stored.clone().unwrap_or_else(|| new_stamp(moment));
-        if let Some(address) = &stamp.moved_to {
-            let _seen_before = self.stamps.moved_to.set(address.clone());
-        }
-        // Nobody may use a store that has moved, or that a copy has only partly filled.
-        let refusal = match self.stamps.moved_to.get() {
-            Some(address) => Some(StoreError::moved(address)),
-            None => stamps::refusal(&stamp),
-        };
-        if let Some(error) = refusal {
+        if let Some(error) = self.stamps.refusal_after(&stamp) {
             return (None, Err(error.while_open()));
         }
 

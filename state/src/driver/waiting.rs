@@ -81,13 +81,9 @@ impl Driver {
                 continue;
             }
 
-            // Write the pointers first. Rewrite a pointer with a new version even if it exists,
-            // since another server may be about to delete it.
+            // Write the pointers first, so that each key is always in the list or in the index.
             let names: Vec<_> = waiting.iter().map(|decoded| decoded.name).collect();
-            let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
-            for written in self.side_data().update_all(collection_of(kind), &names, put).await {
-                written?;
-            }
+            self.write_pointers(kind, &names).await?;
 
             let writes = waiting.into_iter().map(|decoded| self.unlisting(decoded)).collect();
             for answer in self.store.swap(Collection::Records, writes).await {
@@ -97,6 +93,13 @@ impl Driver {
             }
         }
         Ok(unlisted)
+    }
+
+    /// Adds `names` to the index of `kind`. Rewrites a pointer with a new version even if it
+    /// exists, since another server may be about to delete it.
+    async fn write_pointers(&self, kind: Waiting, names: &[Name]) -> Result<(), StoreError> {
+        let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
+        self.side_data().update_all(collection_of(kind), names, put).await.into_iter().collect()
     }
 
     /// Adds to the list of duplicates each ended session (`one_at_a_time`) whose last request has

@@ -74,6 +74,17 @@ enum Status {
     Failed(StoreError),
 }
 
+/// The stored value on which a decision rests.
+struct Premise {
+    /// The value's version. `None` if the key has no value.
+    expected: Option<Version>,
+    certainty: Certainty,
+    /// When the decision was made, by the store's clock.
+    moment: Moment,
+    /// Set if the record has expired with an unknown outcome, which the audit log must get.
+    expiry: Option<Expiry>,
+}
+
 /// What to remember about a write until the store answers.
 struct SentChange {
     /// The record's new version.
@@ -136,7 +147,6 @@ impl<'o> Transaction<'o> {
             Basis::Confirmed(content, moment) => (content, moment, Certainty::Confirmed),
         };
 
-        // `Some` if the record has expired with an unknown outcome, which the audit log must get.
         let expiry = content.record().and_then(|record| Expiry::of(self.name, record, moment));
         if expiry.is_some() && certainty == Certainty::Assumed {
             // The cached record may be stale. Read it first, so that a key that has an outcome by
@@ -150,15 +160,29 @@ impl<'o> Transaction<'o> {
         let original = may_decide_again.then(|| content.clone());
 
         let expected = content.version();
-        let Decision { record, has_changed, counts, replies, standings, incidents, updates } =
-            self.decide(content, moment, driver);
-        if self.other_keys.demand_for(record.as_ref(), &replies) {
+        let decision = self.decide(content, moment, driver);
+        if self.other_keys.demand_for(decision.record.as_ref(), &decision.replies) {
             // Discard this decision, and decide again after reading the label's other keys.
             // There is no copy if the value was only a guess, so read the record first.
             let Some(content) = original else { return Some(ask_for_record) };
             self.basis = Basis::Confirmed(content, moment);
             return None;
         }
+
+        self.carry_out(decision, Premise { expected, certainty, moment, expiry }, driver)
+    }
+
+    /// Keeps the replies of `decision`, and returns the request to the store that makes them valid.
+    /// `None` if they are valid already.
+    fn carry_out(
+        &mut self,
+        decision: Decision,
+        premise: Premise,
+        driver: &Driver,
+    ) -> Option<Write> {
+        let Premise { expected, certainty, moment, expiry } = premise;
+        let Decision { record, has_changed, counts, replies, standings, incidents, updates } =
+            decision;
         self.replies = replies;
         self.standings = standings;
         self.incidents = incidents;
@@ -317,27 +341,41 @@ impl<'o> Transaction<'o> {
         incidents: &mut Vec<Incident>,
         bookkeeping: &Bookkeeping,
     ) {
-        let error = match self.status {
-            Status::Succeeded => {
-                for incident in self.incidents {
-                    incident.log();
-                    incidents.push(incident);
-                }
-                bookkeeping.after_replies_are_final(self.updates, self.store_time);
-
-                for (operation, reply) in self.operations.iter().zip(self.replies) {
-                    results[operation.index] = Ok(reply);
-                }
-                for (operation, standing) in self.operations.iter().zip(self.standings) {
-                    standings[operation.index] = standing;
-                }
-                return;
-            }
-            Status::Failed(error) => error,
+        match &self.status {
+            Status::Succeeded => self.deliver_replies(results, standings, incidents, bookkeeping),
+            Status::Failed(error) => self.deliver_error(error, results, bookkeeping),
             // Every compare-and-swap attempt failed, because another server had changed the record.
-            Status::Unfinished => busy(),
-        };
+            Status::Unfinished => self.deliver_error(&busy(), results, bookkeeping),
+        }
+    }
 
+    fn deliver_replies(
+        self,
+        results: &mut [Result<Reply, StoreError>],
+        standings: &mut [Option<KeyStanding>],
+        incidents: &mut Vec<Incident>,
+        bookkeeping: &Bookkeeping,
+    ) {
+        for incident in self.incidents {
+            incident.log();
+            incidents.push(incident);
+        }
+        bookkeeping.after_replies_are_final(self.updates, self.store_time);
+
+        for (operation, reply) in self.operations.iter().zip(self.replies) {
+            results[operation.index] = Ok(reply);
+        }
+        for (operation, standing) in self.operations.iter().zip(self.standings) {
+            standings[operation.index] = standing;
+        }
+    }
+
+    fn deliver_error(
+        &self,
+        error: &StoreError,
+        results: &mut [Result<Reply, StoreError>],
+        bookkeeping: &Bookkeeping,
+    ) {
         bookkeeping.after_write_is_unconfirmed(&self.updates);
         for operation in self.operations {
             results[operation.index] = Err(error.clone());
