@@ -9,7 +9,6 @@ use axum::body::Bytes;
 use latchkey_core::data_loss::SeenStamp;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::questions::AskedRules;
-use latchkey_core::record::Subject;
 use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::wire::state_v1::{
     Alone, BatchReply, Failed, FailureCode, Gateway, Operation as OperationMessage,
@@ -93,19 +92,29 @@ impl Batch {
             return Ok(());
         }
 
-        // The first release's filters do not name their namespace.
-        let gateway_namespace = gateway
-            .map(|gateway| &gateway.namespace)
-            .filter(|name| (1..=TEXT_BYTES_MAX).contains(&name.len()));
-        let subjects = self.operations.iter().flatten().filter_map(subjects).flatten();
-        let mut namespaces = subjects.map(|subject| &subject.namespace).chain(gateway_namespace);
-
-        if let Some(forbidden) = namespaces.find(|name| !access.allows(name)) {
-            let error = CallError::Namespace(forbidden.clone());
+        if let Some(forbidden) = self.first_forbidden_namespace(gateway, access) {
+            let error = CallError::Namespace(forbidden.to_owned());
             access.log_once(&error.detail());
             return Err(error);
         }
         Ok(())
+    }
+
+    fn first_forbidden_namespace<'a>(
+        &'a self,
+        gateway: Option<&'a Gateway>,
+        access: &Access,
+    ) -> Option<&'a str> {
+        for operation in self.operations.iter().flatten() {
+            if let Some(namespace) = forbidden_namespace_of_key(operation, access) {
+                return Some(namespace);
+            }
+        }
+
+        let namespace = gateway?.namespace.as_str();
+        // The first release's filters do not name their namespace.
+        let is_named = (1..=TEXT_BYTES_MAX).contains(&namespace.len());
+        if is_named && !access.allows(namespace) { Some(namespace) } else { None }
     }
 
     /// Splits the batch into what is needed later to encode the reply, and the valid operations for
@@ -132,12 +141,15 @@ impl Batch {
     }
 }
 
-/// The names of the operation's key: those under a claim's earlier configurations, and the current
-/// one. Each can have another namespace.
-fn subjects(operation: &Operation) -> Option<impl Iterator<Item = &Subject>> {
+/// The first namespace of the operation's key that `access` does not allow. A claim also names its
+/// key under earlier configurations, and each of these can have another namespace.
+fn forbidden_namespace_of_key<'a>(operation: &'a Operation, access: &Access) -> Option<&'a str> {
     let Event::Filter { event, .. } = &operation.event else { return None };
     let previous = if let FilterEvent::Claim(claim) = event { &claim.previous[..] } else { &[] };
-    Some(previous.iter().chain([event.subject()]))
+
+    let mut subjects = previous.iter().chain([event.subject()]);
+    let forbidden = subjects.find(|subject| !access.allows(&subject.namespace))?;
+    Some(forbidden.namespace.as_str())
 }
 
 /// Whether this server resolves an unknown outcome of the operation's key by asking the service.
@@ -170,7 +182,7 @@ impl Pending {
     pub(super) fn encode(
         self,
         applied: Applied,
-        sighting: Option<SeenStamp>,
+        seen_stamp: Option<SeenStamp>,
         meters: &Meters,
     ) -> (Vec<u8>, Vec<Note>) {
         let count = self.0.len();
@@ -204,11 +216,15 @@ impl Pending {
             notes.extend(result.note);
         }
 
-        // `sighting` is the store's id and last write time, which the gateway remembers to detect
-        // data loss. `asks_for_deliveries` lets claims omit the digests that recognise a followed
-        // redirect, because this server asks for them when it needs them.
-        let reply =
-            BatchReply { now_us: applied.now.0, results, sighting, asks_for_deliveries: true };
+        let reply = BatchReply {
+            now_us: applied.now.0,
+            results,
+            // The store's id and last write time, which the gateway remembers to detect data loss.
+            sighting: seen_stamp,
+            // Claims may omit the digests that recognise a followed redirect, because this server
+            // asks for them when it needs them.
+            asks_for_deliveries: true,
+        };
         (reply.encode_to_vec(), notes)
     }
 }

@@ -24,7 +24,7 @@ use super::{
     BatchResult, CallError, Endpoint, PROTOBUF, REQUEST_BYTES_MAX, Room, STORE_TIMEOUT, Tokens,
     authenticate, gateways,
 };
-use crate::statistics::Note;
+use crate::statistics::{Note, UnguardedCounts};
 use crate::{Applied, Incident, StoreError};
 
 /// An HTTP request whose caller is authenticated, and whose body has been read.
@@ -41,10 +41,7 @@ struct Received<'a> {
 struct GatewayCounts {
     /// Empty if the gateway has sent none, or one that is too long.
     namespace: String,
-    /// How many requests had no key.
-    unkeyed: u64,
-    /// How many requests could not claim their key, because the call to the server failed.
-    state_failures: u64,
+    unguarded: UnguardedCounts,
     /// Whether the filter reports what its clients got. If not, the server infers that.
     reports_results: bool,
 }
@@ -54,8 +51,10 @@ impl GatewayCounts {
         let is_valid = gateway.namespace.len() <= TEXT_BYTES_MAX;
         Self {
             namespace: if is_valid { gateway.namespace.clone() } else { String::new() },
-            unkeyed: gateway.unkeyed,
-            state_failures: gateway.state_failures,
+            unguarded: UnguardedCounts {
+                unkeyed: gateway.unkeyed,
+                state_failures: gateway.state_failures,
+            },
             reports_results: gateway.reports_results,
         }
     }
@@ -195,11 +194,10 @@ impl Endpoint {
         statistics.note(now, took, notes);
         self.note_for_reports(now, notes);
 
-        let unguarded = (gateway.unkeyed, gateway.state_failures);
-        statistics.note_unguarded(now, &gateway.namespace, unguarded);
+        statistics.note_unguarded(now, &gateway.namespace, gateway.unguarded);
         if !gateway.reports_results {
             statistics.infer_results(now, notes);
-            statistics.infer_results_without_claim(now, &gateway.namespace, unguarded);
+            statistics.infer_results_without_claim(now, &gateway.namespace, gateway.unguarded);
         }
 
         self.note_incidents(now, incidents);

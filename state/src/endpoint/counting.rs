@@ -62,6 +62,7 @@ impl Endpoint {
     async fn count_once(&self, names: &[Name]) -> Result<(), StoreError> {
         for chunk in names.chunks(RECEIPTS_AT_ONCE) {
             let calls = self.0.receipts.take_new(&self.0.driver, chunk).await;
+            // A call is an error if its receipt could not be written.
             let counting =
                 calls.into_iter().map(|call| async move { self.count_call(call?).await });
             for result in join_all(counting).await {
@@ -79,13 +80,8 @@ impl Endpoint {
             self.count_in_memory(&mut call, now);
         }
 
-        // The reports have aged while the call waited for its receipt.
         let Call { id, bytes, arrived_at, mut reported, .. } = call;
-        let waited_us = now.since(arrived_at);
-        let observations = reported.observations.iter_mut().map(|(report, _)| report);
-        for report in observations.chain(&mut reported.refusals) {
-            report.ago_us = report.ago_us.saturating_add(waited_us);
-        }
+        add_to_ages(&mut reported, now.since(arrived_at));
 
         let namespace = reported.namespace.clone();
         let refusals = std::mem::take(&mut reported.refusals);
@@ -169,5 +165,15 @@ impl Endpoint {
             let unknown_caller = ["", NO_RULE, OTHERS];
             self.0.statistics.add(now_s, unknown_caller, Statistic::RejectedCalls, 1);
         }
+    }
+}
+
+/// Makes each report older by the time that its call has waited for its receipt.
+fn add_to_ages(reported: &mut Reported, waited_us: u64) {
+    for (observation, _run) in &mut reported.observations {
+        observation.ago_us = observation.ago_us.saturating_add(waited_us);
+    }
+    for refusal in &mut reported.refusals {
+        refusal.ago_us = refusal.ago_us.saturating_add(waited_us);
     }
 }

@@ -90,13 +90,22 @@ impl GatewaySeen {
     /// How long ago the worker last called.
     #[must_use]
     pub fn silence(&self) -> Duration {
-        now().saturating_duration_since(self.last_seen)
+        self.silence_at(now())
     }
 
     /// How long ago the worker first called.
     #[must_use]
     pub fn age(&self) -> Duration {
         now().saturating_duration_since(self.first_seen)
+    }
+
+    fn silence_at(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.last_seen)
+    }
+
+    /// What all workers of one gateway have in common.
+    fn namespace_and_node(&self) -> (String, String) {
+        (self.namespace.clone(), self.node.clone())
     }
 }
 
@@ -234,16 +243,17 @@ impl Gateways {
 /// Removes the workers that have been silent for too long. That is sooner if their gateway has a
 /// live worker.
 fn remove_gone(list: &mut Vec<GatewaySeen>, now: Instant) {
-    let silence = |worker: &GatewaySeen| now.saturating_duration_since(worker.last_seen);
-    let gateway = |worker: &GatewaySeen| (worker.namespace.clone(), worker.node.clone());
-
-    let live_gateways: BTreeSet<_> =
-        list.iter().filter(|worker| silence(worker) <= GATEWAY_LIVE).map(gateway).collect();
+    let mut live_gateways = BTreeSet::new();
+    for worker in &*list {
+        if worker.silence_at(now) <= GATEWAY_LIVE {
+            live_gateways.insert(worker.namespace_and_node());
+        }
+    }
 
     list.retain(|worker| {
-        let is_replaced = live_gateways.contains(&gateway(worker));
+        let is_replaced = live_gateways.contains(&worker.namespace_and_node());
         let limit = if is_replaced { REPLACED_AFTER } else { GONE_AFTER };
-        silence(worker) <= limit
+        worker.silence_at(now) <= limit
     });
 }
 

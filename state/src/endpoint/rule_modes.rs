@@ -22,6 +22,15 @@ pub struct RuleModes {
     pub observing: Vec<String>,
 }
 
+impl RuleModes {
+    /// Whether there are rules, and a filter can have this many, with names of these lengths.
+    fn is_plausible(&self) -> bool {
+        let count = self.enforcing.len() + self.observing.len();
+        let mut names = self.enforcing.iter().chain(&self.observing);
+        (1..=RULES_MAX).contains(&count) && names.all(|name| name.len() <= TEXT_BYTES_MAX)
+    }
+}
+
 /// A namespace, and the hash of a configuration in it.
 #[derive(Debug, PartialEq, Eq)]
 struct Configuration {
@@ -37,10 +46,7 @@ pub(super) struct Configurations(VecDeque<(Configuration, Arc<RuleModes>)>);
 impl Configurations {
     /// Remembers `rules`, unless there are none, or more than a filter can have.
     pub(super) fn note(&mut self, namespace: &str, hash: &[u8], rules: RuleModes) {
-        let names = || rules.enforcing.iter().chain(&rules.observing);
-        if !(1..=RULES_MAX).contains(&names().count())
-            || names().any(|name| name.len() > TEXT_BYTES_MAX)
-        {
+        if !rules.is_plausible() {
             return;
         }
 

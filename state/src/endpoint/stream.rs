@@ -115,11 +115,19 @@ impl CallStream {
                     self.ends_at = Some(Instant::now() + GRACE);
                     return Some(encode_message(GO_AWAY, &[]));
                 }
-                // A timeout, the end of the body and a broken connection all end the stream.
-                bytes = timeout_at(ends_at, self.body.next()) => self.buffered = bytes.ok()??.ok()?,
+                received = timeout_at(ends_at, self.body.next()) => {
+                    // A timeout, the end of the body and a broken connection all end the stream.
+                    let Ok(Some(Ok(bytes))) = received else { return None };
+                    self.buffered = bytes;
+                }
             }
         }
 
+        self.answer_call().await
+    }
+
+    /// Reads and serves the call that has begun to arrive. `None` if its header is late or invalid.
+    async fn answer_call(&mut self) -> Option<Bytes> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let Header { kind, length } = self.read_header(deadline).await?;
         let result = self.serve_call(kind, length, deadline).await;
@@ -133,9 +141,7 @@ impl CallStream {
                 // End the stream, since the rest of the request may be unread. Filters end it after
                 // a failure anyway.
                 self.ends_at = Some(Instant::now());
-                let is_not_applied = matches!(error, CallError::StoreLost(_));
-                let status = if is_not_applied { NOT_APPLIED } else { error.status().as_u16() };
-                encode_message(status, error.detail().as_bytes())
+                encode_error(&error)
             }
         })
     }
@@ -194,6 +200,12 @@ impl CallStream {
             self.buffered = more.and_then(Result::ok).ok_or(CallError::Incomplete)?;
         }
     }
+}
+
+fn encode_error(error: &CallError) -> Bytes {
+    let is_not_applied = matches!(error, CallError::StoreLost(_));
+    let status = if is_not_applied { NOT_APPLIED } else { error.status().as_u16() };
+    encode_message(status, error.detail().as_bytes())
 }
 
 /// A message for the filter: gRPC's prefix, an HTTP status in two bytes, and `body`.

@@ -6,7 +6,7 @@
 
 use latchkey_core::time::StoreTime;
 
-use super::gathered::UNGUARDED_MAX;
+use super::gathered::{UNGUARDED_MAX, UnguardedCounts};
 use super::{NO_RULE, Note, OTHERS, RequestResult, Statistic, Statistics, seconds};
 
 impl Statistics {
@@ -25,11 +25,10 @@ impl Statistics {
         &self,
         now: StoreTime,
         namespace: &str,
-        (unkeyed, state_failures): (u64, u64),
+        UnguardedCounts { unkeyed, state_failures }: UnguardedCounts,
     ) {
         // The filter reports only a total, so the rule and the client are unknown.
-        let (unknown_rule, unknown_client) = (NO_RULE, OTHERS);
-        let names = [namespace, unknown_rule, unknown_client];
+        let names = [namespace, NO_RULE, OTHERS];
         let counts =
             [(RequestResult::Unkeyed, unkeyed), (RequestResult::StateUnavailable, state_failures)];
 

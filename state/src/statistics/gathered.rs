@@ -28,6 +28,15 @@ pub const SPANS_MAX: usize = 10;
 /// worker can handle between two calls.
 pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
 
+/// A gateway's requests that have claimed no key.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct UnguardedCounts {
+    /// How many requests had no key.
+    pub(crate) unkeyed: u64,
+    /// How many requests could not claim their key, because the call to the server failed.
+    pub(crate) state_failures: u64,
+}
+
 /// This server's request statistics, which it counts in memory and flushes to the store.
 #[derive(Debug)]
 pub struct Statistics {
@@ -128,26 +137,7 @@ impl Statistics {
         let mut spans = self.lock();
         let span = self.span_at(&mut spans, at_s);
         for note in notes {
-            let (who, latency, upstream_failure) = match &note.counted {
-                CountedOperation::Claim(who) => {
-                    (who, Some(Statistic::ClaimTime(bucket(took))), None)
-                }
-                CountedOperation::Complete { who, upstream_failure } => {
-                    (who, Some(Statistic::CompleteTime(bucket(took))), *upstream_failure)
-                }
-                CountedOperation::Fail { who, upstream_failure } => (who, None, *upstream_failure),
-                CountedOperation::Other => continue,
-            };
-
-            for what in [note.what, note.detail(), latency].into_iter().flatten() {
-                span.add(at_s, who.names(), what, 1);
-            }
-            // An upstream's failure counts only if the operation that reports it counts.
-            if let Some(failure) = upstream_failure
-                && note.what.is_some()
-            {
-                span.add(at_s, who.names(), failure, 1);
-            }
+            count_operation(span, at_s, note, took);
         }
     }
 
@@ -231,7 +221,7 @@ impl Statistics {
         &self,
         now: StoreTime,
         namespace: &str,
-        (unkeyed, state_failures): (u64, u64),
+        UnguardedCounts { unkeyed, state_failures }: UnguardedCounts,
     ) {
         let at_s = seconds(now);
         // The gateway reports only totals, so the rule and the client are unknown.
@@ -260,5 +250,28 @@ impl Statistics {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Span>> {
         self.spans.lock()
+    }
+}
+
+/// Adds one operation's result, the store's latency and any failure of the upstream to `span`.
+fn count_operation(span: &mut Span, at_s: u64, note: &Note, took: Duration) {
+    let (who, latency, upstream_failure) = match &note.counted {
+        CountedOperation::Claim(who) => (who, Some(Statistic::ClaimTime(bucket(took))), None),
+        CountedOperation::Complete { who, upstream_failure } => {
+            (who, Some(Statistic::CompleteTime(bucket(took))), *upstream_failure)
+        }
+        CountedOperation::Fail { who, upstream_failure } => (who, None, *upstream_failure),
+        CountedOperation::Other => return,
+    };
+
+    for statistic in [note.what, note.detail(), latency].into_iter().flatten() {
+        span.add(at_s, who.names(), statistic, 1);
+    }
+
+    // An upstream's failure counts only if the operation that reports it counts.
+    if let Some(failure) = upstream_failure
+        && note.what.is_some()
+    {
+        span.add(at_s, who.names(), failure, 1);
     }
 }

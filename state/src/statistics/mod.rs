@@ -36,6 +36,7 @@ use crate::collections::{HOURS_KEPT_US, STATISTICS_KEPT_US};
 
 pub use crate::incidents::{NO_RULE, RULES_MAX};
 pub use counted::Counted;
+pub(crate) use gathered::UnguardedCounts;
 pub use gathered::{SPANS_MAX, Statistics};
 pub use hours::each_hour;
 pub use incidents::IncidentCounts;

@@ -92,27 +92,24 @@ pub async fn each_entry(
     let range = range.start.max(oldest_s)..range.end;
 
     let mut cursor = Some(cursor_before_minute(Width::Minute.start(range.start)));
-    let mut entry_bytes = largest_entry(driver, &range).await?;
-    let mut servers = USUAL_SERVERS;
+    let entry_bytes = largest_entry(driver, &range).await?;
+    let mut estimate = SizeEstimate { entry_bytes, servers: USUAL_SERVERS };
 
     while let Some(after) = cursor
         && let Some(left_s) = seconds_left_after(&after, &range)
     {
         // No entries follow the present, so a page of any size cannot read past such a range.
         let reaches_present = range.end > seconds(driver.moment().now);
-        let entries_needed = if reaches_present {
-            usize::MAX
+        let limit = if reaches_present {
+            estimate.entries_per_page()
         } else {
-            let minutes_left = left_s as usize / 60 + 1;
-            minutes_left.saturating_mul(servers)
+            estimate.entries_per_page().min(estimate.entries_within(left_s))
         };
-        let limit = entries_per_page(entry_bytes).min(entries_needed);
         let page = driver.side_data().texts(Collection::Statistics, cursor, limit).await?;
 
-        // Only a full page has a successor. If that is needed, size it for more servers.
+        // Only a full page has a successor.
         cursor = page.get(limit - 1).map(|(name, _)| *name);
-        entry_bytes = entry_bytes.max(page.iter().map(|(_, text)| text.len()).max());
-        servers = servers.saturating_mul(SERVERS_GROWTH_FACTOR);
+        estimate.adjust_after(&page);
 
         for (name, text) in &page {
             let start_s = kept::start_of(name);
@@ -137,10 +134,31 @@ fn seconds_left_after(cursor: &Name, range: &Range<u64>) -> Option<u64> {
     range.end.checked_sub(kept::start_of(cursor) + 1)
 }
 
-/// How many entries fit in a page, if the largest one has `entry_bytes`.
-fn entries_per_page(entry_bytes: Option<usize>) -> usize {
-    let entry_bytes = entry_bytes.unwrap_or(UNKNOWN_ENTRY_BYTES).max(1);
-    (PAGE_BYTES / entry_bytes).clamp(2, PAGE_ENTRIES_MAX)
+/// What a reader assumes about the stored minutes, to choose the size of its next page.
+struct SizeEstimate {
+    /// The size of the largest entry. `None` until a real size is known.
+    entry_bytes: Option<usize>,
+    servers: usize,
+}
+
+impl SizeEstimate {
+    fn entries_per_page(&self) -> usize {
+        let entry_bytes = self.entry_bytes.unwrap_or(UNKNOWN_ENTRY_BYTES).max(1);
+        (PAGE_BYTES / entry_bytes).clamp(2, PAGE_ENTRIES_MAX)
+    }
+
+    /// How many entries all servers have written for a time of `duration_s`.
+    const fn entries_within(&self, duration_s: u64) -> usize {
+        let minutes = duration_s as usize / 60 + 1;
+        minutes.saturating_mul(self.servers)
+    }
+
+    /// Learns the entries' size from `page`. If another page is needed, there are more servers.
+    fn adjust_after(&mut self, page: &[(Name, String)]) {
+        let largest_in_page = page.iter().map(|(_, text)| text.len()).max();
+        self.entry_bytes = self.entry_bytes.max(largest_in_page);
+        self.servers = self.servers.saturating_mul(SERVERS_GROWTH_FACTOR);
+    }
 }
 
 /// Calls `visit` with the sources of one stored minute, and with its counts within `range`.
