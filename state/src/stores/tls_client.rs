@@ -75,22 +75,26 @@ fn unusable(option: &'static str) -> impl Fn(String) -> StoreError {
 pub(super) fn advice(error: &std::io::Error) -> Option<&'static str> {
     let Error::InvalidCertificate(why) = error.get_ref()?.downcast_ref()? else { return None };
 
-    let advice = if matches!(
+    let has_wrong_name = matches!(
         why,
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
-    ) {
-        "Put a name that the certificate has into the URL. If it has none, as on Cloud SQL, name \
-         the instance's own authority with the option `ca`, and add `sslmode=verify-ca`"
-    } else if matches!(why, CertificateError::UnknownIssuer | CertificateError::BadSignature)
-        || is_webpki_error(why, &webpki::Error::CaUsedAsEndEntity)
-    {
-        "Name the file of its authority with the option `ca`. For a self-signed certificate, \
-         name that certificate. Any other certificate needs `CA:FALSE`"
-    } else if matches!(
+    );
+    let is_untrusted =
+        matches!(why, CertificateError::UnknownIssuer | CertificateError::BadSignature)
+            || is_webpki_error(why, &webpki::Error::CaUsedAsEndEntity);
+    let has_unsupported_algorithm = matches!(
         why,
         CertificateError::UnsupportedSignatureAlgorithmContext { .. }
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. }
-    ) {
+    );
+
+    let advice = if has_wrong_name {
+        "Put a name that the certificate has into the URL. If it has none, as on Cloud SQL, name \
+         the instance's own authority with the option `ca`, and add `sslmode=verify-ca`"
+    } else if is_untrusted {
+        "Name the file of its authority with the option `ca`. For a self-signed certificate, \
+         name that certificate. Any other certificate needs `CA:FALSE`"
+    } else if has_unsupported_algorithm {
         "Issue the certificates with RSA, with Ed25519, or with P-256 or P-384 and SHA-256 \
          or SHA-384"
     } else if is_webpki_error(why, &webpki::Error::UnsupportedCertVersion) {
@@ -129,6 +133,33 @@ impl Verifier {
         }
     }
 
+    /// Checks the dates of `certificate`, and that a trusted authority has signed it.
+    fn verify_chain(
+        &self,
+        certificate: &CertificateDer<'_>,
+        parsed: &ParsedCertificate<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let verified = verify_server_cert_signed_by_trust_anchor(
+            parsed,
+            &self.roots,
+            intermediates,
+            now,
+            self.algorithms.all,
+        );
+
+        // Accept a self-signed certificate that is in the CA file, although `openssl req -x509`
+        // marks it as an authority. webpki has checked its dates before it objects to that.
+        if let Err(Error::InvalidCertificate(why)) = &verified
+            && is_webpki_error(why, &webpki::Error::CaUsedAsEndEntity)
+            && self.private_authorities.contains(certificate)
+        {
+            return Ok(());
+        }
+        verified
+    }
+
     /// Whether a [legacy name](has_legacy_name), such as a certificate's common name, may match the
     /// host. rustls does not check such names against name constraints, so they need a private CA
     /// and a chain without constraints.
@@ -154,23 +185,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let parsed = ParsedCertificate::try_from(certificate)?;
-        let verified_chain = verify_server_cert_signed_by_trust_anchor(
-            &parsed,
-            &self.roots,
-            intermediates,
-            now,
-            self.algorithms.all,
-        );
-        match verified_chain {
-            // Accept a self-signed certificate that is in the CA file, although `openssl req -x509`
-            // marks it as an authority. webpki has checked its dates before it objects to that.
-            Err(Error::InvalidCertificate(why))
-                if is_webpki_error(&why, &webpki::Error::CaUsedAsEndEntity)
-                    && self.private_authorities.contains(certificate) => {}
-            // Every other error, such as an unknown issuer or an expired date, refuses the server.
-            Err(error) => return Err(error),
-            Ok(()) => {}
-        }
+        self.verify_chain(certificate, &parsed, intermediates, now)?;
 
         let has_name = |name: &ServerName<'_>| {
             verify_server_name(&parsed, name).is_ok()

@@ -283,9 +283,7 @@ impl FromStr for StoreUrl {
             return Err("it has `password=` before any `?`. Use the option `password_file`");
         }
 
-        let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let user = decode(user)?;
-        let password = decode(password)?;
+        let Login { user, password } = parse_login(login)?;
 
         let (hosts, path) = rest.split_once('/').unwrap_or((rest, ""));
         let hosts = hosts
@@ -294,21 +292,24 @@ impl FromStr for StoreUrl {
             .map(parse_host)
             .collect::<Result<_, _>>()?;
 
-        Ok(Self {
-            scheme,
-            hosts,
-            path: decode(path)?,
-            user: (!user.is_empty()).then_some(user),
-            password: (!password.is_empty()).then_some(password),
-            options,
-            must_exist: false,
-        })
+        Ok(Self { scheme, hosts, path: decode(path)?, user, password, options, must_exist: false })
     }
 }
 
 fn decode(text: &str) -> Result<String, &'static str> {
     let decoded = percent_decode_str(text).decode_utf8().map_err(|_| "it is not UTF-8")?;
     Ok(decoded.into_owned())
+}
+
+/// Parses `user:password`. An empty user or password counts as missing.
+fn parse_login(text: &str) -> Result<Login, &'static str> {
+    let (user, password) = text.split_once(':').unwrap_or((text, ""));
+    let user = decode(user)?;
+    let password = decode(password)?;
+    Ok(Login {
+        user: (!user.is_empty()).then_some(user),
+        password: (!password.is_empty()).then_some(password),
+    })
 }
 
 fn parse_options(query: &str) -> Result<BTreeMap<String, String>, &'static str> {

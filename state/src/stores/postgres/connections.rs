@@ -229,16 +229,7 @@ impl Inner {
             }
         };
         let Ok(rows) = timeout(limit + GRACE, exchange).await else {
-            // The other connections use the same network path, so replace them too.
-            self.state().pool.close_older(began);
-            self.state().has_abandoned = true;
-
-            // Cancel a query: a Postgres session that waits for a lock does not notice that its
-            // client is gone. Compare-and-swaps have a lock timeout, and if cancelled would not
-            // wait for a synchronous standby.
-            if matches!(weight, Weight::Query | Weight::Slow) && slot.is_alone() {
-                let _may_be_gone = timeout(GRACE, connection.cancel()).await;
-            }
+            self.abandon(slot, weight, began).await;
             return Err(late(limit));
         };
 
@@ -248,6 +239,20 @@ impl Inner {
             Err(_) => self.state().pool.close(slot),
         }
         rows
+    }
+
+    /// Gives up on the request in `slot`, which Postgres has not answered since `began`.
+    async fn abandon(&self, slot: &Slot, weight: Weight, began: Instant) {
+        // The other connections use the same network path, so replace them too.
+        self.state().pool.close_older(began);
+        self.state().has_abandoned = true;
+
+        // Cancel a query: a Postgres session that waits for a lock does not notice that its client
+        // is gone. Compare-and-swaps have a lock timeout, and if cancelled would not wait for a
+        // synchronous standby.
+        if matches!(weight, Weight::Query | Weight::Slow) && slot.is_alone() {
+            let _may_be_gone = timeout(GRACE, slot.connection().cancel()).await;
+        }
     }
 
     /// Converts the `error` of a request, and remembers a lock timeout or damage for later

@@ -73,15 +73,23 @@ pub(super) fn cannot_connect(error: &Error) -> StoreError {
     }
 
     let why = reason(error);
-    // Match the text, because `tokio_postgres` has no error code for a server without TLS.
-    let no_tls_advice = why.ends_with("server does not support TLS").then_some(
-        "Switch TLS on in Postgres. If a proxy next to Latchkey encrypts the connection, or you \
-         trust the network, add `sslmode=disable` to the URL",
-    );
-    match io_error.and_then(tls_client::advice).or(no_tls_advice) {
+    match tls_advice(io_error, &why) {
         Some(advice) => StoreError::Unfit(format!("{why}. {advice}")),
         None => StoreError::Unfit(why),
     }
+}
+
+/// What to do if the connection has failed because of a certificate, or a server without TLS.
+fn tls_advice(io_error: Option<&io::Error>, why: &str) -> Option<&'static str> {
+    if let Some(advice) = io_error.and_then(tls_client::advice) {
+        return Some(advice);
+    }
+
+    // Match the text, because `tokio_postgres` has no error code for a server without TLS.
+    why.ends_with("server does not support TLS").then_some(
+        "Switch TLS on in Postgres. If a proxy next to Latchkey encrypts the connection, or you \
+         trust the network, add `sslmode=disable` to the URL",
+    )
 }
 
 fn is_tls_error(error: &io::Error) -> bool {

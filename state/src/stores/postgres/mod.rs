@@ -80,6 +80,36 @@ impl PostgresStore {
         let rows = self.connections.send(script, Weight::Swap).await?;
         reads::results(reads, &rows)
     }
+
+    /// Sends `writes` to the stored procedure, and the `additions` right behind them.
+    async fn write(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: &[Addition],
+    ) -> Result<Answers, StoreError> {
+        let lock_timeout = self.connections.lock_timeout();
+        // The last four arguments are only placeholders for the procedure's results.
+        let call = format!(
+            "CALL {}.swap('{}ms', $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, '{{}}', '{{}}')",
+            self.schema,
+            lock_timeout.as_millis()
+        );
+        let weight = if writes.iter().any(Write::is_large) { Weight::Large } else { Weight::Swap };
+        let script = additions::script(&self.schema, lock_timeout, collection, &writes, additions);
+        let (batch, parameters) = Batch::new(collection, writes);
+        let request = SwapAndAdd { swap: Statement { text: call, parameters }, additions: script };
+
+        let rows = self.connections.send(request, weight).await?;
+
+        let SwapAndAddRow { swap, added_versions } = &rows[0];
+        let results = batch.results(swap);
+        let added = additions
+            .iter()
+            .map(|addition| added_versions.contains(&addition.value.version.0.cast_signed()))
+            .collect();
+        Ok(Answers { results, added })
+    }
 }
 
 #[async_trait]
@@ -112,30 +142,8 @@ impl Store for PostgresStore {
             };
         }
 
-        let lock_timeout = self.connections.lock_timeout();
-        // The last four arguments are only placeholders for the procedure's results.
-        let call = format!(
-            "CALL {}.swap('{}ms', $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, '{{}}', '{{}}')",
-            self.schema,
-            lock_timeout.as_millis()
-        );
-        let weight = if writes.iter().any(Write::is_large) { Weight::Large } else { Weight::Swap };
-        let script = additions::script(&self.schema, lock_timeout, collection, &writes, additions);
-        let (batch, parameters) = Batch::new(collection, writes);
-        let request = SwapAndAdd { swap: Statement { text: call, parameters }, additions: script };
-
-        let rows = match self.connections.send(request, weight).await {
-            Ok(rows) => rows,
-            Err(error) => return Answers::failed(error, write_count, additions),
-        };
-
-        let SwapAndAddRow { swap, added_versions } = &rows[0];
-        let results = batch.results(swap);
-        let added = additions
-            .iter()
-            .map(|addition| added_versions.contains(&addition.value.version.0.cast_signed()))
-            .collect();
-        Answers { results, added }
+        let written = self.write(collection, writes, additions).await;
+        written.unwrap_or_else(|error| Answers::failed(error, write_count, additions))
     }
 
     async fn list(

@@ -1,8 +1,8 @@
 //! Creates Latchkey's schema in Postgres at the first start, and checks its version and the user's
 //! privileges at each start.
 
-use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Error, Row};
 
 use super::error::{cannot_connect, reason};
 use crate::StoreError;
@@ -20,25 +20,12 @@ pub(super) async fn prepare(
     schema: &str,
     must_exist: bool,
 ) -> Result<(), StoreError> {
-    let select = format!("SELECT version FROM {schema}.schema_version");
-    let mut selected = client.query_typed(&select, &[]).await;
-
+    let mut selected = select_version(client, schema).await;
     if selected.as_ref().is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE)) {
         if must_exist {
             return Err(StoreError::Absent);
         }
-        // The URL's option `schema` can choose another name than the script has.
-        let script = SCHEMA.replace(NAME_IN_SCRIPT, schema);
-        let created = client.batch_execute(&script).await;
-        // Read the version even if creating the schema failed: another server may have created it
-        // at the same time.
-        selected = client.query_typed(&select, &[]).await;
-        if selected.is_err()
-            && let Err(creation_error) = created
-        {
-            // The schema is still missing, and only the first error says why.
-            selected = Err(creation_error);
-        }
+        selected = create_and_select_version(client, schema).await;
     }
 
     let rows = match selected {
@@ -64,6 +51,26 @@ pub(super) async fn prepare(
             "the schema `{schema}` has version {other}, and this Latchkey needs {VERSION}. Use the \
              Latchkey that created it, or another schema with the option `schema`"
         ))),
+    }
+}
+
+async fn select_version(client: &Client, schema: &str) -> Result<Vec<Row>, Error> {
+    let select = format!("SELECT version FROM {schema}.schema_version");
+    client.query_typed(&select, &[]).await
+}
+
+async fn create_and_select_version(client: &Client, schema: &str) -> Result<Vec<Row>, Error> {
+    // The URL's option `schema` can choose another name than the script has.
+    let script = SCHEMA.replace(NAME_IN_SCRIPT, schema);
+    let created = client.batch_execute(&script).await;
+
+    // Read the version even if creating the schema failed: another server may have created it at
+    // the same time.
+    let selected = select_version(client, schema).await;
+    match (created, selected) {
+        // The schema is still missing, and only the first error says why.
+        (Err(creation_error), Err(_)) => Err(creation_error),
+        (_, selected) => selected,
     }
 }
 

@@ -77,14 +77,7 @@ impl Settings {
         if !encrypted {
             url.warn_about(&tls_client::OPTIONS, "the connection has no TLS");
         }
-        let channel_binding = match url.option("channel_binding") {
-            None | Some("prefer") => ChannelBinding::Prefer,
-            Some("require") => ChannelBinding::Require,
-            Some("disable") => ChannelBinding::Disable,
-            Some(_) => {
-                return Err(url.invalid("`channel_binding` is `require`, `prefer` or `disable`"));
-            }
-        };
+        let channel_binding = channel_binding(url)?;
 
         config
             .channel_binding(channel_binding)
@@ -168,6 +161,15 @@ fn uses_tls(url: &StoreUrl) -> Result<bool, StoreError> {
             "this `sslmode` is unknown, or lets an attacker switch TLS off. Use \
              `sslmode=verify-full`",
         )),
+    }
+}
+
+fn channel_binding(url: &StoreUrl) -> Result<ChannelBinding, StoreError> {
+    match url.option("channel_binding") {
+        None | Some("prefer") => Ok(ChannelBinding::Prefer),
+        Some("require") => Ok(ChannelBinding::Require),
+        Some("disable") => Ok(ChannelBinding::Disable),
+        Some(_) => Err(url.invalid("`channel_binding` is `require`, `prefer` or `disable`")),
     }
 }
 

@@ -175,30 +175,38 @@ pub(super) async fn stream(
 /// Converts `error`, and adds advice. A wrong login, database, scheme or ACL becomes `Unfit`, which
 /// no retry mends. Anything else becomes the temporary `Down`, also a missing client certificate.
 fn explain(address: &Address, error: &RedisError) -> StoreError {
-    let unfit = |text| StoreError::Unfit(format!("Redis at {address} {text}"));
-    match (error.kind(), error.code()) {
-        (_, Some("ERR")) if error.to_string().contains("without any password") => {
-            unfit("has no password. Give it one with `requirepass`, or name its user in the URL")
-        }
-        (_, Some("ERR")) if error.to_string().contains("DB index") => {
-            unfit("has no such database. Check its number in the URL")
-        }
-        (_, Some("ERR")) if error.to_string().contains("SELECT is not allowed") => {
-            unfit("has only one database. Remove the number from the URL")
-        }
-        (_, Some("NOAUTH" | "WRONGPASS")) => {
-            unfit("refused the login. Check the user and the password")
-        }
-        (ErrorKind::Server(ServerErrorKind::CrossSlot), _) => {
-            unfit("has several shards. Add `+cluster` to the scheme of its URL")
-        }
-        _ if error.to_string().contains("CertificateRequired") => StoreError::Down(format!(
+    let text = error.to_string();
+    if let Some(mistake) = mistake_in_url(error, &text) {
+        return StoreError::Unfit(format!("Redis at {address} {mistake}"));
+    }
+
+    if text.contains("CertificateRequired") {
+        return StoreError::Down(format!(
             "Redis at {address} needs a client certificate. Name its files with the options \
              `cert` and `key`"
-        )),
-        _ => forbidden(&error.to_string())
-            .unwrap_or_else(|| StoreError::Down(format!("Redis at {address}: {error}"))),
+        ));
     }
+    forbidden(&text).unwrap_or_else(|| StoreError::Down(format!("Redis at {address}: {error}")))
+}
+
+/// What is wrong with the login, database or scheme, if `error` and its `text` show that.
+fn mistake_in_url(error: &RedisError, text: &str) -> Option<&'static str> {
+    Some(match (error.kind(), error.code()) {
+        (_, Some("ERR")) if text.contains("without any password") => {
+            "has no password. Give it one with `requirepass`, or name its user in the URL"
+        }
+        (_, Some("ERR")) if text.contains("DB index") => {
+            "has no such database. Check its number in the URL"
+        }
+        (_, Some("ERR")) if text.contains("SELECT is not allowed") => {
+            "has only one database. Remove the number from the URL"
+        }
+        (_, Some("NOAUTH" | "WRONGPASS")) => "refused the login. Check the user and the password",
+        (ErrorKind::Server(ServerErrorKind::CrossSlot), _) => {
+            "has several shards. Add `+cluster` to the scheme of its URL"
+        }
+        _ => return None,
+    })
 }
 
 /// The error for a command that is renamed, or that the ACL forbids. Matches the text, because

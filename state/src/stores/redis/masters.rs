@@ -145,14 +145,9 @@ impl Masters {
     pub(super) fn watch_policy(&self) {
         self.repeat(POLICY_INTERVAL, |this, deadline| async move {
             let servers = this.servers.working();
-            // Forget the servers that are gone. During an outage all seem gone, so forget none
-            // then.
+            // During an outage all servers seem gone, so forget none then.
             if !servers.is_empty() {
-                let is_present = |address: &str| {
-                    servers.iter().any(|server| server.address().to_string() == address)
-                };
-                this.settings.risks.retain(is_present);
-                this.settings.evictions.lock().retain(|address, _| is_present(address));
+                forget_other_servers(&this.settings, &servers);
             }
 
             for server in servers {
@@ -273,15 +268,7 @@ impl Masters {
         // until now.
         master.record_reply();
 
-        // The script returns each write's error in its reply, so look there for a forbidden
-        // command.
-        for result in reply.as_sequence().unwrap_or_default() {
-            if let Value::ServerError(error) = result
-                && let Some(error) = forbidden(&error.to_string())
-            {
-                return Err(error);
-            }
-        }
+        ensure_nothing_is_forbidden(&reply)?;
         Ok(master)
     }
 
@@ -305,6 +292,27 @@ impl Masters {
     fn deadline(&self) -> Instant {
         Instant::now() + self.0.settings.connect_timeout()
     }
+}
+
+/// Drops the risks and the eviction counts of all servers that are not among `present`.
+fn forget_other_servers(settings: &Settings, present: &[Arc<Connection>]) {
+    let is_present =
+        |address: &str| present.iter().any(|server| server.address().to_string() == address);
+    settings.risks.retain(is_present);
+    settings.evictions.lock().retain(|address, _| is_present(address));
+}
+
+/// Fails if Redis forbids a command of the write script. The script returns each write's error in
+/// its `reply`, and does not fail itself.
+fn ensure_nothing_is_forbidden(reply: &Value) -> Result<(), StoreError> {
+    for result in reply.as_sequence().unwrap_or_default() {
+        if let Value::ServerError(error) = result
+            && let Some(error) = forbidden(&error.to_string())
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 fn unnamed_nodes(address: &Address) -> StoreError {

@@ -57,6 +57,12 @@ pub struct RedisStore {
 /// requests.
 const SMALL_PAGE: usize = 32;
 
+/// A write, and its index in the batch.
+struct IndexedWrite {
+    index: usize,
+    write: Write,
+}
+
 /// What one group of shards has answered: the results of its writes, and the extra entries that it
 /// has created, each by its index in the batch.
 struct GroupAnswers {
@@ -91,7 +97,7 @@ impl RedisStore {
         &self,
         group: usize,
         collection: Collection,
-        writes: Vec<(usize, Write)>,
+        writes: Vec<IndexedWrite>,
         additions: &[Addition],
     ) -> GroupAnswers {
         let mut sent_additions = Vec::new();
@@ -99,30 +105,31 @@ impl RedisStore {
         for (index, addition) in additions.iter().enumerate() {
             if self.masters.group(addition.name.shard()) == group
                 && let Ok(write_index) =
-                    writes.binary_search_by_key(&addition.write, |(index, _)| *index)
+                    writes.binary_search_by_key(&addition.write, |indexed| indexed.index)
             {
                 sent_additions.push(DependentAddition { write_index, addition });
                 sent_indexes.push(index);
             }
         }
 
-        let call = Call::new(collection, writes.iter().map(|(_, write)| write))
+        let call = Call::new(collection, writes.iter().map(|indexed| &indexed.write))
             .with_additions(&sent_additions);
-        let is_large = writes.iter().any(|(_, write)| write.is_large());
+        let is_large = writes.iter().any(|indexed| indexed.write.is_large());
         let masters = if is_large { &self.bulk } else { &self.masters };
         let reply = masters.request(group, |redis| async move { call.run(&redis).await }).await;
         let answers = reply.and_then(|reply| script::parse_reply(reply, writes.len()));
 
-        let write_indexes = writes.into_iter().map(|(index, _)| index);
+        let write_indexes = writes.into_iter().map(|indexed| indexed.index);
         match answers {
-            Ok(Answers { results, added }) => GroupAnswers {
-                results: write_indexes.zip(results).collect(),
-                added_indexes: sent_indexes
-                    .into_iter()
-                    .zip(added)
-                    .filter_map(|(index, is_added)| is_added.then_some(index))
-                    .collect(),
-            },
+            Ok(Answers { results, added }) => {
+                let mut added_indexes = Vec::new();
+                for (index, is_added) in sent_indexes.into_iter().zip(added) {
+                    if is_added {
+                        added_indexes.push(index);
+                    }
+                }
+                GroupAnswers { results: write_indexes.zip(results).collect(), added_indexes }
+            }
             Err(error) => GroupAnswers {
                 results: write_indexes.map(|index| (index, Err(error.clone()))).collect(),
                 added_indexes: Vec::new(),
@@ -193,10 +200,14 @@ impl RedisStore {
         masters: &Masters,
         keys: &[Vec<u8>],
     ) -> Result<Vec<(Name, Value)>, StoreError> {
-        let shard = |key: &[u8]| keys::name(key).map_or(0, |name| name.shard());
-        let requests = keys
-            .chunk_by(|key, next| masters.group(shard(key)) == masters.group(shard(next)))
-            .map(|keys| Self::read(masters, shard(&keys[0]), redis::cmd("MGET").arg(keys).take()));
+        // One `MGET` for each group of shards.
+        let mut requests = Vec::new();
+        let groups = keys
+            .chunk_by(|key, next| masters.group(shard_of(key)) == masters.group(shard_of(next)));
+        for keys in groups {
+            let command = redis::cmd("MGET").arg(keys).take();
+            requests.push(Self::read(masters, shard_of(&keys[0]), command));
+        }
         let replies = try_join_all(requests).await?.into_iter().flatten();
 
         let mut entries = Vec::new();
@@ -238,7 +249,7 @@ impl Store for RedisStore {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (index, write) in writes.into_iter().enumerate() {
             let group = self.masters.group(write.name.shard());
-            groups.entry(group).or_default().push((index, write));
+            groups.entry(group).or_default().push(IndexedWrite { index, write });
         }
         let swaps = groups
             .into_iter()
@@ -342,6 +353,10 @@ impl Store for RedisStore {
     fn parts(&self) -> usize {
         self.masters.groups().count()
     }
+}
+
+fn shard_of(key: &[u8]) -> usize {
+    keys::name(key).map_or(0, |name| name.shard())
 }
 
 /// The memory of one Redis server, from its reply to `INFO`.

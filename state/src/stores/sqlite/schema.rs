@@ -118,13 +118,18 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFil
         .into());
     }
 
-    connection.pragma_update(None, "synchronous", synchronous).map_err(store_error)?;
-    // What was deleted must not stay in the file.
-    connection.pragma_update(None, "secure_delete", "on").map_err(store_error)?;
-    if has_small_pages(&connection).map_err(store_error)? {
-        connection.pragma_update(None, "wal_autocheckpoint", LOG_PAGES).map_err(store_error)?;
-    }
+    configure_writes(&connection, synchronous).map_err(store_error)?;
     Ok(connection)
+}
+
+fn configure_writes(connection: &Connection, synchronous: &str) -> rusqlite::Result<()> {
+    connection.pragma_update(None, "synchronous", synchronous)?;
+    // What was deleted must not stay in the file.
+    connection.pragma_update(None, "secure_delete", "on")?;
+    if has_small_pages(connection)? {
+        connection.pragma_update(None, "wal_autocheckpoint", LOG_PAGES)?;
+    }
+    Ok(())
 }
 
 /// Whether the file has pages of [`PAGE_BYTES`]. Files that 0.3.0 or an older version has created
@@ -176,13 +181,19 @@ pub(super) fn keep_log(connection: &Connection, keep: bool) -> rusqlite::Result<
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep).map(drop)
 }
 
-/// Truncates the write-ahead log, which still holds deleted values. Returns `true` if a reader has
-/// prevented that, and `false` if the log is empty now.
-pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
+/// The result of an attempt to truncate the write-ahead log.
+pub(super) enum Truncation {
+    Done,
+    BlockedByReader,
+}
+
+/// Truncates the write-ahead log, which still holds deleted values.
+pub(super) fn truncate_log(connection: &Connection) -> rusqlite::Result<Truncation> {
     connection.busy_timeout(Duration::ZERO)?;
-    let is_blocked = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
+    let is_blocked: rusqlite::Result<bool> =
+        connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
     connection.busy_timeout(BUSY_TIMEOUT)?;
-    is_blocked
+    Ok(if is_blocked? { Truncation::BlockedByReader } else { Truncation::Done })
 }
 
 /// Creates the schema in a new file, or says why the file cannot be used.

@@ -16,7 +16,7 @@ use super::background_check::StepLock;
 use super::damage::Damage;
 use super::overwrites::OverwriteDetector;
 use super::rows::Rows;
-use super::schema::{empty_log, has_small_pages, keep_log};
+use super::schema::{Truncation, has_small_pages, keep_log, truncate_log};
 use crate::stores::KEPT_LONGER_US;
 use crate::stores::clock::wall_time;
 use crate::{Addition, Answers, Change, Collection, Entry, StoreError, SwapResult, Swapped, Write};
@@ -157,10 +157,7 @@ impl WriterThread {
     /// nothing is written.
     fn run_batch(&mut self, mut jobs: Vec<Job>) {
         self.overwrites.before_write(&self.connection, &self.damage);
-        let committed = self
-            .damage
-            .ensure_none()
-            .and_then(|()| self.commit(&mut jobs).map_err(|error| self.damage.explain(&error)));
+        let committed = self.commit_unless_damaged(&mut jobs);
         if let Ok(results) = &committed
             && results.iter().any(|result| matches!(result, JobResult::DropExpired(_)))
         {
@@ -181,6 +178,11 @@ impl WriterThread {
                 }
             }
         }
+    }
+
+    fn commit_unless_damaged(&mut self, jobs: &mut [Job]) -> Result<Vec<JobResult>, StoreError> {
+        self.damage.ensure_none()?;
+        self.commit(jobs).map_err(|error| self.damage.explain(&error))
     }
 
     /// Runs `jobs` in one transaction, and commits it.
@@ -206,15 +208,15 @@ impl WriterThread {
     /// Truncates the WAL, and warns if another program's reader keeps preventing that.
     fn empty_log(&mut self) {
         let now = Instant::now();
-        let is_blocked = {
+        let truncation = {
             // Pause the background check for damage, whose reads would block the checkpoint.
             let _check_waits = self.step_lock.lock();
-            empty_log(&self.connection)
+            truncate_log(&self.connection)
         };
 
-        match is_blocked {
-            Ok(false) => self.reader_warning_due = None,
-            Ok(true) => {
+        match truncation {
+            Ok(Truncation::Done) => self.reader_warning_due = None,
+            Ok(Truncation::BlockedByReader) => {
                 let due = *self.reader_warning_due.get_or_insert(now + READER_WARNING_DELAY);
                 if now >= due {
                     self.reader_warning_due = Some(now + WARNING_INTERVAL);
@@ -268,10 +270,13 @@ impl Job {
 
                 let mut added = Vec::with_capacity(additions.len());
                 for addition in &*additions {
-                    let is_added = swapped[addition.write] == Swapped::Done
-                        && swap(rows, addition.collection, addition.to_write(), now, counts)?
-                            == Swapped::Done;
-                    added.push(is_added);
+                    if swapped[addition.write] == Swapped::Done {
+                        let result =
+                            swap(rows, addition.collection, addition.to_write(), now, counts)?;
+                        added.push(result == Swapped::Done);
+                    } else {
+                        added.push(false);
+                    }
                 }
 
                 Ok(JobResult::Swap { swapped, added })
