@@ -178,16 +178,7 @@ impl ExpiryNotes {
         let listed = self.side_data.store.list(Collection::Expired, None, limit).await?;
         let names: Vec<_> = listed.into_iter().map(|(name, _)| name).collect();
 
-        // Returns what to write, and the expiry if this server has reserved it.
-        let take = |_, text: Option<&str>, moment: Moment| {
-            if let Some(mut expiry) = text.and_then(Expiry::parse)
-                && expiry.can_be_taken(age_us, moment.now)
-            {
-                expiry.taken_at_us = Some(moment.now.0);
-                return (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry));
-            }
-            (None, None)
-        };
+        let take = |_, text: Option<&str>, moment: Moment| reserve(text, age_us, moment.now);
 
         let mut taken = Vec::new();
         for answer in self.side_data.update_all(Collection::Expired, &names, take).await {
@@ -214,4 +205,16 @@ impl ExpiryNotes {
         };
         self.side_data.update_all(Collection::Expired, &names, finish).await.into_iter().collect()
     }
+}
+
+/// Reserves the queued expiry in `text` for this server, if it is at least `age_us` old and free.
+/// Returns what to write, and the reserved expiry.
+fn reserve(text: Option<&str>, age_us: u64, now: StoreTime) -> (Option<Text>, Option<Expiry>) {
+    let Some(mut expiry) = text.and_then(Expiry::parse) else { return (None, None) };
+    if !expiry.can_be_taken(age_us, now) {
+        return (None, None);
+    }
+
+    expiry.taken_at_us = Some(now.0);
+    (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry))
 }

@@ -42,11 +42,17 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
         "sqlite" if url.path.is_empty() => Err("it names no file".to_owned()),
         "sqlite" | "postgres" | "postgresql" => Ok(()),
         other if REDIS_SCHEMES.contains(&other) => Ok(()),
-        // A likely typo, such as `redis-cluster` for `redis+cluster`.
-        other if REDIS_SCHEMES.contains(&&*other.replace(['-', '_'], "+")) => {
-            Err(format!("write the scheme as `{}:`", other.replace(['-', '_'], "+")))
-        }
-        other => Err(format!("unknown store `{other}:`")),
+        other => Err(explain_unknown_scheme(other)),
+    }
+}
+
+fn explain_unknown_scheme(scheme: &str) -> String {
+    // A likely typo, such as `redis-cluster` for `redis+cluster`.
+    let corrected = scheme.replace(['-', '_'], "+");
+    if REDIS_SCHEMES.contains(&corrected.as_str()) {
+        format!("write the scheme as `{corrected}:`")
+    } else {
+        format!("unknown store `{scheme}:`")
     }
 }
 

@@ -80,17 +80,7 @@ impl Duplicates {
         // entry that pairs it with a later success replaces it.
         let outdated: BTreeSet<_> = duplicates.iter().filter_map(Duplicate::outdated).collect();
         duplicates.retain(|duplicate| !duplicate.is_withdrawn);
-
-        for Duplicate { cause, rule, request_id, .. } in &duplicates {
-            if *cause == Cause::Contradiction {
-                error!(
-                    rule,
-                    request_id,
-                    "the service has contradicted a key's result, or its own answer. \
-                     See `latchkey duplicates`"
-                );
-            }
-        }
+        log_contradictions(&duplicates);
 
         // Buffer the duplicates for the next flush first, because the caller can be cancelled
         // during the write.
@@ -144,26 +134,32 @@ impl Duplicates {
         let mut added = 0;
         while !rows.is_empty() {
             let chunk = rows.split_off(rows.len().saturating_sub(CHUNK));
-            let names: Vec<_> = chunk.iter().map(|(name, ..)| *name).collect();
-            let answers = self.table().add_all(chunk).await;
-
-            let mut result = Ok(());
-            for (name, answer) in names.into_iter().zip(answers) {
-                let had_no_entry = matches!(answer, Ok(None));
-                if had_no_entry {
-                    added += 1;
-                }
-                match answer {
-                    // The store has an entry under this name now, so it need not be written again.
-                    Ok(_) | Err(StoreError::Unreadable(_)) => {
-                        self.unwritten.lock().items_mut().remove(&name);
-                    }
-                    Err(error) => result = Err(error),
-                }
-            }
-            result?;
+            added += self.write_chunk(chunk).await?;
         }
         Ok(added)
+    }
+
+    /// Adds `rows` in one request, and takes the stored ones out of the buffer. Returns how many
+    /// were new.
+    async fn write_chunk(&self, rows: Vec<(Name, Duplicate, Kept)>) -> Result<u64, StoreError> {
+        let names: Vec<_> = rows.iter().map(|(name, ..)| *name).collect();
+        let answers = self.table().add_all(rows).await;
+
+        let mut added = 0;
+        let mut last_error = None;
+        for (name, answer) in names.into_iter().zip(answers) {
+            match answer {
+                Ok(None) => added += 1,
+                // The store already had an entry under this name.
+                Ok(Some(_)) | Err(StoreError::Unreadable(_)) => {}
+                Err(error) => {
+                    last_error = Some(error);
+                    continue;
+                }
+            }
+            self.unwritten.lock().items_mut().remove(&name);
+        }
+        last_error.map_or(Ok(added), Err)
     }
 
     /// Up to `limit` duplicates of `list` after the cursor `after`, the latest first. Only the last
@@ -308,5 +304,18 @@ impl Duplicates {
 
     fn table(&self) -> Table<Duplicate> {
         Table::new(&self.side_data, Collection::Duplicates)
+    }
+}
+
+fn log_contradictions(duplicates: &[Duplicate]) {
+    for Duplicate { cause, rule, request_id, .. } in duplicates {
+        if *cause == Cause::Contradiction {
+            error!(
+                rule,
+                request_id,
+                "the service has contradicted a key's result, or its own answer. \
+                 See `latchkey duplicates`"
+            );
+        }
     }
 }

@@ -41,6 +41,22 @@ struct OtherKey {
     record: Option<Record>,
 }
 
+impl OtherKey {
+    /// Prefers the `record`, which is more recent than the `note` in the label's history.
+    fn new(identity: Identity, note: LabelledKey, record: Option<Record>) -> Self {
+        let peer = match &record {
+            Some(record) => {
+                LabelPeer { note: LabelledKey::of(identity, record), is_open: record.unresolved() }
+            }
+            None => LabelPeer {
+                note: LabelledKey { standing: note.standing.without_record(), ..note },
+                is_open: false,
+            },
+        };
+        Self { peer, record }
+    }
+}
+
 impl LabelGroups {
     pub(crate) fn new(side_data: SideData, labels: Arc<Labels>) -> Self {
         Self { side_data, labels, paid_twice: AtomicU64::new(0) }
@@ -89,20 +105,8 @@ impl LabelGroups {
 
         let mut keys = Vec::new();
         for ((identity, note), record) in notes.into_iter().zip(records) {
-            // The record is more recent than the label's history, unless the key has since got
-            // another label.
             let record = record.filter(|record| record.subject.has_label_of(subject));
-            let peer = match &record {
-                Some(record) => LabelPeer {
-                    note: LabelledKey::of(identity, record),
-                    is_open: record.unresolved(),
-                },
-                None => LabelPeer {
-                    note: LabelledKey { standing: note.standing.without_record(), ..note },
-                    is_open: false,
-                },
-            };
-            keys.push(OtherKey { peer, record });
+            keys.push(OtherKey::new(identity, note, record));
         }
         Ok(keys)
     }
@@ -137,23 +141,20 @@ impl LabelGroups {
     /// Compares each key that has succeeded since the last call with the other keys of its label,
     /// and adds the double payments to the list of duplicates.
     pub(crate) async fn flush(&self, duplicates: &Duplicates) -> Result<(), StoreError> {
-        let mut result = Ok(());
-        for identity in self.labels.take_successes_to_compare() {
-            if result.is_ok() {
-                result = match self.list_second_successes(identity, duplicates).await {
-                    // Skip this key: an unreadable entry would fail every later call too.
-                    Err(StoreError::Unreadable(_)) => Ok(()),
-                    Ok(()) => Ok(()),
-                    Err(error) => Err(error),
-                };
-            }
-
-            // After a failure, keep this key and all further ones for the next call.
-            if result.is_err() {
-                self.labels.compare_later(identity);
+        let mut successes = self.labels.take_successes_to_compare().into_iter();
+        while let Some(identity) = successes.next() {
+            match self.list_second_successes(identity, duplicates).await {
+                // Skip a key with an unreadable entry, which would fail every later call too.
+                Ok(()) | Err(StoreError::Unreadable(_)) => {}
+                Err(error) => {
+                    // Keep this key and all further ones for the next call.
+                    self.labels.compare_later(identity);
+                    successes.for_each(|further| self.labels.compare_later(further));
+                    return Err(error);
+                }
             }
         }
-        result
+        Ok(())
     }
 
     /// Compares the key `identity` with the other keys of its label, and lists each double payment.

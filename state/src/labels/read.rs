@@ -35,6 +35,12 @@ impl<'a> Lookup<'a> {
         }
         lookups
     }
+
+    /// The name of the client's own history. `None` unless the `shared` history is full.
+    fn name_of_client_history(&self, shared: &Result<LabelHistory, StoreError>) -> Option<Name> {
+        let is_full = shared.as_ref().is_ok_and(|shared| shared.overflows_until_us.is_some());
+        is_full.then(|| stored::client_history_name(self.shared_name, self.client))
+    }
 }
 
 impl Labels {
@@ -62,13 +68,9 @@ impl Labels {
         let shared_names: Vec<_> = lookups.iter().map(|lookup| Some(lookup.shared_name)).collect();
         let shared_histories = self.read(&shared_names, seen).await;
 
-        // A full shared history continues in one history for each client.
         let mut client_names = Vec::with_capacity(subjects.len());
         for (lookup, shared) in lookups.iter().zip(&shared_histories) {
-            let is_full = shared.as_ref().is_ok_and(|shared| shared.overflows_until_us.is_some());
-            let name =
-                is_full.then(|| stored::client_history_name(lookup.shared_name, lookup.client));
-            client_names.push(name);
+            client_names.push(lookup.name_of_client_history(shared));
         }
         let client_histories = self.read(&client_names, seen).await;
 

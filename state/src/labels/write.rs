@@ -111,18 +111,21 @@ impl Labels {
 
         let answers = self.side_data.add_values(Collection::Labels, entries.clone()).await;
         for ((name, history, _), answer) in entries.into_iter().zip(answers) {
-            match answer {
+            let result = match answer {
                 Ok(Some(existing)) => {
                     known.insert(name, existing);
                     continue;
                 }
                 // There was no history, so the store has created ours.
-                Ok(None) => self.remember_created(name, history),
-                Err(_) => {}
-            }
+                Ok(None) => {
+                    self.remember_created(name, history);
+                    Ok(())
+                }
+                Err(error) => Err(error),
+            };
 
             pending.remove(&name);
-            results.insert(name, answer.map(drop));
+            results.insert(name, result);
         }
     }
 

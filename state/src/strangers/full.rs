@@ -8,10 +8,10 @@
 //! The server limits what such senders can store, but never evicts a held event, because its next
 //! delivery would run again. So a rule that is *full* of them refuses new events instead.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::operation::Claim;
-use latchkey_core::record::Subject;
+use latchkey_core::record::{Record, Subject};
 use latchkey_core::retention::strangers::Leftover;
 use latchkey_core::time::{SECOND_US, StoreTime};
 use tracing::{info, warn};
@@ -19,7 +19,8 @@ use tracing::{info, warn};
 use super::Strangers;
 use super::queue::{Item, Queue, QueueId, StoredBatch};
 use super::records::{STEP_ITEMS, name_from};
-use crate::StoreError;
+use crate::formats::records::VersionedRecord;
+use crate::{Name, StoreError};
 
 /// How often a rule's webhook events with an unknown outcome are recounted while they are at their
 /// limit, in µs. Counting reads all of their records.
@@ -92,13 +93,9 @@ impl Strangers {
             let records = self.read_records(names.collect()).await?;
 
             for item in step {
-                if let Some(name) = name_from(&item.name)
-                    && let Some(stored) = records.get(&name)
-                    && item.matches_version(stored.version)
-                    && now <= stored.record.expires_at()
-                {
+                if let Some(record) = still_held(item, &records, now) {
                     held += 1;
-                    first_held_subject.get_or_insert_with(|| stored.record.subject.clone());
+                    first_held_subject.get_or_insert_with(|| record.subject.clone());
                 } else {
                     outdated.insert(item);
                 }
@@ -133,4 +130,16 @@ impl Strangers {
             info!("a rule that had too many held events takes new events again");
         }
     }
+}
+
+/// The record of the queued event `item`. `None` if it is missing from `records`, or has changed or
+/// expired since it was queued.
+fn still_held<'a>(
+    item: &Item,
+    records: &'a BTreeMap<Name, VersionedRecord>,
+    now: StoreTime,
+) -> Option<&'a Record> {
+    let VersionedRecord { version, record } = records.get(&name_from(&item.name)?)?;
+    let is_still_held = item.matches_version(*version) && now <= record.expires_at();
+    is_still_held.then_some(record)
 }

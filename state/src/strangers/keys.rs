@@ -20,6 +20,16 @@ use crate::formats::records::VersionedRecord;
 use crate::labels::DroppedKey;
 use crate::{Change, Name, StoreError, SwapResult, Swapped, Write};
 
+/// What to remove for a key that leaves its queue.
+enum Eviction<'a> {
+    Nothing,
+    /// The record is gone, has expired or has another label by now. So the key only leaves the
+    /// history of the label with which it was queued.
+    OnlyFromLabel,
+    /// The record is deleted, and then the key leaves its label's history.
+    Record(&'a VersionedRecord),
+}
+
 impl Strangers {
     /// Deletes the record of each of `keys`, unless it has changed since it was queued.
     pub(super) async fn drop_keys(&self, keys: &[&DequeuedItem]) -> Result<(), StoreError> {
@@ -30,39 +40,14 @@ impl Strangers {
         let mut leaving_labels = Vec::new();
         for key in keys {
             let now = self.side_data.clocks.estimate(&key.name).now;
-
-            // Leave expired records to the expiry sweep, which tells operators of keys that expired
-            // unresolved.
-            let live = records.get(&key.name).filter(|stored| now <= stored.record.expires_at());
-            let Some(VersionedRecord { version, record }) = live else {
-                leaving_labels.extend(key.label_entry(now));
-                continue;
-            };
-
-            if !key.item.matches_version(*version) {
-                // Another request has taken the key. If its label differs, remove the key from
-                // the index of the old label's keys.
-                let history = label::history_name(&record.subject).map(Name);
-                if let Some(old) = key.label_entry(now)
-                    && Some(old.history) != history
-                {
-                    leaving_labels.push(old);
+            match key.eviction(records.get(&key.name), now) {
+                Eviction::Nothing => {}
+                Eviction::OnlyFromLabel => leaving_labels.extend(key.label_entry(now)),
+                Eviction::Record(stored) => {
+                    deletions.push(deletion(key.name, stored, now));
+                    evicting.push((key, &stored.record));
                 }
-                continue;
             }
-
-            // Never evict a webhook event that is blocked by an unknown outcome, even if an older
-            // server version has queued it for eviction.
-            if record.is_held_event() {
-                continue;
-            }
-
-            // Dropping a key that may have had an effect counts like its expiry without a result.
-            let expired_unresolved = record.is_missed_if_dropped().into();
-            let counts = Counts { expired_unresolved, ..Counts::default() };
-            let deletion = Write::decided_at(now, key.name, Some(*version), Change::Delete);
-            deletions.push(Write { counts, ..deletion });
-            evicting.push((key, record));
         }
 
         let answers = self.swap_records(deletions).await;
@@ -109,7 +94,40 @@ impl Strangers {
     }
 }
 
+/// The write that evicts the `stored` record. If the key may have had an effect, that counts like
+/// its expiry without a result.
+fn deletion(name: Name, stored: &VersionedRecord, now: StoreTime) -> Write {
+    let expired_unresolved = stored.record.is_missed_if_dropped().into();
+    let counts = Counts { expired_unresolved, ..Counts::default() };
+    Write { counts, ..Write::decided_at(now, name, Some(stored.version), Change::Delete) }
+}
+
 impl DequeuedItem {
+    /// Decides what to remove, given the record that is `stored` under this key's name.
+    fn eviction<'a>(&self, stored: Option<&'a VersionedRecord>, now: StoreTime) -> Eviction<'a> {
+        let Some(stored) = stored else { return Eviction::OnlyFromLabel };
+
+        // Leave expired records to the expiry sweep, which tells operators of keys that expired
+        // unresolved.
+        if now > stored.record.expires_at() {
+            return Eviction::OnlyFromLabel;
+        }
+
+        if !self.item.matches_version(stored.version) {
+            // Another request has taken the key.
+            let queued = self.item.label.as_ref().and_then(|label| name_from(&label.history));
+            let current = label::history_name(&stored.record.subject).map(Name);
+            return if queued == current { Eviction::Nothing } else { Eviction::OnlyFromLabel };
+        }
+
+        // Never evict a webhook event that is blocked by an unknown outcome, even if an older
+        // server version has queued it for eviction.
+        if stored.record.is_held_event() {
+            return Eviction::Nothing;
+        }
+        Eviction::Record(stored)
+    }
+
     /// The key to remove from the index of keys by label, given that its record is gone at `now`.
     fn label_entry(&self, now: StoreTime) -> Option<DroppedKey> {
         let label = self.item.label.as_ref()?;

@@ -113,12 +113,7 @@ impl Strangers {
             Plan::new(entries, items_max, &Outdated::default(), now)
         };
 
-        let mut needed_placeholders = Vec::new();
-        for group in plan.dequeued.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
-            let steps: Vec<_> =
-                group.chunks(STEP_ITEMS).map(|step| self.drop_items(step)).collect();
-            needed_placeholders.extend(try_join_all(steps).await?.into_iter().flatten());
-        }
+        let needed_placeholders = self.drop_in_steps(&plan.dequeued).await?;
 
         let are_replaced = self.replace_batches(&plan.changed_entries).await?;
         let mut state = self.lock();
@@ -131,6 +126,17 @@ impl Strangers {
         }
 
         Ok(if state.full.contains_key(&id) { Length::TooLong } else { plan.length })
+    }
+
+    /// Runs [`Self::drop_items`] for all of `items`, several steps at once.
+    async fn drop_in_steps(&self, items: &[DequeuedItem]) -> Result<Vec<DequeuedItem>, StoreError> {
+        let mut needed_placeholders = Vec::new();
+        for group in items.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
+            let steps: Vec<_> =
+                group.chunks(STEP_ITEMS).map(|step| self.drop_items(step)).collect();
+            needed_placeholders.extend(try_join_all(steps).await?.into_iter().flatten());
+        }
+        Ok(needed_placeholders)
     }
 
     /// Evicts the records and key pointers in `step`. Returns the pointers that their keys still

@@ -222,16 +222,20 @@ impl Log {
     /// Reserves `count` row numbers that this server has not used, and returns the first.
     fn reserve_numbers(&self, count: u64) -> u64 {
         let now = self.side_data.moment().now.0;
-        // A number is the time in µs, but always above this server's last one. `fetch_update`
-        // returns the previous last number, from which the first reserved one follows again.
-        let first_after = |last: u64| now.max(last + 1);
-        let reserve = |last: u64| Some(first_after(last) + count - 1);
-
         let last_number = &self.side_data.remembered().last_log_number;
-        last_number
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, reserve)
-            .map_or(now, first_after)
+
+        let updated = last_number.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |last| {
+            Some(number_after(last, now) + count - 1)
+        });
+        // The update never fails, and returns the number that was the last one before it.
+        let (Ok(previous_last) | Err(previous_last)) = updated;
+        number_after(previous_last, now)
     }
+}
+
+/// A row's number is the time in µs, but always above this server's `last` one.
+fn number_after(last: u64, now_us: u64) -> u64 {
+    now_us.max(last + 1)
 }
 
 /// The name in the store for a log row from a backup whose sequence number another row has taken.

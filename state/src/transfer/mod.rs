@@ -106,21 +106,12 @@ impl<'a> Filling<'a> {
         source: Option<&Found>,
     ) -> Result<Option<Self>, StoreError> {
         let stamps = stamps_of(store).await?;
-        if let Some(address) = stamps.iter().find_map(|stamp| stamp.moved_to.as_ref())
-            && let moved = find(store).await?
-            && !source.is_some_and(|source| source.includes(&moved))
-        {
-            return Err(StoreError::Unfit(format!(
-                "it has moved to {address}, and only `latchkey store copy --move` from there \
-                 brings all keys back. For any other source, name an empty store"
-            )));
+        if let Some(address) = stamps.iter().find_map(|stamp| stamp.moved_to.as_ref()) {
+            ensure_moves_back(store, address, source).await?;
         }
 
         let is_interrupted_copy = stamps.iter().any(|stamp| stamp.incomplete);
-        let must_not_lose = [Collection::Records, Collection::Tokens, Collection::Audit];
-        if !is_interrupted_copy
-            && (has_any(store, &must_not_lose).await? || is_served(store).await?)
-        {
+        if !is_interrupted_copy && is_in_use(store).await? {
             return Ok(None);
         }
 
@@ -184,6 +175,29 @@ impl PendingWrite {
         let change = Change::Put(value, self.entry.kept);
         Write { change, ..Write::check(self.entry.name, self.expected) }
     }
+}
+
+/// Fails unless `source` has all that `store` had when it moved to `address`.
+async fn ensure_moves_back(
+    store: &dyn Inventory,
+    address: &str,
+    source: Option<&Found>,
+) -> Result<(), StoreError> {
+    let moved = find(store).await?;
+    if source.is_some_and(|source| source.includes(&moved)) {
+        return Ok(());
+    }
+
+    Err(StoreError::Unfit(format!(
+        "it has moved to {address}, and only `latchkey store copy --move` from there brings all \
+         keys back. For any other source, name an empty store"
+    )))
+}
+
+/// Whether `store` has data that must not be lost, or a server uses it.
+async fn is_in_use(store: &dyn Inventory) -> Result<bool, StoreError> {
+    let must_not_lose = [Collection::Records, Collection::Tokens, Collection::Audit];
+    Ok(has_any(store, &must_not_lose).await? || is_served(store).await?)
 }
 
 /// The write that deletes `entry`, unless it has changed.
@@ -378,26 +392,35 @@ pub async fn copy_log_since(
 
     // Copy the audit log's hash chain before its entries. A block is written after the entries that
     // it signs, so no copied block lacks its entries.
-    for collection in [Collection::Chain, Collection::Audit] {
-        let mut after = None;
-        loop {
-            let mut page = Vec::new();
-            for (name, value) in from.list(collection, after, PAGE_SIZE).await? {
-                if Log::number(&name) >= earliest {
-                    after = Some(name);
-                    page.push(Entry { collection, name, value, kept: Kept::Listed });
-                }
-            }
+    copy_rows_since(from, to, Collection::Chain, earliest).await?;
+    copy_rows_since(from, to, Collection::Audit, earliest).await
+}
 
-            let is_last_page = page.len() < PAGE_SIZE;
-            let always_overwrite = |_: &mut Entry, _: &Value| true;
-            put(to, page, always_overwrite).await?;
-            if is_last_page {
-                break;
+/// Copies the rows of the log in `collection` whose number is at least `earliest`. A log lists its
+/// latest row first, so the first older row ends the copy.
+async fn copy_rows_since(
+    from: &dyn Store,
+    to: &dyn Store,
+    collection: Collection,
+    earliest: u64,
+) -> Result<(), StoreError> {
+    let mut after = None;
+    loop {
+        let mut page = Vec::new();
+        for (name, value) in from.list(collection, after, PAGE_SIZE).await? {
+            if Log::number(&name) >= earliest {
+                after = Some(name);
+                page.push(Entry { collection, name, value, kept: Kept::Listed });
             }
         }
+
+        let is_last_page = page.len() < PAGE_SIZE;
+        let always_overwrite = |_: &mut Entry, _: &Value| true;
+        put(to, page, always_overwrite).await?;
+        if is_last_page {
+            return Ok(());
+        }
     }
-    Ok(())
 }
 
 /// Raises the store's counters to `wanted`, the counters of the store that it was copied from.

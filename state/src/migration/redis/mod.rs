@@ -182,12 +182,7 @@ impl RedisStore {
         keys: Vec<Vec<u8>>,
         migration: &mut Migration<'_>,
     ) -> Result<Vec<Entry>, StoreError> {
-        // Skip Redis keys of the current format. They can have any bytes, and so match the scan's
-        // pattern. In the old format, a key's third part is `r` for a record, or `60` for the
-        // statistics of a minute.
-        let is_old = |key: &String| matches!(key.split(':').nth(2), Some("r" | "60"));
-        let mut keys: Vec<_> =
-            keys.into_iter().flat_map(String::from_utf8).filter(is_old).collect();
+        let mut keys: Vec<_> = keys.into_iter().filter_map(as_old_key).collect();
         keys.sort_unstable();
         keys.dedup();
         let hashes: Vec<record::Fields> = self.script(READ_HASHES, &keys, "").await?;
@@ -229,6 +224,15 @@ impl RedisStore {
     }
 }
 
+/// `None` for a Redis key of the current format, which can have any bytes, and so match the scan's
+/// pattern. In the old format, a key's third part is `r` for a record, or `60` for the statistics
+/// of a minute.
+fn as_old_key(bytes: Vec<u8>) -> Option<String> {
+    let key = String::from_utf8(bytes).ok()?;
+    let is_old = matches!(key.split(':').nth(2), Some("r" | "60"));
+    is_old.then_some(key)
+}
+
 /// Whether a `migrated` entry overwrites the `present` value of its name. Only a record can.
 fn replaces_present(migrated: &Entry, present: &Value) -> bool {
     let Ok(migrated) = decode_record(&migrated.value.bytes) else { return false };
@@ -240,13 +244,14 @@ fn replaces_present(migrated: &Entry, present: &Value) -> bool {
 /// rule and client: `STATISTIC 3 payacme` is of the rule `pay` and the client `acme`. The Redis
 /// `key` ends with the minute's start.
 fn parse_row(key: &str, field: &str, count: &[u8]) -> Option<Row> {
-    let [what, length, names] = field.splitn(3, ' ').collect::<Vec<_>>()[..] else { return None };
-    let (rule, client) = names.split_at_checked(length.parse().ok()?)?;
+    let (statistic, rest) = field.split_once(' ')?;
+    let (rule_length, rule_and_client) = rest.split_once(' ')?;
+    let (rule, client) = rule_and_client.split_at_checked(rule_length.parse().ok()?)?;
     Some(Row {
         start_s: key.rsplit(':').next()?.parse().ok()?,
         rule: rule.to_owned(),
         client: client.to_owned(),
-        what: Statistic::from_name(what)?,
+        what: Statistic::from_name(statistic)?,
         n: str::from_utf8(count).ok()?.parse().ok()?,
     })
 }
