@@ -36,9 +36,10 @@ pub(crate) fn wait_before_retry(
         Outcome::Lost => None,
         Outcome::Response { status, headers, retryable } => {
             let retry_after = retry_after(headers, now);
-            let in_progress = status == StatusCode::CONFLICT && retry_after.is_some();
-            let by_status = in_progress || matches!(status.as_u16(), 429 | 502 | 503 | 504);
-            if !should_retry(headers).or(retryable).unwrap_or(by_status) {
+            // The header counts most, then the problem document, and then the status.
+            let hint = should_retry(headers).or(retryable);
+            let is_retried = hint.unwrap_or_else(|| is_temporary(status, retry_after));
+            if !is_retried {
                 return None;
             }
             retry_after
@@ -48,6 +49,11 @@ pub(crate) fn wait_before_retry(
     // The sum, because clients that got the same `Retry-After` must not return together.
     let wait = retry_after.unwrap_or_default().saturating_add(backoff);
     (wait < left).then_some(wait)
+}
+
+fn is_temporary(status: StatusCode, retry_after: Option<Duration>) -> bool {
+    let is_in_progress = status == StatusCode::CONFLICT && retry_after.is_some();
+    is_in_progress || matches!(status.as_u16(), 429 | 502 | 503 | 504)
 }
 
 fn should_retry(headers: &HeaderMap) -> Option<bool> {

@@ -66,17 +66,8 @@ async fn run(
             result => result.map(|response| Received { response, retryable: None }),
         };
 
-        let outcome = match &result {
-            Ok(Received { response, retryable }) => Outcome::Response {
-                status: response.status(),
-                headers: response.headers(),
-                retryable: *retryable,
-            },
-            Err(error) if is_lost(error) => Outcome::Lost,
-            Err(_) => return result.map(|received| received.response),
-        };
-
-        if let Some(next_request) = next_request
+        if let Some(outcome) = outcome_of(&result)
+            && let Some(next_request) = next_request
             && let Some(wait) = operation.wait_before_retry(outcome)
         {
             tokio::time::sleep(wait).await;
@@ -84,6 +75,19 @@ async fn run(
         } else {
             return result.map(|received| received.response);
         }
+    }
+}
+
+/// How an attempt ended. `None` after an error that is never retried.
+fn outcome_of(result: &Result<Received>) -> Option<Outcome<'_>> {
+    match result {
+        Ok(Received { response, retryable }) => Some(Outcome::Response {
+            status: response.status(),
+            headers: response.headers(),
+            retryable: *retryable,
+        }),
+        Err(error) if is_lost(error) => Some(Outcome::Lost),
+        Err(_) => None,
     }
 }
 
@@ -114,7 +118,11 @@ async fn read(mut response: Response) -> Result<Received> {
     let copy = copy.url(response.url().clone());
 
     let body = response.bytes().await?;
-    let problem = is_problem.then(|| serde_json::from_slice::<Problem>(&body).unwrap_or_default());
+    let problem: Problem = if is_problem {
+        serde_json::from_slice(&body).unwrap_or_default()
+    } else {
+        Problem::default()
+    };
     let copy = copy.body(body).map_err(Error::middleware)?;
-    Ok(Received { response: copy.into(), retryable: problem.and_then(|problem| problem.retryable) })
+    Ok(Received { response: copy.into(), retryable: problem.retryable })
 }

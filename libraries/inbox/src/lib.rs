@@ -50,6 +50,13 @@ enum Purpose {
     Look,
 }
 
+/// Whether the mark that a step has begun was added, or why the attempt must not begin a step.
+enum StepMark {
+    Added,
+    Superseded,
+    KeyReused,
+}
+
 /// The row of a key that a transaction holds.
 struct HeldKey {
     /// The highest fence that the key has seen.
@@ -183,7 +190,13 @@ where
             self.explain(retry_conflicts(adopt).await).await.map_err(Error::RolledBack)?;
 
         // Older versions only know the key without a name, so one consumer has to keep using it.
-        let is_adopted = row.is_some_and(|(_, owner)| owner.is_none_or(|owner| owner == consumer));
+        let is_adopted = match row {
+            // This consumer already has the event under its name.
+            None => false,
+            // An older version has stored the event, without a consumer.
+            Some((_fence, None)) => true,
+            Some((_fence, Some(owner))) => owner == consumer,
+        };
         Ok(if is_adopted { Attempt::event(id) } else { named })
     }
 
@@ -240,7 +253,8 @@ where
         loop {
             let (mut tx, stored) = self.without_digest().claim(step, Purpose::Run).await?;
             if stored.is_some() {
-                match self.has_other_digest(&mut tx, attempt, false).await {
+                let is_starting = false;
+                match self.has_other_digest(&mut tx, attempt, is_starting).await {
                     Ok(false) => return Ok(stored),
                     Ok(true) => return Err(Error::key_reused()),
                     Err(error) if is_conflict(&error) => continue,
@@ -249,8 +263,9 @@ where
             }
 
             let committed = match self.mark_step(&mut tx, attempt).await {
-                Ok(None) => tx.commit().await,
-                Ok(Some(refusal)) => return Err(refusal),
+                Ok(StepMark::Added) => tx.commit().await,
+                Ok(StepMark::Superseded) => return Err(Error::Superseded),
+                Ok(StepMark::KeyReused) => return Err(Error::key_reused()),
                 Err(error) => Err(error),
             };
             match committed {
@@ -261,26 +276,26 @@ where
         }
     }
 
-    /// Holds the operation's key, and adds the mark that a step has begun. If the attempt must not
-    /// begin a step, this returns the error for it instead.
+    /// Holds the operation's key, and adds the mark that a step has begun, if the attempt may begin
+    /// one.
     async fn mark_step(
         &self,
         tx: &mut DB::Connection,
         attempt: &Attempt,
-    ) -> sqlx::Result<Option<Error>> {
+    ) -> sqlx::Result<StepMark> {
         let held = Self::hold(tx, &attempt.key, attempt.fence).await?;
         // Unlike `claim`, this also stops a closed attempt after a newer one has stored a result.
         if held.fence > attempt.fence {
-            return Ok(Some(Error::Superseded));
+            return Ok(StepMark::Superseded);
         }
 
         let is_starting = held.result.is_none();
         if self.has_other_digest(tx, attempt, is_starting).await? {
-            return Ok(Some(Error::key_reused()));
+            return Ok(StepMark::KeyReused);
         }
 
         Self::hold(tx, &attempt::step_mark(&attempt.key), attempt.fence).await?;
-        Ok(None)
+        Ok(StepMark::Added)
     }
 
     /// Runs [`CLAIM`].
@@ -356,6 +371,7 @@ fn read<T: DeserializeOwned>(stored: &str) -> Result<T, Error> {
     serde_json::from_str(stored).map_err(|error| Error::Unknown(error.into()))
 }
 
+/// Whether Postgres reports a serialization failure, after which the transaction can be repeated.
 fn is_conflict(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "40001")
 }

@@ -113,22 +113,30 @@ where
         let mut first_error = None;
 
         for (id, topic, payload) in self.batch(is_migrated).await? {
-            let attempts = if is_migrated { self.lease(&id).await? } else { Some(0) };
-            let Some(attempts) = attempts else { continue };
-
-            if let Err(error) = send(Event { id: id.clone(), topic, payload }).await {
-                if is_migrated {
-                    self.postpone(&id, attempts, &error).await?;
-                }
-                first_error.get_or_insert(error);
-                failures_in_a_row += 1;
-                if failures_in_a_row == FAILURES_MAX {
-                    break;
-                }
+            // Only the migrated table has leases, and counts attempts.
+            let attempts = if is_migrated {
+                let Some(number) = self.lease(&id).await? else { continue };
+                Some(number)
             } else {
-                self.remove(&id).await?;
-                sent += 1;
-                failures_in_a_row = 0;
+                None
+            };
+
+            match send(Event { id: id.clone(), topic, payload }).await {
+                Ok(()) => {
+                    self.remove(&id).await?;
+                    sent += 1;
+                    failures_in_a_row = 0;
+                }
+                Err(error) => {
+                    if let Some(attempts) = attempts {
+                        self.postpone(&id, attempts, &error).await?;
+                    }
+                    first_error.get_or_insert(error);
+                    failures_in_a_row += 1;
+                    if failures_in_a_row == FAILURES_MAX {
+                        break;
+                    }
+                }
             }
         }
 
@@ -153,6 +161,7 @@ where
         Ok(self.explain(rows).await?.into_iter().map(failed).collect())
     }
 
+    /// The id, topic and payload of the events to send next: new ones, and then due retries.
     async fn batch(&self, is_migrated: bool) -> sqlx::Result<Vec<(String, String, String)>> {
         if !is_migrated {
             let oldest = "SELECT id, topic, payload FROM outbox ORDER BY id LIMIT 100";

@@ -64,6 +64,16 @@ impl QuestionSettings {
         // Latchkey's clock can differ from ours by as much as a signature allows.
         age + signature::TOLERANCE < self.retention
     }
+
+    /// The keys of the rows that show that a step of the question's operation has begun.
+    fn step_keys(&self, question: &Question) -> Vec<String> {
+        let attempt = Attempt::event(question.key.as_str());
+        let mut keys = vec![step_mark(&question.key)];
+        for name in self.older_steps {
+            keys.push(attempt.step(name).key);
+        }
+        keys
+    }
 }
 
 // === impl Inbox ===
@@ -154,12 +164,7 @@ where
             return Ok(Decision::Done(stored));
         }
 
-        let attempt = Attempt::event(question.key.as_str());
-        let mut step_keys = vec![step_mark(&question.key)];
-        for name in settings.older_steps {
-            step_keys.push(attempt.step(name).key);
-        }
-        for key in step_keys {
+        for key in settings.step_keys(question) {
             let find = sqlx::query("SELECT 1 FROM inbox WHERE key = $1").bind(key);
             if find.fetch_optional(&mut *tx).await?.is_some() {
                 return Ok(Decision::StillWorking(STEP_BEGAN.to_owned()));
