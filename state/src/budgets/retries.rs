@@ -39,7 +39,7 @@ struct ClaimsByKey {
 }
 
 /// What the accounts of one claim have answered to its withdrawals.
-struct Tokens {
+struct RetryTokens {
     /// The accounts that have granted a token.
     withdrawn: Vec<(AccountId, Limits)>,
     /// `None` if all accounts have.
@@ -62,7 +62,7 @@ impl ClaimsByKey {
     }
 }
 
-impl Tokens {
+impl RetryTokens {
     /// Takes one result from `posted` for each account of `claim`.
     fn read(
         claim: &BudgetedClaim,
@@ -129,7 +129,7 @@ impl Budgets {
         let mut withdrawals = Withdrawals::default();
         let mut refunds = Vec::new();
         for claim in claims {
-            let Tokens { withdrawn, denial } = Tokens::read(&claim, &mut posted);
+            let RetryTokens { withdrawn, denial } = RetryTokens::read(&claim, &mut posted);
             if let Some(denial) = denial {
                 withdrawals.denied.insert(claim.identity, denial);
                 refunds.extend(withdrawn);

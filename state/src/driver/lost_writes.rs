@@ -31,20 +31,7 @@ impl Driver {
         parts: &[usize],
         writes_max: usize,
     ) -> Vec<Result<Option<StoreTime>, StoreError>> {
-        let mut pending = Vec::new();
-        for (part_index, part) in parts.iter().enumerate() {
-            for Unstamped { at, write } in self.recent.latest_unstamped(*part, writes_max) {
-                pending.push(PendingCheck { part_index, at, write });
-            }
-        }
-
-        // One request to the store must not name a key twice. Keep a key's first execution, which
-        // has the lowest fence, since a later one can hide its loss. Prefer that execution's
-        // outcome (`is_final`) to its claim.
-        pending
-            .sort_by_key(|PendingCheck { write, .. }| (write.name, write.fence, !write.is_final));
-        pending.dedup_by_key(|pending| pending.write.name);
-
+        let pending = self.writes_to_check(parts, writes_max);
         let reads = pending.iter().map(|pending| pending.write.check()).collect();
         let answers = self.swap_records(reads).await;
 
@@ -58,6 +45,24 @@ impl Driver {
             }
         }
         lost
+    }
+
+    /// The latest `writes_max` writes of each of `parts`, but only one for each key: a request to
+    /// the store must not name a key twice.
+    fn writes_to_check(&self, parts: &[usize], writes_max: usize) -> Vec<PendingCheck> {
+        let mut pending = Vec::new();
+        for (part_index, part) in parts.iter().enumerate() {
+            for Unstamped { at, write } in self.recent.latest_unstamped(*part, writes_max) {
+                pending.push(PendingCheck { part_index, at, write });
+            }
+        }
+
+        // Keep a key's first execution, which has the lowest fence, since a later one can hide its
+        // loss. Prefer that execution's outcome (`is_final`) to its claim.
+        pending
+            .sort_by_key(|PendingCheck { write, .. }| (write.name, write.fence, !write.is_final));
+        pending.dedup_by_key(|pending| pending.write.name);
+        pending
     }
 }
 

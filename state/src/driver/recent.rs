@@ -93,11 +93,7 @@ impl TrackedWrite {
             return None;
         }
 
-        // A completed key can run again: when the client follows its stored redirect, or when the
-        // real webhook event follows a refused forgery. Do not mistake that for data loss.
-        let stays_completed = matches!(&record.state, State::Completed { outcome, .. }
-            if outcome.redirect.is_none() && outcome.only_for.is_none());
-        let is_final = stays_completed && replies.contains(&Reply::Reported);
+        let is_final = stays_completed(record) && replies.contains(&Reply::Reported);
         if !is_final && !grants_claim(replies) {
             return None;
         }
@@ -151,6 +147,15 @@ impl TrackedWrite {
         let record = changed_record.as_ref().map(|changed| &changed.record);
         CheckResult { trace: Trace::of(self.execution, self.fence, record), changed_record }
     }
+}
+
+/// Whether the key is completed, and a further run would mean that the store has lost it.
+///
+/// Some completed keys can run again: when the client follows the stored `redirect`, or when the
+/// real webhook event follows a refused forgery, whose outcome is `only_for` that forgery.
+fn stays_completed(record: &Record) -> bool {
+    let State::Completed { outcome, .. } = &record.state else { return false };
+    outcome.redirect.is_none() && outcome.only_for.is_none()
 }
 
 impl RecentWrites {

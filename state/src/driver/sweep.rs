@@ -46,14 +46,16 @@ impl Driver {
         // Read the store's clock first: the store deletes by it, and it may have jumped since the
         // last answer.
         self.ping().await?;
-        if self.moment().is_clock_in_doubt {
-            let space = self.store.space().await?.limit;
-            if space.is_none_or(|space| space.free >= space.capacity / LOW_SPACE_DIVISOR) {
-                return Ok(0);
-            }
+        if self.moment().is_clock_in_doubt && !self.is_nearly_full().await? {
+            return Ok(0);
         }
 
         self.store.drop_expired(limit).await
+    }
+
+    async fn is_nearly_full(&self) -> Result<bool, StoreError> {
+        let Some(limit) = self.store.space().await?.limit else { return Ok(false) };
+        Ok(limit.free < limit.capacity / LOW_SPACE_DIVISOR)
     }
 
     /// Reads up to `limit` records after `after` from the store's list of unfinished keys, and

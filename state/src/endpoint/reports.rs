@@ -103,6 +103,14 @@ pub(super) struct Sender {
     pub(super) worker: u32,
 }
 
+impl Sender {
+    /// `None` if the filter has sent no `worker_id`, or one that is too short.
+    fn new(node: String, worker_id: &[u8]) -> Option<Self> {
+        let first_bytes = worker_id.first_chunk()?;
+        Some(Self { node, worker: u32::from_be_bytes(*first_bytes) })
+    }
+}
+
 impl Call {
     /// Whether it has more than counts, so that its gateway must keep it until the store has it.
     pub(super) fn needs_store(&self) -> bool {
@@ -143,8 +151,7 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
     let waited = decode_waits(waited, &namespace)?;
     let differing_events = decode_observations(differing_events)?;
     let mut calls = decode_result_reports(results, &namespace, now)?;
-    // The last report of results belongs to this call if it has the call's id.
-    let results = calls.pop_if(|call| call.id == id).and_then(|call| call.results);
+    let results = take_results_with_id(&mut calls, &id);
 
     let observations = decode_observations(observations)?;
     let refusals = decode_observations(refusals)?;
@@ -153,8 +160,7 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
     }
     let observations = observations.into_iter().map(with_run).collect::<Result<_, _>>()?;
 
-    let sender =
-        worker.first_chunk().map(|start| Sender { node, worker: u32::from_be_bytes(*start) });
+    let sender = Sender::new(node, &worker);
     let reported = Reported { namespace, observations, refusals, lost };
     calls.push(Call {
         id,
@@ -168,6 +174,12 @@ pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError
         reports_results,
     });
     Ok(calls)
+}
+
+/// Takes the last report of results out of `calls` if it has this `id`. Such a report belongs to
+/// the call that carried it, and is no call of its own.
+fn take_results_with_id(calls: &mut Vec<Call>, id: &[u8]) -> Option<Report> {
+    calls.pop_if(|call| call.id == id)?.results
 }
 
 /// Takes the encoded *run* out of `observation`: the claim and the result that an enforcing gateway

@@ -72,7 +72,7 @@ fn table(driver: &Driver) -> Table<Refusals> {
     Table::new(driver.side_data(), Collection::Refusals)
 }
 
-fn name(namespace: &str) -> Name {
+fn row_name(namespace: &str) -> Name {
     Name(Sha256::digest(namespace).into())
 }
 
@@ -86,7 +86,7 @@ impl Refusals {
         only: Option<&BTreeSet<String>>,
     ) -> Result<Self, StoreError> {
         let wanted_names: Option<BTreeSet<Name>> =
-            only.map(|namespaces| namespaces.iter().map(|namespace| name(namespace)).collect());
+            only.map(|namespaces| namespaces.iter().map(|namespace| row_name(namespace)).collect());
 
         let mut all = Self::default();
         for (name, Self { counts, events }) in table(driver).rows(NAMESPACES_MAX).await? {
@@ -124,7 +124,7 @@ impl Refusals {
             list.trim(moment.now);
             (Some(RowChange::Put(list, Kept::Listed)), ())
         };
-        table(driver).update(name(namespace), add).await
+        table(driver).update(row_name(namespace), add).await
     }
 
     /// Counts one refused delivery, and puts its event first in the list, in place of any earlier

@@ -132,14 +132,14 @@ impl Mergeable for Groups {
 #[derive(Debug, Default)]
 pub struct ReplayedErrors {
     groups: Buffered<Groups>,
-    runs: Mutex<ErrorRuns>,
+    bursts: Mutex<ErrorRuns>,
 }
 
 impl ReplayedErrors {
     /// Counts the replayed errors and redirects, and the bursts of errors, among `notes`: the
     /// operations that this server has just answered.
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
-        self.note_runs(now, notes);
+        self.note_bursts(now, notes);
 
         for (who, status) in notes.iter().filter_map(Note::replay) {
             if !is_error_or_redirect(status) {
@@ -156,17 +156,17 @@ impl ReplayedErrors {
         }
     }
 
-    /// Counts the errors in `notes` that belong to a *run*: a burst of one stored error status.
-    fn note_runs(&self, now: StoreTime, notes: &[Note]) {
+    /// Counts the errors in `notes` that belong to a burst of one stored error status.
+    fn note_bursts(&self, now: StoreTime, notes: &[Note]) {
         for who in notes.iter().filter_map(Note::completion) {
-            let mut runs = self.runs.lock();
-            let run = runs.note(&who.namespace, &who.rule, who.error_status, now);
+            let mut bursts = self.bursts.lock();
+            let errors_in_burst = bursts.note(&who.namespace, &who.rule, who.error_status, now);
 
-            if run > 0
+            if errors_in_burst > 0
                 && let Some(status) = who.error_status
             {
                 let errors = Replays {
-                    run,
+                    run: errors_in_burst,
                     run_at_us: now.0,
                     ..Replays::empty(&who.namespace, &who.rule, status)
                 };

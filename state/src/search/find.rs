@@ -28,6 +28,14 @@ pub struct Indexed {
     pub more: bool,
 }
 
+/// How much of the index a search has read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Coverage {
+    Complete,
+    /// The search has reached [`READ_BYTES_MAX`], so further keys may match.
+    Truncated,
+}
+
 /// The keys that a search has found so far, by their expiry.
 #[derive(Default)]
 struct Matches(BTreeSet<(StoreTime, Identity)>);
@@ -42,10 +50,9 @@ impl Matches {
         }
     }
 
-    /// The search's result. `is_truncated` says that it stopped before it had read all entries.
-    fn indexed(&self, most: usize, is_truncated: bool) -> Indexed {
+    fn indexed(&self, most: usize, coverage: Coverage) -> Indexed {
         let identities = self.0.iter().map(|(_, identity)| *identity).collect();
-        Indexed { identities, more: is_truncated || self.0.len() > most }
+        Indexed { identities, more: coverage == Coverage::Truncated || self.0.len() > most }
     }
 }
 
@@ -64,8 +71,8 @@ impl SearchIndex {
         let tags: BTreeSet<_> = names.iter().map(|name| tag(name)).collect();
 
         let mut matches = Matches::default();
-        let is_truncated = self.visit(&tags, since, |item| matches.add(item, most)).await?;
-        Ok(matches.indexed(most, is_truncated))
+        let coverage = self.visit(&tags, since, |item| matches.add(item, most)).await?;
+        Ok(matches.indexed(most, coverage))
     }
 
     /// Searches the completed keys for each search term in `names` separately. An empty term
@@ -79,28 +86,28 @@ impl SearchIndex {
 
         let mut matches_by_tag = BTreeMap::<Tag, Matches>::new();
         let add = |item: &Item| matches_by_tag.entry(item.tag()).or_default().add(item, most);
-        let is_truncated = self.visit(&tags, ANY_EXPIRY, add).await?;
+        let coverage = self.visit(&tags, ANY_EXPIRY, add).await?;
 
         let mut results = Vec::with_capacity(names.len());
         for name in names {
             results.push(match matches_by_tag.get(&tag(name)) {
-                Some(matches) => matches.indexed(most, is_truncated),
-                None => Indexed { identities: Vec::new(), more: is_truncated && !name.is_empty() },
+                Some(matches) => matches.indexed(most, coverage),
+                None if name.is_empty() => Indexed::default(),
+                None => Matches::default().indexed(most, coverage),
             });
         }
         Ok(results)
     }
 
     /// Calls `add` with each search index item that has one of the hashed search terms in `tags`.
-    /// Returns whether the search reached its limit of bytes to read.
     pub(super) async fn visit(
         &self,
         tags: &BTreeSet<Tag>,
         since: StoreTime,
         mut add: impl FnMut(&Item),
-    ) -> Result<bool, StoreError> {
+    ) -> Result<Coverage, StoreError> {
         if tags.is_empty() {
-            return Ok(false);
+            return Ok(Coverage::Complete);
         }
         let since = since.max(self.side_data().moment().now);
 
@@ -133,6 +140,6 @@ impl SearchIndex {
             }
         }
 
-        Ok(read_bytes >= READ_BYTES_MAX)
+        Ok(if read_bytes >= READ_BYTES_MAX { Coverage::Truncated } else { Coverage::Complete })
     }
 }

@@ -11,7 +11,7 @@ use latchkey_core::transition::stored_error;
 
 use super::SearchIndex;
 use super::entries::{Item, tag};
-use super::find::{ANY_EXPIRY, Indexed};
+use super::find::{ANY_EXPIRY, Coverage, Indexed};
 use crate::StoreError;
 
 /// The index item that finds the key by its rule and status. `None` unless the key has a stored
@@ -54,8 +54,9 @@ impl SearchIndex {
                 has_more = true;
             }
         };
-        let is_truncated = self.visit(&tags, ANY_EXPIRY, add).await?;
+        let coverage = self.visit(&tags, ANY_EXPIRY, add).await?;
 
-        Ok(Indexed { identities: identities.into_iter().collect(), more: has_more || is_truncated })
+        let more = has_more || coverage == Coverage::Truncated;
+        Ok(Indexed { identities: identities.into_iter().collect(), more })
     }
 }

@@ -120,18 +120,23 @@ where
             }
             Err(error) => {
                 failures += 1;
-                if failures >= FAILURES_MIN {
-                    risks.set("renewal", vec![StoreRisk::CannotReconnect(error.to_string())]);
-                }
-                if failures == FAILURES_MIN {
-                    tracing::warn!(
-                        %error,
-                        "cannot renew connections to the store. If it has moved, stop the old one"
-                    );
-                }
+                report_failed_renewal(&error, failures, &risks);
             }
         }
         last_attempt = Instant::now();
+    }
+}
+
+/// From [`FAILURES_MIN`] `failures` in a row on, reports `error` as a risk. Logs it once.
+fn report_failed_renewal(error: &StoreError, failures: u64, risks: &Risks) {
+    if failures >= FAILURES_MIN {
+        risks.set("renewal", vec![StoreRisk::CannotReconnect(error.to_string())]);
+    }
+    if failures == FAILURES_MIN {
+        tracing::warn!(
+            %error,
+            "cannot renew connections to the store. If it has moved, stop the old one"
+        );
     }
 }
 

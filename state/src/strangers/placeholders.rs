@@ -76,10 +76,7 @@ impl Strangers {
             match (answer.result, placeholder_use) {
                 (Swapped::Void, _) => return Err(StoreError::void_write()),
                 (Swapped::Done, PlaceholderUse::Until(due_at)) => {
-                    let droppable_from_us = answer.now.plus(PLACEHOLDER_PAUSE_US).0;
-                    let item =
-                        Item { droppable_from_us, due_at_us: due_at.0, ..placeholder.item.clone() };
-                    needed.push(DequeuedItem { item, ..*placeholder });
+                    needed.push(to_check_again(placeholder, due_at, answer.now));
                 }
                 // The pointer is deleted now, or the store no longer has the queued version.
                 (Swapped::Done | Swapped::Changed(_), _) => {}
@@ -87,6 +84,14 @@ impl Strangers {
         }
         Ok(needed)
     }
+}
+
+/// A copy of `placeholder` for the queue. It leaves the queue at `due_at`, or earlier if the queue
+/// is too long, but not before a pause.
+fn to_check_again(placeholder: &DequeuedItem, due_at: StoreTime, now: StoreTime) -> DequeuedItem {
+    let droppable_from_us = now.plus(PLACEHOLDER_PAUSE_US).0;
+    let item = Item { droppable_from_us, due_at_us: due_at.0, ..placeholder.item.clone() };
+    DequeuedItem { item, ..*placeholder }
 }
 
 impl PlaceholderUse {

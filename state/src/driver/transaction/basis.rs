@@ -5,7 +5,7 @@
 //! guess, the store returns its value, and the server decides again.
 
 use latchkey_core::budget::Budget;
-use latchkey_core::operation::{Event, FilterEvent};
+use latchkey_core::operation::{Claim, Event, FilterEvent};
 use latchkey_core::record::Record;
 use latchkey_core::record::placeholder::{Placeholder, Stored};
 
@@ -47,13 +47,7 @@ impl Basis {
         let Event::Filter { event, .. } = event else { return Self::Unknown };
         let execution = match event {
             FilterEvent::Claim(claim) => {
-                // Most claims are for new keys. But once a retry budget has allowed a retry
-                // (granted it a *retry token*), the server applies the claim again, now without its
-                // budget. It has cached the record of such a retry a moment ago.
-                let no_budget = Budget::default();
-                let may_have_retry_token = claim.budget == no_budget;
-                let retried = if may_have_retry_token { owned.take_retryable(&name) } else { None };
-                return Self::Assumed(retried.map_or(Content::Nothing, Content::Record));
+                return Self::Assumed(Content::guess_for_claim(name, claim, owned));
             }
             FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => ticket.execution,
             FilterEvent::Fail(fail) => fail.execution,
@@ -68,6 +62,17 @@ impl Basis {
 }
 
 impl Content {
+    /// Most claims are for new keys. But once a retry budget has allowed a retry (granted it a
+    /// *retry token*), the server applies the claim again, now without its budget. It has cached
+    /// the record of such a retry a moment ago.
+    fn guess_for_claim(name: Name, claim: &Claim, owned: &OwnedRecords) -> Self {
+        let has_budget = claim.budget != Budget::default();
+        if has_budget {
+            return Self::Nothing;
+        }
+        owned.take_retryable(&name).map_or(Self::Nothing, Self::Record)
+    }
+
     pub(super) fn read(name: &Name, value: Option<&Value>) -> Result<Self, StoreError> {
         let Some(value) = value else { return Ok(Self::Nothing) };
         Ok(Self::of_stored(value.version, records::read(name, value)?))

@@ -92,6 +92,18 @@ impl Listed {
         }
     }
 
+    /// The key of this finding in a [`List`]. Findings with the same key share an entry.
+    fn entry_key(&self, name: &[u8]) -> String {
+        let Self { what, namespace, rule, client, request, rejected, code, resent, .. } = self;
+        // An entry with a reason in `rejected` covers all requests with its method and path.
+        let grouped_by = if rejected.is_empty() { name } else { request.as_bytes() };
+        let texts = [namespace, rule, client, rejected, code].map(String::as_bytes);
+        let kind = [what.statistic().position() as u8, u8::from(*resent)];
+
+        let digest = framed_digest([&kind, grouped_by].into_iter().chain(texts));
+        hex::encode(&digest[..12])
+    }
+
     /// A negative copy of this finding of observe mode: merging the two cancels the finding's
     /// count.
     pub(super) fn withdrawal(self) -> Self {
@@ -155,15 +167,7 @@ impl List {
     /// Adds a finding of observe mode. `name` is the digest of the key, order or request content
     /// that it is about.
     pub(super) fn add(&mut self, name: &[u8], listed: Listed) {
-        let Listed { what, namespace, rule, client, request, rejected, code, resent, .. } = &listed;
-        // An entry with a reason in `rejected` covers all requests with its method and path.
-        // Findings share an entry if everything that goes into this digest is equal.
-        let grouped_by = if rejected.is_empty() { name } else { request.as_bytes() };
-        let texts = [namespace, rule, client, rejected, code].map(String::as_bytes);
-        let kind = [what.statistic().position() as u8, u8::from(*resent)];
-        let key = framed_digest([&kind, grouped_by].into_iter().chain(texts));
-
-        self.put(hex::encode(&key[..12]), listed);
+        self.put(listed.entry_key(name), listed);
     }
 
     /// The findings with their corrected counts, the latest first. Omits those whose count is 0.

@@ -98,16 +98,25 @@ impl<'a> Tally<'a> {
         }
 
         if observation.resent {
-            let what = if observation.may_resend { What::Allowed } else { What::Prevented };
-            let listed = Listed { resent: true, ..self.entry(what, observation) };
-            // Envoy also retries after a failed connection. So this is no known duplicate, but
-            // somebody should check it.
-            self.add_finding(&observation.name, listed, &[Statistic::ObservedResent]);
-
             let (identity, subject) = key.unwrap_or((NO_RECORD, &subject));
-            let at = StoreTime(self.now.0.saturating_sub(observation.ago_us));
-            self.add_duplicate(identity, subject, Cause::UnknownOutcome, at, at);
+            self.add_envoy_retry(observation, identity, subject);
         }
+    }
+
+    /// Lists and counts a request that Envoy has retried on its own. Envoy also retries after a
+    /// failed connection. So this is no known duplicate, but somebody should check it.
+    fn add_envoy_retry(
+        &mut self,
+        observation: &Observation,
+        identity: Identity,
+        subject: &Subject,
+    ) {
+        let what = if observation.may_resend { What::Allowed } else { What::Prevented };
+        let listed = Listed { resent: true, ..self.entry(what, observation) };
+        self.add_finding(&observation.name, listed, &[Statistic::ObservedResent]);
+
+        let at = StoreTime(self.now.0.saturating_sub(observation.ago_us));
+        self.add_duplicate(identity, subject, Cause::UnknownOutcome, at, at);
     }
 
     /// Lists and counts a request that enforcing would have rejected without asking the server.

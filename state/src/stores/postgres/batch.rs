@@ -32,6 +32,13 @@ struct SentWrite {
     new_version: i64,
 }
 
+/// What the procedure has found under a write's name.
+struct FoundRow {
+    version: i64,
+    /// The row's value, if the row exists and has another version than expected.
+    content: Option<Vec<u8>>,
+}
+
 /// The counter increments of a batch, as three arrays with one element for each increment.
 #[derive(Default)]
 struct Increments {
@@ -98,8 +105,7 @@ impl Batch {
 
     /// Reads each write's result from the stored procedure's `row`, in the caller's order.
     pub(super) fn results(self, row: &Row) -> Vec<Result<SwapResult, StoreError>> {
-        // The procedure returns when it began and ended, and for each write the version that it
-        // found. Where that differs from the expected version, it also returns the row's value.
+        // The procedure returns when it began and ended, and what it found for each write.
         let began_us: i64 = row.get(0);
         let ended_us: i64 = row.get(1);
         let versions: Vec<i64> = row.get(2);
@@ -107,24 +113,36 @@ impl Batch {
 
         let mut results = Vec::with_capacity(self.0.len());
         for ((write, version), content) in self.0.into_iter().zip(versions).zip(contents) {
-            let (now_us, result) = if write.deadline_us < began_us {
-                (began_us, Swapped::Void)
-            } else if version != write.expected_version {
-                let version = Version(version.cast_unsigned());
-                (began_us, Swapped::Changed(content.map(|bytes| Value { version, bytes })))
-            } else if write.new_version == write.expected_version {
-                // Report the batch's start time: a write that only compares versions holds no lock,
-                // so the row may have changed before the batch ended.
-                (began_us, Swapped::Done)
-            } else {
-                (ended_us, Swapped::Done)
-            };
-            let now = StoreTime(now_us.cast_unsigned());
-            results.push((write.index, SwapResult { now, result }));
+            let found = FoundRow { version, content };
+            results.push((write.index, write.result(found, began_us, ended_us)));
         }
 
         results.sort_unstable_by_key(|(index, _)| *index);
         results.into_iter().map(|(_, result)| Ok(result)).collect()
+    }
+}
+
+// === impl SentWrite ===
+
+impl SentWrite {
+    /// What happened to this write, in a batch that ran from `began_us` to `ended_us`.
+    fn result(&self, found: FoundRow, began_us: i64, ended_us: i64) -> SwapResult {
+        let began = StoreTime(began_us.cast_unsigned());
+        if self.deadline_us < began_us {
+            return SwapResult { now: began, result: Swapped::Void };
+        }
+
+        if found.version != self.expected_version {
+            let version = Version(found.version.cast_unsigned());
+            let value = found.content.map(|bytes| Value { version, bytes });
+            return SwapResult { now: began, result: Swapped::Changed(value) };
+        }
+
+        // A write that only compares versions holds no lock, so the row may have changed before the
+        // batch ended. Report the batch's start time for it.
+        let only_compares = self.new_version == self.expected_version;
+        let now = if only_compares { began } else { StoreTime(ended_us.cast_unsigned()) };
+        SwapResult { now, result: Swapped::Done }
     }
 }
 

@@ -252,11 +252,21 @@ impl Masters {
             }
         }
 
+        self.check_writes(&master, group, hides_nodes).await?;
+        Ok(master)
+    }
+
+    /// Probes `master` with the write script. Replicas reject the call, and clusters reject it for
+    /// several shards. `hides_nodes` says that `master` has refused to name the cluster's nodes.
+    async fn check_writes(
+        &self,
+        master: &Connection,
+        group: usize,
+        hides_nodes: bool,
+    ) -> Result<(), StoreError> {
         let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
-        // Probe the master with the write script. Replicas reject the call, and clusters reject it
-        // for several shards.
         let check = async {
-            Call::checks(shards).run(&master).await.map_err(|error| {
+            Call::checks(shards).run(master).await.map_err(|error| {
                 let why = master.give_up(&error);
                 let is_elsewhere = hides_nodes && error.redirect_node().is_some();
                 if is_elsewhere { unnamed_nodes(master.address()) } else { why }
@@ -268,8 +278,7 @@ impl Masters {
         // until now.
         master.record_reply();
 
-        ensure_nothing_is_forbidden(&reply)?;
-        Ok(master)
+        ensure_nothing_is_forbidden(&reply)
     }
 
     /// A connection to the server at `address`.

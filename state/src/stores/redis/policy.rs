@@ -49,15 +49,13 @@ async fn read_info(server: &Connection) -> Result<String, StoreError> {
 
 /// The risks in `info` that do not stop us from using the server. Logs each kind once per process.
 fn tolerated_risks(info: &str, settings: &Settings, address: &Address) -> Vec<StoreRisk> {
-    let warn_once = |once: &Once, warning: &str| {
-        once.call_once(|| tracing::warn!(%address, "{warning}"));
-    };
     let mut risks = Vec::new();
 
     if info_field(info, "maxmemory_policy").is_none() && !settings.states_policy {
         static WARNED: Once = Once::new();
         warn_once(
             &WARNED,
+            address,
             "cannot read the maxmemory-policy of Redis. Check that it is `noeviction`",
         );
         risks.push(StoreRisk::UnknownPolicy);
@@ -67,6 +65,7 @@ fn tolerated_risks(info: &str, settings: &Settings, address: &Address) -> Vec<St
         static WARNED: Once = Once::new();
         warn_once(
             &WARNED,
+            address,
             "Redis has no append-only file, so requests can run again after it crashes. Run \
              `CONFIG SET appendonly yes` before you change its configuration file, or it starts \
              empty",
@@ -85,6 +84,7 @@ fn tolerated_risks(info: &str, settings: &Settings, address: &Address) -> Vec<St
         static WARNED: Once = Once::new();
         warn_once(
             &WARNED,
+            address,
             "a master that is cut off goes on taking requests, which can then run twice. Set \
              `min-replicas-to-write 1` and `min-replicas-max-lag 2` on all Redis servers",
         );
@@ -92,6 +92,10 @@ fn tolerated_risks(info: &str, settings: &Settings, address: &Address) -> Vec<St
     }
 
     risks
+}
+
+fn warn_once(once: &Once, address: &Address, warning: &str) {
+    once.call_once(|| tracing::warn!(%address, "{warning}"));
 }
 
 /// A value in the answer to `INFO`.
