@@ -121,9 +121,8 @@ pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
     let Content { format, mut sheets } = cells::read(records)?;
     sheets.retain(|sheet| !sheet.lines.is_empty());
 
-    // Of equally long sheets, the first one.
-    let longest = (0..sheets.len()).rev().max_by_key(|index| sheets[*index].lines.len());
-    let chosen = if sheet.is_empty() { longest } else { Some(find_sheet(&sheets, sheet)?) };
+    let chosen =
+        if sheet.is_empty() { longest_sheet(&sheets) } else { Some(find_sheet(&sheets, sheet)?) };
     let Sheet { name, mut lines } = chosen.map(|index| sheets.remove(index)).unwrap_or_default();
 
     let sheet = matches!(format, Format::Workbook).then(|| name.clone());
@@ -135,16 +134,7 @@ pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
         }
     };
 
-    let columns = match header(&lines) {
-        Some(index) => {
-            let header =
-                lines.drain(..=index).next_back().map(|line| line.cells).unwrap_or_default();
-            // Exports of several pages repeat it.
-            lines.retain(|line| line.cells != header);
-            names(header)
-        }
-        None => names(vec![String::new(); width(&lines)]),
-    };
+    let columns = names(take_header(&mut lines));
     if lines.is_empty() {
         return Err("The file has no lines to settle. Check that the export is complete.".into());
     }
@@ -156,6 +146,11 @@ pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
         ));
     }
     Ok(table)
+}
+
+/// The index of the sheet with the most lines. Of equally long sheets, it is the first one.
+fn longest_sheet(sheets: &[Sheet]) -> Option<usize> {
+    (0..sheets.len()).rev().max_by_key(|index| sheets[*index].lines.len())
 }
 
 fn find_sheet(sheets: &[Sheet], name: &str) -> Result<usize, String> {
@@ -193,9 +188,19 @@ fn too_large(why: &str) -> String {
     format!("The file {why}. Remove what you do not need, or split it.")
 }
 
+/// Removes the header and the title above it from `lines`, and returns the header's cells. These
+/// are all empty if the file has no header.
+fn take_header(lines: &mut Vec<Line>) -> Vec<String> {
+    let Some(index) = find_header(lines) else { return vec![String::new(); width(lines)] };
+    let header = lines.drain(..=index).next_back().map(|line| line.cells).unwrap_or_default();
+    // Exports of several pages repeat it.
+    lines.retain(|line| line.cells != header);
+    header
+}
+
 /// The index of the header: among the first lines, the one with the most words and the fewest
 /// numbers. `None` if that line looks like the data below it.
-fn header(lines: &[Line]) -> Option<usize> {
+fn find_header(lines: &[Line]) -> Option<usize> {
     let rank = |(index, line): &(usize, &Line)| {
         // Of lines with the same score, prefer one after an empty line, because a title above the
         // table ends with one. Then prefer the first.
@@ -274,9 +279,18 @@ impl Line {
         let is_blank = |c: char| c.is_whitespace() || ['\u{200b}', '\u{feff}'].contains(&c);
         let text = self.cells.get(column).map_or("", |cell| cell.trim_matches(is_blank));
 
-        let inner = |start| text.strip_prefix(start)?.strip_suffix('"');
-        let marked =
-            text.strip_prefix('\'').filter(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()));
-        inner("=\"").or_else(|| inner("\"")).or(marked).unwrap_or(text)
+        for opening in ["=\"", "\""] {
+            if let Some(rest) = text.strip_prefix(opening)
+                && let Some(quoted) = rest.strip_suffix('"')
+            {
+                return quoted;
+            }
+        }
+        if let Some(digits) = text.strip_prefix('\'')
+            && digits.bytes().all(|byte| byte.is_ascii_digit())
+        {
+            return digits;
+        }
+        text
     }
 }

@@ -67,17 +67,21 @@ pub(crate) fn decimal_mark<'a>(cells: impl Iterator<Item = &'a str>) -> Option<c
 /// `cell` as a JSON number or boolean: `1.234,50 €` becomes `1234.50`. The digits stay as they are.
 /// `mark` is the column's decimal mark, which decides whether `1,234` is 1234 or 1.234.
 pub(crate) fn json(cell: &str, mark: Option<char>) -> Result<String, String> {
-    // Read the cell with each decimal mark. If both readings are valid, the column's mark decides.
-    match (read(cell, '.'), read(cell, ','), mark) {
-        (Some(point), Some(comma), None) if point != comma => Err(format!(
-            "{cell} can mean {point} or {comma}. Remove the separators of thousands, or write \
-             another number of decimals."
-        )),
-        (_, Some(number), Some(',')) | (Some(number), _, _) | (None, Some(number), _) => Ok(number),
-        (None, None, _) if ["true", "false"].contains(&&*cell.to_lowercase()) => {
+    match (read(cell, '.'), read(cell, ',')) {
+        (Some(with_point), Some(with_comma)) => match mark {
+            Some(',') => Ok(with_comma),
+            Some(_) => Ok(with_point),
+            None if with_point == with_comma => Ok(with_point),
+            None => Err(format!(
+                "{cell} can mean {with_point} or {with_comma}. Remove the separators of thousands, \
+                 or write another number of decimals."
+            )),
+        },
+        (Some(number), None) | (None, Some(number)) => Ok(number),
+        (None, None) if ["true", "false"].contains(&&*cell.to_lowercase()) => {
             Ok(cell.to_lowercase())
         }
-        (None, None, _) => Err(format!(
+        (None, None) => Err(format!(
             "{cell:?} is not a number. Correct it, or put its column in quotes in the response."
         )),
     }
@@ -85,18 +89,20 @@ pub(crate) fn json(cell: &str, mark: Option<char>) -> Result<String, String> {
 
 /// The digits of a whole number in any format, such as `7,012` or `7012.0`, unless it is ambiguous.
 pub(crate) fn whole(cell: &str) -> Option<String> {
-    let digits = |mark| {
-        let number = read(cell, mark)?;
-        let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
-        decimals.bytes().all(|digit| digit == b'0').then(|| whole.to_owned())
-    };
     if !cell.starts_with(|c: char| c.is_ascii_digit()) || cell.ends_with(CURRENCY_SIGNS) {
         return None;
     }
-    match (digits('.'), digits(',')) {
+    match (read_whole(cell, '.'), read_whole(cell, ',')) {
         (Some(point), Some(comma)) => (point == comma).then_some(point),
         (point, comma) => point.or(comma),
     }
+}
+
+/// The digits of `text`, if it is a whole number with this decimal mark.
+fn read_whole(text: &str, mark: char) -> Option<String> {
+    let number = read(text, mark)?;
+    let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
+    decimals.bytes().all(|digit| digit == b'0').then(|| whole.to_owned())
 }
 
 /// `text` as a plain number with a point, if it is valid with this decimal mark. With a comma,

@@ -85,14 +85,26 @@ fn reader(text: &str, separator: u8) -> Reader<&[u8]> {
 /// The separator that splits the most lines into the same number of cells. It is a comma if none
 /// splits any line.
 fn separator(text: &str) -> u8 {
-    // The size of the largest group of equally wide lines, and then their width. Lines with one
-    // cell do not count.
-    let fit = |separator: &u8| {
-        let mut lines = BTreeMap::<usize, usize>::new();
-        for record in reader(text, *separator).into_records().take(SAMPLE).flatten() {
-            *lines.entry(record.len()).or_default() += 1;
-        }
-        lines.into_iter().filter(|(cells, _)| *cells > 1).map(|(cells, lines)| (lines, cells)).max()
-    };
-    SEPARATORS.into_iter().max_by_key(fit).filter(|best| fit(best).is_some()).unwrap_or(b',')
+    let best = SEPARATORS.into_iter().max_by_key(|separator| largest_group(text, *separator));
+    match best {
+        Some(separator) if largest_group(text, separator).is_some() => separator,
+        Some(_) | None => b',',
+    }
+}
+
+/// Lines that have the same number of cells. Groups compare by `lines` first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    lines: usize,
+    cells: usize,
+}
+
+/// The largest group of equally wide lines with this `separator`. Lines with one cell do not count.
+fn largest_group(text: &str, separator: u8) -> Option<Group> {
+    let mut lines_by_width = BTreeMap::<usize, usize>::new();
+    for record in reader(text, separator).into_records().take(SAMPLE).flatten() {
+        *lines_by_width.entry(record.len()).or_default() += 1;
+    }
+    let groups = lines_by_width.into_iter().map(|(cells, lines)| Group { lines, cells });
+    groups.filter(|group| group.cells > 1).max()
 }

@@ -41,6 +41,14 @@ enum Data<'a> {
     Damaged,
 }
 
+/// A 16-bit field of an entry's header. It is 0 if the file ends before it.
+fn field(entry: &[u8], offset: usize) -> usize {
+    match entry.get(offset..offset + 2) {
+        Some(&[low, high]) => usize::from(u16::from_le_bytes([low, high])),
+        _ => 0,
+    }
+}
+
 impl<'a> Archive<'a> {
     /// Checks that all entries together are within the limit.
     pub(super) fn open(bytes: &'a [u8]) -> Result<Self, String> {
@@ -50,15 +58,10 @@ impl<'a> Archive<'a> {
         // signature, so each place that has it counts as an entry.
         let starts = (0..bytes.len()).filter(|start| bytes[*start..].starts_with(ENTRY));
         for entry in starts.map(|start| &bytes[start..]) {
-            // The 16-bit fields of the entry's header are little-endian.
-            let field = |offset: usize| match entry.get(offset..offset + 2) {
-                Some(&[low, high]) => usize::from(u16::from_le_bytes([low, high])),
-                _ => 0,
-            };
-            let is_stored = field(METHOD_AT) == METHOD_STORED;
-            let stored_bytes = field(SIZE_LOW_AT) | field(SIZE_HIGH_AT) << 16;
-            let name_end = HEADER_BYTES + field(NAME_LENGTH_AT);
-            let input = entry.get(name_end + field(EXTRA_LENGTH_AT)..).unwrap_or_default();
+            let is_stored = field(entry, METHOD_AT) == METHOD_STORED;
+            let stored_bytes = field(entry, SIZE_LOW_AT) | field(entry, SIZE_HIGH_AT) << 16;
+            let name_end = HEADER_BYTES + field(entry, NAME_LENGTH_AT);
+            let input = entry.get(name_end + field(entry, EXTRA_LENGTH_AT)..).unwrap_or_default();
 
             // Unpack the entry without keeping it, to learn its real size.
             let mut stream = DeflateDecoder::new(input);

@@ -49,6 +49,19 @@ pub(super) fn is_first_step(entry: &Entry<'_>) -> bool {
     FIRST_STEPS.contains(&&*plain(entry.value))
 }
 
+/// Whether `entry` belongs to the same payment as `failure`.
+fn is_step_of(entry: &Entry<'_>, failure: &Entry<'_>) -> bool {
+    if entry.index == failure.index {
+        return true;
+    }
+    if entry.payment_id != failure.payment_id {
+        return false;
+    }
+    // Without ids, all lines count but the other failures, each of which has ended another payment.
+    let has_id = !entry.payment_id.is_empty();
+    has_id || entry.role != Role::Unpaid
+}
+
 /// When the payment of the line `failure` began. `entries` are all lines about its key.
 ///
 /// `has_creation_times` is whether each line has the time at which its payment was created, and not
@@ -58,14 +71,8 @@ pub(super) fn of(
     entries: &[&Entry<'_>],
     has_creation_times: bool,
 ) -> Beginning {
-    // The steps of this payment are the lines with its id. If the file has no ids, all lines count
-    // but the other failures, each of which has ended another payment.
-    let is_step = |entry: &&Entry<'_>| {
-        entry.index == failure.index
-            || (entry.payment_id == failure.payment_id
-                && (!entry.payment_id.is_empty() || entry.role != Role::Unpaid))
-    };
-    let steps: Vec<&Entry<'_>> = entries.iter().copied().filter(is_step).collect();
+    let steps: Vec<&Entry<'_>> =
+        entries.iter().copied().filter(|entry| is_step_of(entry, failure)).collect();
     // `payment_id` is the id of the earliest step in the file. If that step refers to a still
     // earlier one, the file lacks the beginning.
     let refers_to_missing_step =

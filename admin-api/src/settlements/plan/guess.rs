@@ -72,28 +72,63 @@ struct Form<'a> {
     by: MatchBy,
 }
 
+/// A stuck key that a cell names in this `form`. `key` is its index among the open keys.
+struct NamedKey<'a> {
+    form: Form<'a>,
+    key: usize,
+}
+
+/// One way in which the lines could name their keys. Simpler candidates sort first.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+struct Candidate<'a> {
+    form: Form<'a>,
+    column: usize,
+}
+
+/// For the index of each key that a candidate finds, the number of the first line with that key.
+type FoundKeys = HashMap<usize, usize>;
+
 /// Guesses how a line names its key: which of the key's names it has, and a template such as
 /// `order-{id}` that builds this name from a column.
 ///
 /// The template that finds the most stuck keys wins. `None` if none finds a key, or if another one
 /// finds half as many in other lines.
 pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, String)> {
-    // For each text that a cell could have: the index of each key that it would name, and in which
-    // form.
-    let mut by_text = HashMap::<&str, Vec<(Form<'_>, usize)>>::new();
+    let found = keys_by_candidate(table, &keys_by_text(keys));
+    let (best, best_keys) =
+        found.iter().max_by_key(|(candidate, keys)| (keys.len(), Reverse(**candidate)))?;
+    if found.values().any(|other_keys| is_rival(other_keys, best_keys)) {
+        return None;
+    }
+
+    let Candidate { form, column } = *best;
+    let digits = if form.digits > 0 { format!(":0{}", form.digits) } else { String::new() };
+    let template = format!("{}{{{}{digits}}}", form.prefix, table.columns[column]);
+    Some((form.by, template))
+}
+
+/// For each text that a cell could have, the stuck keys that it would name.
+fn keys_by_text(keys: &[OpenKey]) -> HashMap<&str, Vec<NamedKey<'_>>> {
+    let mut by_text = HashMap::<&str, Vec<NamedKey<'_>>>::new();
     for (index, key) in keys.iter().enumerate().filter(|(_, key)| key.is_stuck()) {
         for by in [MatchBy::Label, MatchBy::Key, MatchBy::UpstreamKey] {
             for (text, form) in forms(key.name(by), by) {
                 let known = by_text.entry(text).or_default();
                 if known.len() < KEYS_PER_TEXT_MAX {
-                    known.push((form, index));
+                    known.push(NamedKey { form, key: index });
                 }
             }
         }
     }
+    by_text
+}
 
-    // For each column and form, the keys that it finds, each with its first line.
-    let mut found = HashMap::<(Form<'_>, usize), HashMap<usize, usize>>::new();
+/// Looks up each cell of `table` in `by_text`.
+fn keys_by_candidate<'a>(
+    table: &Table,
+    by_text: &HashMap<&str, Vec<NamedKey<'a>>>,
+) -> HashMap<Candidate<'a>, FoundKeys> {
+    let mut found = HashMap::<Candidate<'a>, FoundKeys>::new();
     for line in &table.lines {
         for column in 0..table.columns.len() {
             let cell = line.cell(column);
@@ -103,23 +138,20 @@ pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, Stri
             let is_formatted = cell.contains(['.', ',', ' ', '\u{a0}', '\u{202f}']);
             let digits = if is_formatted { number::whole(cell) } else { None };
             let numbers = digits.and_then(|digits| by_text.get(&*digits)).into_iter().flatten();
-            for (form, key) in exact.chain(numbers.filter(|(form, _)| form.digits > 0)) {
-                found.entry((*form, column)).or_default().entry(*key).or_insert(line.number);
+            for named in exact.chain(numbers.filter(|named| named.form.digits > 0)) {
+                let found_keys = found.entry(Candidate { form: named.form, column }).or_default();
+                found_keys.entry(named.key).or_insert(line.number);
             }
         }
     }
+    found
+}
 
-    let ((form, column), best) =
-        found.iter().max_by_key(|(way, keys)| (keys.len(), Reverse(**way)))?;
-    // A rival finds at least half as many keys as the best form, in other lines than that form
-    // does. The guess would then be unsafe.
-    let is_rival = |other: &HashMap<usize, usize>| {
-        2 * other.iter().filter(|(key, line)| best.get(key) != Some(line)).count() >= best.len()
-    };
-
-    let digits = if form.digits > 0 { format!(":0{}", form.digits) } else { String::new() };
-    let template = format!("{}{{{}{digits}}}", form.prefix, table.columns[*column]);
-    (!found.values().any(is_rival)).then_some((form.by, template))
+/// Whether `other` has at least half as many keys as `best`, in other lines than `best` has them.
+/// The guess would then be unsafe.
+fn is_rival(other: &FoundKeys, best: &FoundKeys) -> bool {
+    let in_other_lines = other.iter().filter(|(key, line)| best.get(key) != Some(line)).count();
+    2 * in_other_lines >= best.len()
 }
 
 /// The cells that could stand for `name`. For `order-007`, these are also `007` and `7`.

@@ -64,6 +64,12 @@ enum Conclusion<'a> {
     Nothing,
 }
 
+impl<'a> Conclusion<'a> {
+    const fn unsafe_line(entry: &'a Entry<'a>, why: String) -> Self {
+        Self::Objection { entry, verdict: LineVerdict::Unsafe, why }
+    }
+}
+
 impl LineHistories<'_> {
     /// Decides `key` from its lines, `entries`, and returns for each line what it does and why.
     ///
@@ -82,8 +88,7 @@ impl LineHistories<'_> {
         }
 
         if let (Conclusion::Change { entry, .. }, Some(why)) = (&conclusion, blocked) {
-            conclusion =
-                Conclusion::Objection { entry, verdict: LineVerdict::Unsafe, why: why.clone() };
+            conclusion = Conclusion::unsafe_line(entry, why.clone());
         }
 
         let is_open = matches!(conclusion, Conclusion::Objection { .. } | Conclusion::Nothing);
@@ -131,11 +136,7 @@ impl LineHistories<'_> {
 
         let why = "The line could be about another key, because its payment may have begun before \
                    this request. Match by the upstream key.";
-        Conclusion::Objection {
-            entry: first_paid,
-            verdict: LineVerdict::Unsafe,
-            why: why.to_owned(),
-        }
+        Conclusion::unsafe_line(first_paid, why.to_owned())
     }
 
     /// Decides a key without a paid line. If it has no failed line either, this only explains why a
@@ -161,7 +162,7 @@ impl LineHistories<'_> {
                 };
                 let why =
                     format!("The line does not look like a payment, because {sign}. {remedy}");
-                return Conclusion::Objection { entry, verdict: LineVerdict::Unsafe, why };
+                return Conclusion::unsafe_line(entry, why);
             }
         }
         Conclusion::Nothing
@@ -177,28 +178,19 @@ impl LineHistories<'_> {
         entries: &[&'a Entry<'a>],
         failures: &[&'a Entry<'a>],
     ) -> Conclusion<'a> {
-        let objection =
-            |entry, why| Conclusion::Objection { entry, verdict: LineVerdict::Unsafe, why };
-
-        let with_beginning = |failure: &&'a Entry<'a>| {
-            (*failure, beginning::of(failure, entries, self.has_creation_times))
-        };
-        let mut latest = failures.iter().take(FAILURES_MAX).map(with_beginning);
-        let Some((failure, beginning)) =
-            latest.find(|(_, beginning)| *beginning != Beginning::Missing)
-        else {
+        let Some((failure, beginning)) = self.first_with_beginning(failures, entries) else {
             let why = format!(
                 "{:?} is a later step of a payment whose beginning is not in the file. That \
                  payment may be older than the request. Export a file that begins earlier, or \
                  decide the key on its own.",
                 clipped(failures[0].value)
             );
-            return objection(failures[0], why);
+            return Conclusion::unsafe_line(failures[0], why);
         };
 
         let why = self.objection_to_release(entries, failure);
         if let Some(why) = why.or_else(|| unreadable_time(failures)) {
-            return objection(failure, why);
+            return Conclusion::unsafe_line(failure, why);
         }
 
         let evidence = Evidence {
@@ -210,6 +202,21 @@ impl LineHistories<'_> {
             ..self.statements.evidence_for_release(failure.time, &key.record)
         };
         Conclusion::Change { entry: failure, paid: None, evidence }
+    }
+
+    /// The first of `failures` whose beginning is not missing from `entries`, and that beginning.
+    fn first_with_beginning<'a>(
+        &self,
+        failures: &[&'a Entry<'a>],
+        entries: &[&'a Entry<'a>],
+    ) -> Option<(&'a Entry<'a>, Beginning)> {
+        for &failure in failures.iter().take(FAILURES_MAX) {
+            let beginning = beginning::of(failure, entries, self.has_creation_times);
+            if beginning != Beginning::Missing {
+                return Some((failure, beginning));
+            }
+        }
+        None
     }
 
     /// Why the key stays as it is if the `paid` lines are, or may be, two payments. `None` if they
@@ -245,7 +252,7 @@ impl LineHistories<'_> {
                 format!("{} may be two payments, or two steps of one. {remedy}", both(one, other))
             }
         };
-        Some(Conclusion::Objection { entry: paid[0], verdict: LineVerdict::Unsafe, why })
+        Some(Conclusion::unsafe_line(paid[0], why))
     }
 
     /// An unpaid line that may undo the payment. It counts even if you have not selected it.
@@ -255,16 +262,10 @@ impl LineHistories<'_> {
         paid: &[&Entry<'_>],
     ) -> Option<&'a Entry<'a>> {
         let latest_paid = paid.iter().max_by_key(|entry| entry.at())?;
-        let is_failure = |entry: &Entry<'_>| {
-            let is_left_out = entry.role == Role::NotSelected
-                && self.meanings.is_relevant(entry.line)
-                && self.meanings.of(entry.line) == Meaning::Unpaid;
-            entry.role == Role::Unpaid || is_left_out
-        };
-        entries
-            .iter()
-            .copied()
-            .find(|entry| is_failure(entry) && payments::may_undo(entry, latest_paid))
+        entries.iter().copied().find(|entry| {
+            let is_failure = entry.role == Role::Unpaid || self.is_left_out(entry, Meaning::Unpaid);
+            is_failure && payments::may_undo(entry, latest_paid)
+        })
     }
 
     /// Resolves the key by its earliest paid line, unless another line or a time speaks against
@@ -347,10 +348,14 @@ impl LineHistories<'_> {
 
     /// Whether `entry` could matter, and you did not say what its value means.
     fn lacks_meaning(&self, entry: &Entry<'_>) -> bool {
-        let is_left_out = entry.role == Role::NotSelected
+        entry.role == Role::Undecided || self.is_left_out(entry, Meaning::Unstated)
+    }
+
+    /// Whether `entry` has this `meaning` and could matter, although you have not selected it.
+    fn is_left_out(&self, entry: &Entry<'_>, meaning: Meaning) -> bool {
+        entry.role == Role::NotSelected
             && self.meanings.is_relevant(entry.line)
-            && self.meanings.of(entry.line) == Meaning::Unstated;
-        entry.role == Role::Undecided || is_left_out
+            && self.meanings.of(entry.line) == meaning
     }
 
     /// Whether lines with this key's name can be about other payments: the file names keys by their
@@ -446,7 +451,11 @@ impl LineHistories<'_> {
             Conclusion::Change { entry, .. } | Conclusion::Objection { entry, .. } => Some(entry),
             Conclusion::PaidTwice(_) | Conclusion::Nothing => None,
         };
+        Self::ruling_of_other_line(entry, deciding.copied())
+    }
 
+    /// Why `entry` does not count. `deciding` is the line that counts for its key, if there is one.
+    fn ruling_of_other_line(entry: &Entry<'_>, deciding: Option<&Entry<'_>>) -> Ruling {
         let ignored = |why: &str| Ruling::new(LineVerdict::Ignored, why);
         match (&entry.role, deciding) {
             (Role::Undecided, _) => {

@@ -109,8 +109,8 @@ struct Matcher<'a> {
     name_bytes_max: usize,
     /// Many lines can resemble the same many keys. Only the first line has to block them.
     already_blocked: HashSet<Similar>,
-    /// The same for the names of earlier tries, each with its client.
-    blocking_names: HashSet<(String, String)>,
+    /// The names of earlier tries, each with its client, whose orders a paid line has blocked.
+    paid_earlier_names: HashSet<(String, String)>,
     /// For each name of several keys, by the first key: whether they differ in client or rule.
     shared_names: HashMap<usize, bool>,
     matches: Matches,
@@ -167,7 +167,7 @@ impl<'a> Matcher<'a> {
             by_number: Vec::new(),
             name_bytes_max: 0,
             already_blocked: HashSet::new(),
-            blocking_names: HashSet::new(),
+            paid_earlier_names: HashSet::new(),
             shared_names: HashMap::new(),
             matches: Matches { name_columns, ..Matches::default() },
         };
@@ -286,7 +286,7 @@ impl<'a> Matcher<'a> {
         for name in names {
             let Some(orders) = self.by_earlier_name.get(&(name, client)) else { continue };
             first = first.or(orders.first().copied());
-            if !is_paid || !self.blocking_names.insert((name.to_owned(), client.to_owned())) {
+            if !is_paid || !self.paid_earlier_names.insert((name.to_owned(), client.to_owned())) {
                 continue;
             }
             for order in orders {
@@ -305,31 +305,39 @@ impl<'a> Matcher<'a> {
     /// The keys whose name is `text`, or with `--contains` a word of it. `None` if no key has such
     /// a name.
     fn match_exactly(&mut self, line: &Line, text: &str, client: &str) -> Option<Match> {
-        let mut name = text;
         if self.choices.contains && !self.by_name.contains_key(&(text, client)) {
-            let words: BTreeSet<&str> = possible_names(text).collect();
-            name =
-                words.iter().copied().find(|word| self.by_name.contains_key(&(*word, client)))?;
-
-            // `Order 1001, part 2` is not about the order 2, even if 1001 has no open key.
-            let name_shape = shape(name);
-            let is_rival = |word: &str| {
-                let looks_alike = name_shape.contains('9') && shape(word) == name_shape;
-                word != name && (looks_alike || self.by_name.contains_key(&(word, client)))
-            };
-            if let Some(rival) = words.iter().copied().find(|word| is_rival(word)) {
-                let similar =
-                    words.iter().filter_map(|word| self.by_spelling(word, client)).collect();
-                let key = self.block_for_line(similar, line)?;
-                let why = format!(
-                    "The line could name {:?} or {:?}. Use another column.",
-                    clipped(name),
-                    clipped(rival)
-                );
-                return Some(Match::Unclear { why, key: Some(key) });
-            }
+            return self.match_word(line, text, client);
         }
+        self.match_name(text, client)
+    }
 
+    /// The keys whose name is a word of `text`. If another word could be the name too, this blocks
+    /// the stuck keys that any word may mean.
+    fn match_word(&mut self, line: &Line, text: &str, client: &str) -> Option<Match> {
+        let words: BTreeSet<&str> = possible_names(text).collect();
+        let name =
+            words.iter().copied().find(|word| self.by_name.contains_key(&(*word, client)))?;
+
+        // `Order 1001, part 2` is not about the order 2, even if 1001 has no open key.
+        let name_shape = shape(name);
+        let rival = words.iter().copied().find(|&word| {
+            let looks_alike = name_shape.contains('9') && shape(word) == name_shape;
+            word != name && (looks_alike || self.by_name.contains_key(&(word, client)))
+        });
+        let Some(rival) = rival else { return self.match_name(name, client) };
+
+        let similar = words.iter().filter_map(|word| self.by_spelling(word, client)).collect();
+        let key = self.block_for_line(similar, line)?;
+        let why = format!(
+            "The line could name {:?} or {:?}. Use another column.",
+            clipped(name),
+            clipped(rival)
+        );
+        Some(Match::Unclear { why, key: Some(key) })
+    }
+
+    /// The keys with exactly this `name`, which then count as mentioned.
+    fn match_name(&mut self, name: &str, client: &str) -> Option<Match> {
         let found = self.by_name.get(&(name, client))?;
         let first = *found.first()?;
         if found.len() == 1 {
@@ -349,33 +357,46 @@ impl<'a> Matcher<'a> {
     /// the cell, or in another column. It blocks the keys that it finds.
     fn match_nearly(&mut self, line: &Line, name: Option<&String>, client: &str) -> Option<Match> {
         if let Some(name) = name {
-            let similar = Vec::from_iter(self.by_spelling(name, client));
-            if let Some(key) = self.block_for_line(similar, line) {
-                let column = &self.table.columns[self.matches.name_columns[0]];
-                let why = format!(
-                    "No key matches {:?}, but one is called {:?}. A spreadsheet may have changed \
-                     the cell. For a number with 6 digits and leading zeros, write \
-                     {{{column}:06}}.",
-                    clipped(name),
-                    self.name_of(key)
-                );
-                return Some(Match::Unclear { why, key: Some(key) });
+            if let Some(unclear) = self.match_other_spelling(line, name, client) {
+                return Some(unclear);
             }
-
-            let similar = possible_names(name).filter_map(|word| self.by_spelling(word, client));
-            if let Some(key) = self.block_for_line(similar.collect(), line) {
-                let remedy = if self.choices.contains {
-                    "Correct its spelling."
-                } else {
-                    "To match words in a text, add --contains."
-                };
-                let name = clipped(name);
-                let similar = self.name_of(key);
-                let why = format!("No key matches {name:?}, but it mentions {similar:?}. {remedy}");
-                return Some(Match::Unclear { why, key: Some(key) });
+            if let Some(unclear) = self.match_mention(line, name, client) {
+                return Some(unclear);
             }
         }
+        self.match_other_column(line, client)
+    }
 
+    fn match_other_spelling(&mut self, line: &Line, name: &str, client: &str) -> Option<Match> {
+        let similar = Vec::from_iter(self.by_spelling(name, client));
+        let key = self.block_for_line(similar, line)?;
+
+        let column = &self.table.columns[self.matches.name_columns[0]];
+        let why = format!(
+            "No key matches {:?}, but one is called {:?}. A spreadsheet may have changed the cell. \
+             For a number with 6 digits and leading zeros, write {{{column}:06}}.",
+            clipped(name),
+            self.name_of(key)
+        );
+        Some(Match::Unclear { why, key: Some(key) })
+    }
+
+    fn match_mention(&mut self, line: &Line, name: &str, client: &str) -> Option<Match> {
+        let similar = possible_names(name).filter_map(|word| self.by_spelling(word, client));
+        let key = self.block_for_line(similar.collect(), line)?;
+
+        let remedy = if self.choices.contains {
+            "Correct its spelling."
+        } else {
+            "To match words in a text, add --contains."
+        };
+        let name = clipped(name);
+        let similar = self.name_of(key);
+        let why = format!("No key matches {name:?}, but it mentions {similar:?}. {remedy}");
+        Some(Match::Unclear { why, key: Some(key) })
+    }
+
+    fn match_other_column(&mut self, line: &Line, client: &str) -> Option<Match> {
         // A number in another column is an amount or a count, but `A1` is a name.
         let mut similar = Vec::new();
         for column in 0..line.cells.len() {
@@ -493,6 +514,8 @@ impl<'a> Matcher<'a> {
 }
 
 fn has_totals(line: &Line) -> bool {
-    let first = line.cells.iter().find(|cell| !cell.is_empty()).map(|cell| plain(cell));
-    TOTALS.contains(&first.unwrap_or_default().split([' ', ':']).next().unwrap_or_default())
+    let Some(first_cell) = line.cells.iter().find(|cell| !cell.is_empty()) else { return false };
+    let text = plain(first_cell);
+    let first_word = text.split([' ', ':']).next().unwrap_or_default();
+    TOTALS.contains(&first_word)
 }

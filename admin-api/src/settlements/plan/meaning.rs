@@ -222,12 +222,14 @@ impl Meanings {
 
     /// The column of your selection, or else one that tells some lines from payments.
     pub(crate) fn type_column(&self, table: &Table) -> Option<usize> {
-        let is_telling = |type_column: &&TypeColumn| {
+        if self.selection_column.is_some() {
+            return self.selection_column;
+        }
+        let telling = self.type_columns.iter().find(|type_column| {
             Some(type_column.column) != self.result_column
                 && table.lines.iter().any(|line| type_column.kind(line) != Kind::Payment)
-        };
-        let guess = || self.type_columns.iter().find(is_telling).map(|found| found.column);
-        self.selection_column.or_else(guess)
+        })?;
+        Some(telling.column)
     }
 
     const fn has_selection(&self) -> bool {

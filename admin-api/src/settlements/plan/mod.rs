@@ -34,11 +34,10 @@ use latchkey_api::settlements::{MissingChoice, SettleChoices};
 use latchkey_core::time::StoreTime;
 
 use super::file::Table;
-use evidence::Statements;
-
 use super::file::time;
 use super::file::time::LineTimes;
 use entry::Entry;
+use evidence::Statements;
 use history::LineHistories;
 use keys::OpenKey;
 use matching::{Match, Matches};
@@ -152,19 +151,12 @@ impl Plan {
         let mut by_stuck_key = BTreeMap::<usize, Vec<Entry<'_>>>::new();
         let mut paid_without_key = BTreeMap::<&str, Vec<Entry<'_>>>::new();
         let mut rulings = Vec::with_capacity(self.table.lines.len());
-        for (index, (line, found)) in self.table.lines.iter().zip(&self.matches.lines).enumerate() {
+        for (index, found) in self.matches.lines.iter().enumerate() {
             let mut entry = self.entry(index, id_column, reference_column);
             rulings.push(self.ruling_on_its_own(found, &entry.role));
             match found {
                 Match::Key(key) if self.keys[*key].is_stuck() => {
-                    // A column such as `Paid at` says nothing about the time of a failure.
-                    if let Some(times) = &self.times
-                        && (entry.role == Role::Paid || !times.dates_only_payments)
-                    {
-                        entry.time = times.range(line);
-                        entry.earliest_reading = times.earliest_disputed_reading(line);
-                        entry.has_unreadable_time = times.is_unreadable(line);
-                    }
+                    self.add_time(&mut entry);
                     by_stuck_key.entry(*key).or_default().push(entry);
                 }
                 Match::NoKey if entry.role == Role::Paid => {
@@ -191,15 +183,7 @@ impl Plan {
             }
         }
 
-        let mut paid_twice = Vec::new();
-        for (name, mut entries) in paid_without_key {
-            payments::join_steps(&mut entries);
-            if let PaidLines::TwoPayments(..) = payments::compare(&Vec::from_iter(&entries)) {
-                paid_twice.push(name.to_owned());
-            }
-        }
-        self.paid_twice_without_key = paid_twice;
-
+        self.paid_twice_without_key = names_paid_twice(paid_without_key);
         self.rulings = rulings;
         self.missing = histories.missing;
         Ok(())
@@ -229,6 +213,17 @@ impl Plan {
             referred_id: if refers_to_other_step { referred_id } else { "" },
             payment_id: own_id,
             line_type: self.meanings.line_type(line),
+        }
+    }
+
+    fn add_time(&self, entry: &mut Entry<'_>) {
+        // A column such as `Paid at` says nothing about the time of a failure.
+        if let Some(times) = &self.times
+            && (entry.role == Role::Paid || !times.dates_only_payments)
+        {
+            entry.time = times.range(entry.line);
+            entry.earliest_reading = times.earliest_disputed_reading(entry.line);
+            entry.has_unreadable_time = times.is_unreadable(entry.line);
         }
     }
 
@@ -280,4 +275,16 @@ impl Plan {
             Match::NoName(why) => Ruling::new(LineVerdict::Ignored, *why),
         }
     }
+}
+
+/// The names whose paid lines are two payments.
+fn names_paid_twice(paid_by_name: BTreeMap<&str, Vec<Entry<'_>>>) -> Vec<String> {
+    let mut paid_twice = Vec::new();
+    for (name, mut entries) in paid_by_name {
+        payments::join_steps(&mut entries);
+        if let PaidLines::TwoPayments(..) = payments::compare(&Vec::from_iter(&entries)) {
+            paid_twice.push(name.to_owned());
+        }
+    }
+    paid_twice
 }

@@ -96,25 +96,37 @@ fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
         });
     }
 
-    summary.extend(match keys_without_line {
-        _ if !plan.keys.iter().any(OpenKey::is_stuck) => Some(match &*plan.choices.rule {
+    summary.extend(unmatched_keys_sentence(plan, keys_without_line));
+    summary
+}
+
+/// Says why no line has a stuck key, or else how many stuck keys have no line.
+fn unmatched_keys_sentence(plan: &Plan, keys_without_line: usize) -> Option<String> {
+    if !plan.keys.iter().any(OpenKey::is_stuck) {
+        return Some(match &*plan.choices.rule {
             "" => "No keys are stuck.".to_owned(),
             rule => format!("No keys of a rule {rule:?} are stuck. Check its name."),
-        }),
-        _ if plan.rulings.is_empty() => Some(format!(
+        });
+    }
+    if plan.rulings.is_empty() {
+        return Some(format!(
             "No column clearly names the stuck keys. Choose one of: {}.",
             plan.table.columns.join(", ")
-        )),
-        keys if plan.matches.mentioned.is_empty() => Some(format!(
+        ));
+    }
+    if plan.matches.mentioned.is_empty() {
+        return Some(format!(
             "No line matches any of the {} stuck keys. Check the column, and whether it has labels \
              or keys.",
-            count(keys)
-        )),
+            count(keys_without_line)
+        ));
+    }
+
+    match keys_without_line {
         0 => None,
         1 => Some("1 stuck key is not in the file.".to_owned()),
         keys => Some(format!("{} stuck keys are not in the file.", count(keys))),
-    });
-    summary
+    }
 }
 
 /// The lines that have a name, unlike totals and footers.
@@ -155,34 +167,62 @@ fn most_common<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<(String, usize)>
 /// What the operator should check before confirming: the choices, warnings, and the first lines
 /// with a problem. `keys_without_line` are indexes into the plan's keys.
 fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
-    let SettleChoices { by, paid, unpaid, ignore, only, .. } = &plan.choices;
+    let SettleChoices { by, paid, unpaid, ignore, .. } = &plan.choices;
     let mut notes = Vec::from_iter(plan.table.note.clone());
     notes.extend(list("Means paid", paid));
     notes.extend(list("Means not paid", unpaid));
     notes.extend(list("Ignored", ignore));
+    notes.extend(list("No line has the value", unused_values(plan)));
+    notes.extend(notes_on_changes(plan));
 
-    let lines = || plan.table.lines.iter();
-    let results: HashSet<_> = lines().map(|line| plain(plan.meanings.value(line))).collect();
+    let absent = keys_without_line.iter().map(|key| plan.keys[*key].name(*by));
+    notes.extend(list("Stuck, but not in the file", absent));
+    notes.extend(list("Not stuck, but paid more than once", &plan.paid_twice_without_key));
+    let problems = plan
+        .table
+        .lines
+        .iter()
+        .zip(&plan.rulings)
+        .filter(|(_, ruling)| ruling.verdict.is_problem());
+    for (line, ruling) in problems.take(EXAMPLES_MAX) {
+        notes.push(format!("Line {}: {}", line.number, ruling.detail));
+    }
+    notes
+}
+
+/// The values that the operator has named, and that no line has.
+fn unused_values(plan: &Plan) -> Vec<&String> {
+    let SettleChoices { paid, unpaid, ignore, only, .. } = &plan.choices;
+    let lines = &plan.table.lines;
+
+    let results: HashSet<_> = lines.iter().map(|line| plain(plan.meanings.value(line))).collect();
     let stated = paid.iter().chain(unpaid).chain(ignore);
     let mut unused: Vec<_> = stated.filter(|value| !results.contains(&plain(value))).collect();
+
     if let (Some(only), Some(column)) = (only, plan.meanings.selection_column) {
-        let types: HashSet<_> = lines().map(|line| plain(line.cell(column))).collect();
+        let types: HashSet<_> = lines.iter().map(|line| plain(line.cell(column))).collect();
         unused.extend(only.values.iter().filter(|value| !types.contains(&plain(value))));
     }
-    notes.extend(list("No line has the value", unused));
+    unused
+}
+
+/// Whose keys would change, and what Latchkey could not check about these changes.
+fn notes_on_changes(plan: &Plan) -> Vec<String> {
+    let by = plan.choices.by;
+    let mut notes = Vec::new();
 
     // Another client or rule can have the same order numbers.
     let changed = || plan.rulings.iter().filter_map(Ruling::changed_key).map(|key| &plan.keys[key]);
     notes.extend(list("Clients", changed().map(OpenKey::client)));
     notes.extend(list("Rules", changed().map(OpenKey::rule)));
-    if *by != MatchBy::UpstreamKey && changed().next().is_some() {
+    if by != MatchBy::UpstreamKey && changed().next().is_some() {
         let advice = "Amounts are not compared. If your provider's file has the upstream key, \
                       match by it: it names exactly one request.";
         notes.push(advice.to_owned());
     }
 
     let mut all_evidence = plan.rulings.iter().filter_map(|ruling| ruling.evidence);
-    if *by != MatchBy::UpstreamKey && all_evidence.any(|evidence| evidence.line_time.is_none()) {
+    if by != MatchBy::UpstreamKey && all_evidence.any(|evidence| evidence.line_time.is_none()) {
         let warning = "Lines without a time decide keys here, and could be about older payments. \
                        If the file has a column with times, name it with --time-column.";
         notes.push(warning.to_owned());
@@ -194,14 +234,6 @@ fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
         let warning = "This file releases keys without a label. Latchkey cannot check whether \
                        their clients have already paid with other keys.";
         notes.push(warning.to_owned());
-    }
-
-    let absent = keys_without_line.iter().map(|key| plan.keys[*key].name(*by));
-    notes.extend(list("Stuck, but not in the file", absent));
-    notes.extend(list("Not stuck, but paid more than once", &plan.paid_twice_without_key));
-    let problems = lines().zip(&plan.rulings).filter(|(_, ruling)| ruling.verdict.is_problem());
-    for (line, ruling) in problems.take(EXAMPLES_MAX) {
-        notes.push(format!("Line {}: {}", line.number, ruling.detail));
     }
     notes
 }

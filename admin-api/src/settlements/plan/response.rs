@@ -4,6 +4,8 @@
 //! In a template such as `{"id": "{Charge}"}`, each column in braces is a *slot*, which gets the
 //! cell of the paid line.
 
+use std::collections::HashMap;
+
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
 use serde::de::IgnoredAny;
@@ -58,32 +60,14 @@ impl ResponseTemplate {
         }
         let body = response.map(|response| Template::parse(&response.body, table)).transpose()?;
 
-        let kind = lines.iter().find(|line| line.name == "content-type");
-        let kind = kind.map(|line| line.value.to_lowercase()).unwrap_or_default();
-        let is_json = kind.contains("json");
-
-        let mut escapes = Vec::new();
-        let mut is_quoted = false;
-        let mut is_escaped = false;
-        // The decimal mark of each column, once it has been looked up. That takes a pass over all
-        // lines.
-        let mut marks = vec![None; table.columns.len()];
-        for (before, slot) in body.iter().flat_map(|body| &body.slots) {
-            // Follow the quotes of the template, to know whether this slot is within a JSON string.
-            for character in before.chars() {
-                is_quoted ^= character == '"' && !is_escaped;
-                is_escaped = character == '\\' && !is_escaped;
-            }
-            let mark =
-                || number::decimal_mark(table.lines.iter().map(|line| line.cell(slot.column)));
-            escapes.push(match is_json {
-                true if is_quoted => Escape::JsonText,
-                true => Escape::JsonNumber(*marks[slot.column].get_or_insert_with(mark)),
-                false if kind.contains("xml") || kind.contains("html") => Escape::Xml,
-                false if kind.contains("urlencoded") => Escape::Form,
-                false => Escape::None,
-            });
-        }
+        let content_type = lines.iter().find(|line| line.name == "content-type");
+        let content_type = content_type.map(|line| line.value.to_lowercase()).unwrap_or_default();
+        let is_json = content_type.contains("json");
+        let escapes = match &body {
+            Some(body) if is_json => json_escapes(body, table),
+            Some(body) => vec![Escape::outside_json(&content_type); body.slots.len()],
+            None => Vec::new(),
+        };
 
         // Check the template before any line is read. `1` is valid within quotes and outside of
         // them, so it stands for each cell.
@@ -104,14 +88,42 @@ impl ResponseTemplate {
             check_json(&body)?;
         }
 
-        let header = |(name, value): &(String, Template)| {
-            Ok(HeaderLine { name: name.clone(), value: value.fill(line)? })
-        };
-        let headers = self.headers.iter().map(header).collect::<Result<_, String>>()?;
+        let mut headers = Vec::with_capacity(self.headers.len());
+        for (name, value) in &self.headers {
+            headers.push(HeaderLine { name: name.clone(), value: value.fill(line)? });
+        }
         let response = Some(SuppliedResponse { headers, body });
         supplied::outcome(self.status, response.clone()).map_err(|error| error.detail)?;
         Ok(Paid { status: self.status, response })
     }
+}
+
+/// The escape for each slot of a JSON `body`: a text within quotes, and a number outside of them.
+fn json_escapes(body: &Template, table: &Table) -> Vec<Escape> {
+    let mut escapes = Vec::new();
+    let mut is_quoted = false;
+    let mut follows_backslash = false;
+    // Finding a column's decimal mark takes a pass over all lines, so do that only once.
+    let mut mark_by_column = HashMap::new();
+
+    for (before, slot) in &body.slots {
+        for character in before.chars() {
+            if character == '"' && !follows_backslash {
+                is_quoted = !is_quoted;
+            }
+            follows_backslash = character == '\\' && !follows_backslash;
+        }
+
+        if is_quoted {
+            escapes.push(Escape::JsonText);
+        } else {
+            let mark = mark_by_column.entry(slot.column).or_insert_with(|| {
+                number::decimal_mark(table.lines.iter().map(|line| line.cell(slot.column)))
+            });
+            escapes.push(Escape::JsonNumber(*mark));
+        }
+    }
+    escapes
 }
 
 fn check_json(body: &str) -> Result<(), String> {
@@ -121,6 +133,16 @@ fn check_json(body: &str) -> Result<(), String> {
 }
 
 impl Escape {
+    fn outside_json(content_type: &str) -> Self {
+        if content_type.contains("xml") || content_type.contains("html") {
+            Self::Xml
+        } else if content_type.contains("urlencoded") {
+            Self::Form
+        } else {
+            Self::None
+        }
+    }
+
     fn write(self, cell: &str) -> Result<String, String> {
         Ok(match self {
             Self::JsonText => {

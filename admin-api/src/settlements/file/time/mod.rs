@@ -122,6 +122,16 @@ struct LineZone {
     is_disputed: bool,
 }
 
+impl LineZone {
+    const fn undisputed(zone: Zone) -> Self {
+        Self { zone, is_disputed: false }
+    }
+
+    const fn disputed(zone: Zone) -> Self {
+        Self { zone, is_disputed: true }
+    }
+}
+
 impl LineTimes {
     /// `None` if the lines have no time.
     pub(crate) fn new(
@@ -152,13 +162,7 @@ impl LineTimes {
             header_zone = Zone::in_header(next_name);
         }
 
-        // A file can have several times, each followed by its zone.
-        let mut later_then_earlier = (date_column..table.columns.len()).chain(0..date_column);
-        let zone_column = later_then_earlier.find(|column| {
-            let name = plain(&table.columns[*column]);
-            ZONE_COLUMNS.iter().any(|end| name.ends_with(end))
-        });
-
+        let zone_column = find_zone_column(table, date_column);
         let orders = possible_orders(table, date_column);
         Ok(Some(Self {
             date_column,
@@ -201,14 +205,24 @@ impl LineTimes {
     /// Whether each line has the time at which its payment was created. In a log of events, a
     /// column with such a name has several times for one id.
     pub(crate) fn are_creation_times(&self, table: &Table, id_column: Option<usize>) -> bool {
-        let mut time_by_id = HashMap::new();
-        let mut has_one_time = |line: &Line| {
-            let id = id_column.map_or("", |column| line.cell(column)).to_owned();
+        if !has_word(&table.columns[self.date_column], &CREATION_WORDS) {
+            return false;
+        }
+        let Some(id_column) = id_column else { return true };
+
+        let mut first_time_by_id = HashMap::new();
+        for line in &table.lines {
+            let id = line.cell(id_column);
+            if id.is_empty() {
+                continue;
+            }
             let time = self.text(line);
-            id.is_empty() || *time_by_id.entry(id).or_insert_with(|| time.clone()) == time
-        };
-        has_word(&table.columns[self.date_column], &CREATION_WORDS)
-            && table.lines.iter().all(&mut has_one_time)
+            let first_time = first_time_by_id.entry(id).or_insert_with(|| time.clone());
+            if *first_time != time {
+                return false;
+            }
+        }
+        true
     }
 
     /// Whether `line` has something in the place of its time that is not understood.
@@ -216,10 +230,11 @@ impl LineTimes {
         let cell = line.cell(self.date_column);
         let is_present =
             cell.contains(char::is_alphanumeric) && !NO_TIME.contains(&&*cell.to_lowercase());
-        let is_valid = |written: WrittenTime| {
-            self.orders.iter().any(|order| written.first_and_last_moment(*order).is_some())
-        };
-        is_present && !self.written(line).is_some_and(is_valid)
+        if !is_present {
+            return false;
+        }
+        let Some(written) = self.written(line) else { return true };
+        self.orders.iter().all(|order| written.first_and_last_moment(*order).is_none())
     }
 
     /// Whether `line` has a time whose zone is not known.
@@ -268,7 +283,6 @@ impl LineTimes {
     /// zones. The operator's choice settles only what the file leaves open. If the two disagree,
     /// both count, and the zone is disputed.
     fn zone(&self, line: &Line, written: &WrittenTime) -> LineZone {
-        let clear = |zone| LineZone { zone, is_disputed: false };
         let in_column = self.zone_column.map_or("", |column| line.cell(column));
         let named = if !written.zone.is_empty() {
             Zone::parse(&written.zone)
@@ -277,25 +291,25 @@ impl LineTimes {
         } else if in_column.contains(char::is_alphanumeric) || self.has_unknown_header_zone {
             Zone::parse(in_column)
         } else {
-            return clear(self.chosen_zone.clone().unwrap_or_else(Zone::anywhere));
+            return LineZone::undisputed(self.chosen_zone.clone().unwrap_or_else(Zone::anywhere));
         };
         let Some(named) = named else {
-            return LineZone { zone: Zone::anywhere(), is_disputed: true };
+            return LineZone::disputed(Zone::anywhere());
         };
 
         // `Z` and `+01:00` are a part of the time, and nobody mistakes them.
         let is_offset = written.zone.starts_with(['Z', '+', '-']);
         let chosen = match &self.chosen_zone {
             Some(chosen) if !is_offset => chosen,
-            Some(_) | None => return clear(named),
+            Some(_) | None => return LineZone::undisputed(named),
         };
 
         let named = named.narrowed_to(chosen);
         let mut days = self.orders.iter().filter_map(|order| written.first_and_last_moment(*order));
         if days.any(|(wall, _)| named.agrees_with(chosen, wall)) {
-            clear(named)
+            LineZone::undisputed(named)
         } else {
-            LineZone { zone: named.or(chosen), is_disputed: true }
+            LineZone::disputed(named.or(chosen))
         }
     }
 }
@@ -396,6 +410,15 @@ fn readings(written: &WrittenTime, orders: &[DateOrder], zone: &Zone) -> Vec<Tim
 
 fn union(one: TimeRange, other: TimeRange) -> TimeRange {
     TimeRange { earliest: one.earliest.min(other.earliest), latest: one.latest.max(other.latest) }
+}
+
+/// A file can have several times, each followed by its zone. So look after `date_column` first.
+fn find_zone_column(table: &Table, date_column: usize) -> Option<usize> {
+    let mut later_then_earlier = (date_column..table.columns.len()).chain(0..date_column);
+    later_then_earlier.find(|column| {
+        let name = plain(&table.columns[*column]);
+        ZONE_COLUMNS.iter().any(|end| name.ends_with(end))
+    })
 }
 
 /// `27/12/2026` in one line proves that `05/12/2026` in another one is in December.
