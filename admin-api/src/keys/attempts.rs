@@ -17,17 +17,16 @@ use latchkey_core::time::StoreTime;
 pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
     let mut all = Vec::new();
     for past in record.history.iter().filter(|past| past.execution != record.execution) {
-        let entry = |what, detail: &str| {
-            happening(StoreTime(past.fence.0), what, past.execution, past.fence, detail)
-        };
+        let at = StoreTime(past.fence.0);
+        let claimed =
+            happening(at, What::Claimed, past.execution, past.fence, "An earlier attempt.");
         let sentence =
             record.attempts.get(past.fence).map(|attempt| describe_attempt(record, attempt, now));
-        all.push(Happening { sentence, ..entry(What::Claimed, "An earlier attempt.") });
+        all.push(Happening { sentence, ..claimed });
+
         if past.suspected {
-            all.push(entry(
-                What::Suspected,
-                "It may have run at the same time as another attempt.",
-            ));
+            let detail = "It may have run at the same time as another attempt.";
+            all.push(happening(at, What::Suspected, past.execution, past.fence, detail));
         }
     }
 
@@ -68,24 +67,13 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
             return all;
         }
         State::Completed { outcome, by } => {
-            let by = match by {
-                CompletedBy::Execution(ExecutionId::OBSERVED) => {
-                    "from the service, in observe mode"
-                }
-                CompletedBy::Execution(_) => "from the service",
-                CompletedBy::Operator if record.is_said_done() => {
-                    "after the service had answered \"done\""
-                }
-                CompletedBy::Operator if record.terms.on_ambiguous == OnAmbiguous::Ask => {
-                    "by the service's answer or by an operator"
-                }
-                CompletedBy::Operator => "by an operator",
-            };
+            let by = source_of_result(record, *by);
             (What::Completed, format!("Status {}, {by}.", outcome.status))
         }
         State::Retryable { last_status, released: true, .. } => {
             (What::Retryable, format!("{} Released by an operator.", status_text(*last_status)))
         }
+        // A closed attempt is one about which the service has answered "not done".
         State::Retryable { .. } if record.is_closed() => {
             (What::Retryable, "The service confirmed that the request did not run.".to_owned())
         }
@@ -114,6 +102,19 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
         None
     };
     vec![claimed, Happening { sentence, ..entry(record.changed_at, what, &detail) }]
+}
+
+/// Where the key's result comes from, as the end of a sentence.
+fn source_of_result(record: &Record, by: CompletedBy) -> &'static str {
+    match by {
+        CompletedBy::Execution(ExecutionId::OBSERVED) => "from the service, in observe mode",
+        CompletedBy::Execution(_) => "from the service",
+        CompletedBy::Operator if record.is_said_done() => "after the service had answered \"done\"",
+        CompletedBy::Operator if record.terms.on_ambiguous == OnAmbiguous::Ask => {
+            "by the service's answer or by an operator"
+        }
+        CompletedBy::Operator => "by an operator",
+    }
 }
 
 fn happening(

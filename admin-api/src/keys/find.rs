@@ -77,9 +77,11 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
         return Err(ApiError::unprocessable(why));
     }
 
-    let keys = read_key(text).map(|key| key.as_str().to_owned()).into_iter().chain([text.into()]);
-    let terms =
-        SearchTerms { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
+    let mut keys = BTreeSet::from([text.to_owned()]);
+    if let Some(key) = read_key(text) {
+        keys.insert(key.as_str().to_owned());
+    }
+    let terms = SearchTerms { query, scope, text, lower: text.to_lowercase(), keys };
 
     let mut found = search_among(admin, &terms, WaitingKeys::Some).await?;
     // The first search reads only some of the keys that wait for a retry, because all can take
@@ -132,13 +134,20 @@ async fn search_among(
 
     // Merge both sources. If both have a key, take the one that was looked up by this name.
     let known: BTreeSet<_> = looked_up.iter().map(|key| &key.identity).collect();
-    let all =
-        open_in_scope.into_iter().filter(|key| !known.contains(&key.identity)).chain(&looked_up);
-    let mut found: Vec<_> = all.filter_map(|key| Some((terms.rank(key)?, key))).collect();
+    let only_open = open_in_scope.into_iter().filter(|key| !known.contains(&key.identity));
+    let mut found = Vec::new();
+    for key in only_open.chain(&looked_up) {
+        if let Some(rank) = terms.rank(key) {
+            found.push((rank, key));
+        }
+    }
     found.sort_by_key(|(rank, key)| (*rank, &key.key, &key.client, key.created_at_us));
+
     // Parts of other keys are no help if the whole name is known.
     let exact = found.first().is_some_and(|(rank, _)| *rank == Rank::Whole);
-    found.retain(|(rank, _)| !exact || *rank == Rank::Whole);
+    if exact {
+        found.retain(|(rank, _)| *rank == Rank::Whole);
+    }
 
     more |= found.len() > FOUND_MAX;
     let keys = found.into_iter().take(FOUND_MAX).map(|(_, key)| key.clone()).collect();
@@ -163,18 +172,12 @@ impl SearchTerms<'_> {
     /// Key A was declined, and key B is stuck. Whoever searches for A gets A's fence (the version
     /// that a change must name), so that a script cannot release B by A's name.
     fn summary(&self, admin: &Admin, identity: Identity, record: &Record) -> KeySummary {
-        let clients_key = |tried: &Record| {
-            self.keys.iter().find(|key| tries::has_clients_key(identity, tried, key))
-        };
-        let is_named = |tried: &&Record| {
-            let ids = [&tried.candidate.derived_key, &tried.subject.request_id];
-            ids.iter().any(|id| id.eq_ignore_ascii_case(self.text)) || clients_key(tried).is_some()
-        };
-
-        let named = record.tries().rfind(is_named).unwrap_or(record);
+        let named = record.tries().rfind(|tried| self.names_try(identity, tried)).unwrap_or(record);
         let mut summary = View::now(admin).summary(&identity, named);
         // A completed record does not have its key any more.
-        summary.key = clients_key(named).cloned().unwrap_or(summary.key);
+        if let Some(key) = self.clients_key(identity, named) {
+            summary.key.clone_from(key);
+        }
         // The text names an earlier try. Only the order's current try can need a decision.
         if !std::ptr::eq(named, record) {
             summary.is_earlier_try = true;
@@ -182,6 +185,18 @@ impl SearchTerms<'_> {
             summary.asking = false;
         }
         summary
+    }
+
+    /// Whether the text is this try's derived key, its request id, or its client's key.
+    fn names_try(&self, identity: Identity, tried: &Record) -> bool {
+        tried.candidate.derived_key.eq_ignore_ascii_case(self.text)
+            || tried.subject.request_id.eq_ignore_ascii_case(self.text)
+            || self.clients_key(identity, tried).is_some()
+    }
+
+    /// The one of our `keys` that the client has sent for this try.
+    fn clients_key(&self, identity: Identity, tried: &Record) -> Option<&String> {
+        self.keys.iter().find(|key| tries::has_clients_key(identity, tried, key))
     }
 
     fn allows(&self, found: &KeySummary) -> bool {

@@ -76,16 +76,21 @@ pub(crate) async fn list(
 /// How many of the keys that wait for a retry must be read. Only a list that asks for such keys
 /// takes the time to read all of them.
 const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
-    match (query.stuck, query.state) {
-        (Some(true), _) => WaitingKeys::Skipped,
-        _ if matches!(query.needs_approval, Some(true)) => WaitingKeys::Skipped,
-        _ if matches!(query.asking, Some(true)) => WaitingKeys::Skipped,
-        _ if matches!(query.in_flight, Some(true)) => WaitingKeys::Skipped,
-        // Here `in_flight` is false, which asks for exactly the waiting keys.
-        (None, None) if query.in_flight.is_some() => WaitingKeys::All,
-        (Some(false), None) | (_, Some(KeyState::Retryable)) => WaitingKeys::All,
-        (_, Some(_)) => WaitingKeys::Skipped,
-        (None, None) => WaitingKeys::Some,
+    let excludes_waiting_keys = matches!(query.stuck, Some(true))
+        || matches!(query.needs_approval, Some(true))
+        || matches!(query.asking, Some(true))
+        || matches!(query.in_flight, Some(true));
+    if excludes_waiting_keys {
+        return WaitingKeys::Skipped;
+    }
+
+    let wants_waiting_keys =
+        matches!(query.stuck, Some(false)) || matches!(query.in_flight, Some(false));
+    match query.state {
+        Some(KeyState::Retryable) => WaitingKeys::All,
+        Some(_) => WaitingKeys::Skipped,
+        None if wants_waiting_keys => WaitingKeys::All,
+        None => WaitingKeys::Some,
     }
 }
 

@@ -106,9 +106,9 @@ impl OpenKeys {
     }
 
     fn counted(&self, scope: &Scope) -> Open {
-        let counted = self.counted.iter().filter(|(namespace, _)| scope.has(namespace));
-        counted.fold(Open { more: self.has_unread_keys, ..Open::default() }, |total, (_, open)| {
-            Open {
+        let mut total = Open { more: self.has_unread_keys, ..Open::default() };
+        for (_, open) in self.counted.iter().filter(|(namespace, _)| scope.has(namespace)) {
+            total = Open {
                 in_progress: total.in_progress + open.in_progress,
                 lost: total.lost + open.lost,
                 retryable: total.retryable + open.retryable,
@@ -120,8 +120,9 @@ impl OpenKeys {
                 needs_approval: total.needs_approval + open.needs_approval,
                 oldest_in_progress_s: total.oldest_in_progress_s.max(open.oldest_in_progress_s),
                 more: total.more,
-            }
-        })
+            };
+        }
+        total
     }
 }
 
@@ -156,11 +157,12 @@ pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> 
     let mut reading =
         tokio::spawn(async move { cached_or_read(&reader, WaitingKeys::All, is_fresh).await });
 
-    let read = timeout(WAIT_FOR_FRESH, &mut reading).await;
-    let read = match (read, admin.open_keys.all.get(|last| last.began.elapsed() < STALE)) {
-        (Ok(read), _) => read,
-        (Err(_), Some(open)) => return Ok(open),
-        (Err(_), None) => reading.await,
+    let read = match timeout(WAIT_FOR_FRESH, &mut reading).await {
+        Ok(read) => read,
+        Err(_) => match admin.open_keys.all.get(|last| last.began.elapsed() < STALE) {
+            Some(older) => return Ok(older),
+            None => reading.await,
+        },
     };
     read.unwrap_or_else(|error| Err(StoreError::Down(error.to_string()).into()))
 }

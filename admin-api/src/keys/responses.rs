@@ -131,21 +131,23 @@ fn line(name: &str, value: &[u8]) -> HeaderLine {
 
 /// The body of `response`, without the members that `redact` names, in lower case.
 fn shown(response: &Response, redact: &[String]) -> StoredBody {
-    let header = |wanted: &str| {
-        let found = response.headers.iter().find(|(name, _)| name == wanted);
-        found.map(|(_, value)| String::from_utf8_lossy(value).into_owned())
-    };
-    let content_type = header("content-type");
-    let is_encoded = header("content-encoding").is_some_and(|coding| coding != "identity");
+    let content_type = header(response, "content-type");
+    let bytes = response.body.len() as u64;
+    let is_encoded = header(response, "content-encoding").is_some_and(|name| name != "identity");
     let text = if is_encoded { None } else { std::str::from_utf8(&response.body).ok() };
-    let kind = content_type.as_deref().unwrap_or_default();
-    let text = text.map(|text| redacted(text, kind, redact));
-    let truncated = text.as_ref().is_some_and(|text| text.len() > SHOWN_BYTES_MAX);
-    let text = text.map(|text| {
-        let end = (0..=SHOWN_BYTES_MAX.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
-        text.get(..end.unwrap_or(0)).unwrap_or_default().to_owned()
-    });
-    StoredBody { content_type, text, bytes: response.body.len() as u64, truncated }
+    let Some(text) = text else {
+        return StoredBody { content_type, text: None, bytes, truncated: false };
+    };
+
+    let mut text = redacted(text, content_type.as_deref().unwrap_or_default(), redact);
+    let truncated = text.len() > SHOWN_BYTES_MAX;
+    text.truncate(text.floor_char_boundary(SHOWN_BYTES_MAX));
+    StoredBody { content_type, text: Some(text), bytes, truncated }
+}
+
+fn header(response: &Response, wanted: &str) -> Option<String> {
+    let (_, value) = response.headers.iter().find(|(name, _)| name == wanted)?;
+    Some(String::from_utf8_lossy(value).into_owned())
 }
 
 #[cfg(test)]

@@ -76,14 +76,19 @@ impl<'a> View<'a> {
             && self.asked.decides(&record.subject.namespace, &record.subject.rule)
     }
 
-    /// Whether this server has an address for the key's rule. `None` if there is nothing to ask.
-    fn has_address(&self, record: &Record) -> Option<bool> {
-        let address = self.asked.find(&record.subject.namespace, &record.subject.rule);
-        record.needs_decision(self.moment.now, self.moment.resumed_at).then_some(address.is_some())
+    fn needs_decision(&self, record: &Record) -> bool {
+        record.needs_decision(self.moment.now, self.moment.resumed_at)
+    }
+
+    /// Whether this server has an address for the key's rule.
+    fn has_address(&self, record: &Record) -> bool {
+        self.asked.find(&record.subject.namespace, &record.subject.rule).is_some()
     }
 
     fn is_address_missing(&self, record: &Record) -> bool {
-        record.terms.on_ambiguous == OnAmbiguous::Ask && self.has_address(record) == Some(false)
+        record.terms.on_ambiguous == OnAmbiguous::Ask
+            && self.needs_decision(record)
+            && !self.has_address(record)
     }
 
     /// Whether the key is stuck, and no gateway listens for a late answer that would decide it.
@@ -99,8 +104,7 @@ impl<'a> View<'a> {
         record: &Record,
         questions: Option<&KeyQuestions>,
     ) -> Option<String> {
-        if !record.needs_decision(self.moment.now, self.moment.resumed_at) || self.is_asking(record)
-        {
+        if !self.needs_decision(record) || self.is_asking(record) {
             return None;
         }
 
@@ -157,9 +161,6 @@ impl<'a> View<'a> {
 
     /// Why the last attempt ended without a result.
     fn cause(&self, record: &Record) -> Option<Cause> {
-        let by_status = |status: Option<u16>, otherwise| {
-            Some(if status.is_some() { Cause::ErrorStatus } else { otherwise })
-        };
         match record.state {
             State::InProgress { .. } if record.has_unseen_end(self.moment.now) => {
                 Some(Cause::NoResponse)
@@ -168,13 +169,13 @@ impl<'a> View<'a> {
                 (self.state(record) == KeyState::Lost).then_some(Cause::GatewayLost)
             }
             State::Completed { .. } | State::Retryable { released: true, .. } => None,
+            // The service has answered that the request did not run.
             State::Retryable { .. } if record.is_closed() => None,
             State::Held { lost_lease: true, .. } => Some(Cause::GatewayLost),
-            State::Held { last_status, .. }
-            | State::Retryable { last_status, unknown: true, .. } => {
-                by_status(last_status, Cause::NoResponse)
-            }
-            State::Retryable { last_status, .. } => by_status(last_status, Cause::NotSent),
+            State::Held { last_status: Some(_), .. }
+            | State::Retryable { last_status: Some(_), .. } => Some(Cause::ErrorStatus),
+            State::Held { .. } | State::Retryable { unknown: true, .. } => Some(Cause::NoResponse),
+            State::Retryable { .. } => Some(Cause::NotSent),
         }
     }
 
@@ -206,7 +207,7 @@ impl<'a> View<'a> {
             released: matches!(record.state, State::Retryable { released: true, .. }),
             observed: record.is_observed(),
             ask_address_missing: self.is_address_missing(record),
-            has_ask_address: self.has_address(record) == Some(true),
+            has_ask_address: self.needs_decision(record) && self.has_address(record),
             // Proposals are not in the record. Callers that have read them fill this in.
             proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),

@@ -14,7 +14,7 @@ use futures_util::future::try_join_all;
 use latchkey_api::audit::Action;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
 use latchkey_api::statistics::Sums;
-use latchkey_core::budget::{Account, AccountId, Limits};
+use latchkey_core::budget::AccountId;
 use latchkey_core::time::MINUTE_US;
 use latchkey_state::StoreError;
 use latchkey_state::budgets::{KNOWN_MAX, Raise};
@@ -65,22 +65,16 @@ pub(super) async fn read(
 
     let budgets = admin.endpoint.budgets();
     let (rejected, known, raises) =
-        tokio::try_join!(rejections(admin), budgets.known(), budgets.raises())?;
-    let rejected_by = |id: &AccountId| {
-        rejected
-            .get(&(id.namespace.clone(), id.rule.clone(), id.client.clone()))
-            .copied()
-            .unwrap_or(0)
-    };
+        tokio::try_join!(rejections_of_last_minute(admin), budgets.known(), budgets.raises())?;
 
     let mut known: Vec<_> = known.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
     known.sort_by_cached_key(|(id, _)| {
         // Only with a `limit` do the budgets that reject the most come first.
-        let urgency = query.limit.map(|_| Reverse(rejected_by(id)));
+        let urgency = query.limit.map(|_| Reverse(rejected.by(id)));
         (urgency, id.client.is_some(), id.rule.clone(), id.client.clone())
     });
 
-    let rejecting = known.iter().filter(|(id, _)| rejected_by(id) > 0);
+    let rejecting = known.iter().filter(|(id, _)| rejected.by(id) > 0);
     let rejecting_rules: Vec<_> = rejecting.map(|(id, _)| id.rule.clone()).collect();
     let total = known.len();
     let known: Vec<_> = known.into_iter().skip((page - 1) * limit).take(limit).collect();
@@ -88,14 +82,15 @@ pub(super) async fn read(
     let ids: Vec<_> = known.iter().map(|(id, _)| id.clone()).collect();
     let accounts = budgets.accounts().read(&ids).await?;
     let now = admin.driver.moment().now;
-    let view = |((id, limits), account): ((AccountId, Limits), Account)| {
+    let mut views = Vec::with_capacity(known.len());
+    for ((id, limits), account) in known.into_iter().zip(accounts) {
         let (first_executions, spent) = account.sums(&limits, now);
         // The quota comes from first attempts and from a raise. These can leave the window before
         // the retries that they allowed. So `spent` can exceed the quota, which is then shown as
         // `spent`.
         let quota = raises.applied(&id, limits, now).quota(first_executions).max(spent);
-        BudgetView {
-            shed_in_a_minute: rejected_by(&id),
+        views.push(BudgetView {
+            shed_in_a_minute: rejected.by(&id),
             raise: raises.of(&id, now).map(shown),
             namespace: id.namespace,
             rule: id.rule,
@@ -107,38 +102,45 @@ pub(super) async fn read(
             spent,
             quota,
             left: quota - spent,
-        }
-    };
-    let budgets = known.into_iter().zip(accounts).map(view).collect();
-    Ok((BudgetList { budgets, total, rejecting: rejecting_rules.len() }, rejecting_rules))
+        });
+    }
+    Ok((BudgetList { budgets: views, total, rejecting: rejecting_rules.len() }, rejecting_rules))
 }
 
 /// A budget's namespace, rule and client. The rule's own budget has no client.
 type Owner = (String, String, Option<String>);
 
-/// How many retries each budget has rejected in the last minute. A rejection counts for one budget
-/// only.
-async fn rejections(admin: &Admin) -> Result<BTreeMap<Owner, u64>, StoreError> {
-    let mut rejected = BTreeMap::new();
-    let add = |counted: Counted<'_>| {
+/// How many retries each budget has rejected. A rejection counts for one budget only.
+#[derive(Default)]
+struct Rejections(BTreeMap<Owner, u64>);
+
+impl Rejections {
+    fn by(&self, id: &AccountId) -> u64 {
+        let owner = (id.namespace.clone(), id.rule.clone(), id.client.clone());
+        self.0.get(&owner).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, counted: &Counted<'_>) {
         let mut sums = Sums::default();
-        add_counted(&mut sums, &counted);
+        add_counted(&mut sums, counted);
         // `over_budget` has all rejections, and `over_rule_budget` those by the rule's own budget.
-        let by_client = sums.over_budget.saturating_sub(sums.over_rule_budget);
-        for (client, retries) in [(None, sums.over_rule_budget), (Some(counted.client), by_client)]
-        {
+        let by_rule = sums.over_rule_budget;
+        let by_client = sums.over_budget.saturating_sub(by_rule);
+
+        for (client, retries) in [(None, by_rule), (Some(counted.client), by_client)] {
             if retries > 0 {
-                let owner = (
-                    counted.namespace.to_owned(),
-                    counted.rule.to_owned(),
-                    client.map(str::to_owned),
-                );
-                *rejected.entry(owner).or_default() += retries;
+                let client = client.map(str::to_owned);
+                let owner = (counted.namespace.to_owned(), counted.rule.to_owned(), client);
+                *self.0.entry(owner).or_default() += retries;
             }
         }
-    };
+    }
+}
+
+async fn rejections_of_last_minute(admin: &Admin) -> Result<Rejections, StoreError> {
+    let mut rejected = Rejections::default();
     let (_, last_minute) = admin.statistics.window(1);
-    each(&admin.driver, last_minute, add).await?;
+    each(&admin.driver, last_minute, |counted: Counted<'_>| rejected.add(&counted)).await?;
     Ok(rejected)
 }
 

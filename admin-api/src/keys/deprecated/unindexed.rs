@@ -22,6 +22,9 @@ use crate::http::problem::ApiResult;
 /// How many identities are tried.
 const TRIED_MAX: usize = 1_000;
 
+/// All anonymous clients are one, with this name.
+const ANONYMOUS: &str = "";
+
 /// The identities under which `keys`, or an order named by the query, may be stored. Each client
 /// that was active in the last day is tried in each namespace.
 ///
@@ -44,41 +47,33 @@ pub(crate) async fn identities(
 
     // The statistics of the last day name the active clients and their rules.
     let active = admin.statistics.wholes(&Scope::ALL, By::Client, 24 * 60).await?;
-    // All anonymous clients are one, with an empty name.
-    let all_clients = || active.iter().map(|whole| whole.client.as_str()).chain([""]).collect();
-    let clients: BTreeSet<_> =
-        query.client.as_deref().map_or_else(all_clients, |client| [client].into());
-    // Each pair of a namespace and a client that may own the key.
-    let owners = || {
-        let pairs = clients
-            .iter()
-            .flat_map(|client| namespaces.iter().map(move |namespace| (namespace, client)));
-        pairs.map(|(namespace, client)| Subject {
-            namespace: namespace.clone(),
-            client: (*client).to_owned(),
-            ..Subject::default()
-        })
+    let clients: BTreeSet<&str> = match query.client.as_deref() {
+        Some(client) => BTreeSet::from([client]),
+        None => active.iter().map(|totals| totals.client.as_str()).chain([ANONYMOUS]).collect(),
     };
+    let owners = owners(&clients, &namespaces);
 
-    // Step 2: guess each key under each owner, and look up its aliases. A `Subject` has the names
-    // from which an identity is computed.
+    // Step 2: guess each key under each owner, and look up its aliases.
     let mut subjects = Vec::new();
     let mut identities = BTreeSet::new();
     for key in keys {
-        subjects
-            .extend(owners().take(TRIED_MAX).map(|owner| Subject { key: key.clone(), ..owner }));
+        for owner in &owners {
+            subjects.push(Subject { key: key.clone(), ..owner.clone() });
+        }
         for namespace in &namespaces {
             identities.extend(admin.driver.bookkeeping().search.aliased(namespace, key).await?);
         }
     }
 
     // Step 3: take the search text as an order's label, and guess that order under each owner.
-    let orders =
-        orders_named(query.text.trim(), active.iter().map(|whole| whole.rule.as_str()).collect());
-    let of_owners = |(label, order): (String, _)| {
-        owners().map(move |owner| Subject { label: label.clone(), order: Some(order), ..owner })
-    };
-    subjects.extend(orders.into_iter().flat_map(of_owners).take(TRIED_MAX));
+    let rules = active.iter().map(|totals| totals.rule.as_str()).collect();
+    let mut room = TRIED_MAX;
+    for (label, order) in orders_named(query.text.trim(), rules) {
+        for owner in owners.iter().take(room) {
+            subjects.push(Subject { label: label.clone(), order: Some(order), ..owner.clone() });
+        }
+        room = room.saturating_sub(owners.len());
+    }
 
     // Step 4: compute the identity of each guess.
     let subjects: BTreeMap<_, _> =
@@ -93,23 +88,46 @@ pub(crate) async fn identities(
     Ok(identities)
 }
 
+/// The first [`TRIED_MAX`] pairs of a client and a namespace. A `Subject` has the names from which
+/// an identity is computed, and these have no key or order yet.
+fn owners(clients: &BTreeSet<&str>, namespaces: &BTreeSet<String>) -> Vec<Subject> {
+    let mut owners = Vec::new();
+    for client in clients {
+        for namespace in namespaces {
+            if owners.len() == TRIED_MAX {
+                return owners;
+            }
+            owners.push(Subject {
+                namespace: namespace.clone(),
+                client: (*client).to_owned(),
+                ..Subject::default()
+            });
+        }
+    }
+    owners
+}
+
 /// The orders that `text` can name, each with its label. An order's digest includes the name in its
 /// rule's setting `orders`, which a server does not know. So it tries no name, the name before a
 /// colon as in `payments:1001`, and the names of these `rules`.
 fn orders_named(text: &str, rules: BTreeSet<&str>) -> Vec<(String, OrderDigest)> {
-    // Pairs of a name and a label. With the rule `pay`, the text `shop:17` gives (`shop`, `17`) and
-    // (`pay`, `shop:17`). The loop first tries the whole text without a name.
-    let named = text.split_once(':').into_iter().chain(rules.into_iter().map(|rule| (rule, text)));
+    let mut names_and_labels = vec![(None, text)];
+    if let Some((name, label)) = text.split_once(':') {
+        names_and_labels.push((Some(name), label));
+    }
+    for rule in rules {
+        names_and_labels.push((Some(rule), text));
+    }
+
     let mut orders = Vec::new();
-    for (name, label) in
-        [(None, text)].into_iter().chain(named.map(|(name, label)| (Some(name), label)))
-    {
+    for (name, label) in names_and_labels {
         // A label has the parts of its order, with a space between them. So `shop 17` can be one
         // part or two.
-        let readings =
-            BTreeSet::from([vec![Vec::from(label)], label.split(' ').map(Vec::from).collect()]);
-        orders
-            .extend(readings.iter().map(|parts| (label.to_owned(), OrderDigest::new(name, parts))));
+        let one_part = vec![Vec::from(label)];
+        let several_parts = label.split(' ').map(Vec::from).collect();
+        for parts in &BTreeSet::from([one_part, several_parts]) {
+            orders.push((label.to_owned(), OrderDigest::new(name, parts)));
+        }
     }
     orders
 }

@@ -50,9 +50,14 @@ struct FromIndex {
     successes: Vec<PastSuccess>,
 }
 
-/// The records of other keys. A key is missing if the store did not answer, and `None` if it is
-/// gone.
-type Records = BTreeMap<Identity, Option<OtherRecord>>;
+/// The records of other keys. A key is missing if the store did not answer.
+type Records = BTreeMap<Identity, Fetched>;
+
+/// The store's answer for one key.
+enum Fetched {
+    Found(Box<OtherRecord>),
+    Gone,
+}
 
 /// A record without its response, which may be large.
 struct OtherRecord {
@@ -63,6 +68,20 @@ struct OtherRecord {
     try_keys: Vec<Identity>,
 }
 
+impl OtherRecord {
+    fn new(record: Record, search: Search) -> Self {
+        Self {
+            standing: match search {
+                Search::Whole(_) | Search::LabelHistories => Standing::of(&record),
+                Search::BeforeRerun => Standing::before_rerun(&record),
+            },
+            since: record.standing_since(),
+            try_keys: record.tries().filter_map(Record::try_key).collect(),
+            subject: record.subject,
+        }
+    }
+}
+
 /// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is no
 /// error, but a [`Gap`] in that key's result, which says why other keys may be missing.
 pub(crate) async fn other_keys(
@@ -71,12 +90,8 @@ pub(crate) async fn other_keys(
     keys: &[(Identity, &Record)],
     search: Search,
 ) -> Vec<OtherKeys> {
-    // A key that may have stored a success needs no search, unless it is to run again.
-    let needs_search = |record: &Record| {
-        let has_name = !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key);
-        (!record.may_have_stored_receipt() || search == Search::BeforeRerun) && has_name
-    };
-    let wanted: Vec<_> = keys.iter().copied().filter(|(_, record)| needs_search(record)).collect();
+    let wanted: Vec<_> =
+        keys.iter().copied().filter(|(_, record)| needs_search(record, search)).collect();
 
     let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);
     let found = timeout(limit, find(admin, scope, &wanted, search, limit / 2)).await;
@@ -86,13 +101,22 @@ pub(crate) async fn other_keys(
     let unreadable = OtherKeys { keys: Vec::new(), gap: Some(Gap::Unreadable) };
     let mut all = Vec::with_capacity(keys.len());
     for (_, record) in keys {
-        all.push(if needs_search(record) {
+        all.push(if needs_search(record, search) {
             found.next().unwrap_or_else(|| unreadable.clone())
         } else {
             OtherKeys::default()
         });
     }
     all
+}
+
+fn needs_search(record: &Record, search: Search) -> bool {
+    // A key that may have stored a success needs no search, unless it is to run again.
+    if record.may_have_stored_receipt() && search != Search::BeforeRerun {
+        return false;
+    }
+    // Without a label, other keys can share only the `Idempotency-Key` value.
+    !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key)
 }
 
 /// Reads the sources that `search` names, and the records of the keys that they list. Returns the
@@ -190,16 +214,11 @@ async fn read_records(admin: &Admin, identities: BTreeSet<Identity>, search: Sea
     let mut records = Records::new();
     while let Some((identity, result)) = reading.next().await {
         let Ok(record) = result else { continue };
-        let other = record.map(|record| OtherRecord {
-            standing: match search {
-                Search::Whole(_) | Search::LabelHistories => Standing::of(&record),
-                Search::BeforeRerun => Standing::before_rerun(&record),
-            },
-            since: record.standing_since(),
-            try_keys: record.tries().filter_map(Record::try_key).collect(),
-            subject: record.subject,
-        });
-        records.insert(identity, other);
+        let fetched = match record {
+            Some(record) => Fetched::Found(Box::new(OtherRecord::new(record, search))),
+            None => Fetched::Gone,
+        };
+        records.insert(identity, fetched);
     }
     records
 }
@@ -248,11 +267,10 @@ impl Gatherer<'_> {
             // The record is more recent than the history's entry, unless the key has since been
             // used with another label.
             match self.records.get(&identity) {
-                Some(Some(other)) if self.has_same_label(other) => {
+                Some(Fetched::Found(other)) if self.has_same_label(other) => {
                     self.add_record(NamedBy::Label, identity, other);
                 }
-                // The record is gone, or has another label now.
-                Some(_) => self.add_expired(key),
+                Some(Fetched::Found(_) | Fetched::Gone) => self.add_expired(key),
                 // The store did not answer.
                 None => self.others.gap = Some(Gap::Unreadable),
             }
@@ -265,29 +283,38 @@ impl Gatherer<'_> {
     /// A gap in the index counts only if the index `is_needed`, and replaces only the mildest gap,
     /// `OtherClients`.
     fn add_index(&mut self, found: Option<&FromIndex>, is_needed: bool) {
+        let gap = match found {
+            Some(found) => self.add_found(found),
+            None => Some(Gap::Unreadable),
+        };
+
+        let may_replace = matches!(self.others.gap, None | Some(Gap::OtherClients));
+        if is_needed && may_replace && gap.is_some() {
+            self.others.gap = gap;
+        }
+    }
+
+    /// Adds all that the index has `found`, and returns the reason why that may lack keys.
+    fn add_found(&mut self, found: &FromIndex) -> Option<Gap> {
         let mut gap = None;
-        match found {
-            None => gap = Some(Gap::Unreadable),
-            Some(found) => {
-                let by_name =
-                    [(NamedBy::Label, &found.same_label), (NamedBy::Key, &found.same_key)];
-                for (shares, indexed) in by_name {
-                    gap = gap.or(indexed.more.then_some(Gap::TooManyKeys));
-                    for identity in &indexed.identities {
-                        match self.records.get(identity) {
-                            Some(Some(other)) => self.add_indexed(shares, *identity, other),
-                            Some(None) => {}
-                            None => gap = Some(Gap::Unreadable),
-                        }
-                    }
+        let by_name = [(NamedBy::Label, &found.same_label), (NamedBy::Key, &found.same_key)];
+        for (shares, indexed) in by_name {
+            if indexed.more && gap.is_none() {
+                gap = Some(Gap::TooManyKeys);
+            }
+            for identity in &indexed.identities {
+                match self.records.get(identity) {
+                    Some(Fetched::Found(other)) => self.add_indexed(shares, *identity, other),
+                    Some(Fetched::Gone) => {}
+                    None => gap = Some(Gap::Unreadable),
                 }
-                found.successes.iter().for_each(|success| self.add_success(success));
             }
         }
 
-        if is_needed && matches!(self.others.gap, None | Some(Gap::OtherClients)) {
-            self.others.gap = gap.or(self.others.gap);
+        for success in &found.successes {
+            self.add_success(success);
         }
+        gap
     }
 
     /// Adds `other` if it really shares the label, or the key, as `shares` says. The index finds a

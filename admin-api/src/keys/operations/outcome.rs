@@ -19,6 +19,9 @@ pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, WITHOU
 /// For a call to reopen an order that the search index may not have yet.
 pub(super) const NOT_FOUND_YET: &str = detail(OperationOutcome::NotFoundYet, WITHOUT_FORCE);
 
+/// For a change that the store may or may not have made.
+pub(super) const UNKNOWN: &str = detail(OperationOutcome::Unknown, WITHOUT_FORCE);
+
 /// For an author who sends their own proposal again.
 pub(super) const REPEATED: &str =
     "You cannot approve your own proposal. It still waits for another operator.";
@@ -65,9 +68,7 @@ pub(super) fn of(
                           changed nothing. Look again.";
             (OperationOutcome::Changed, detail)
         }
-        Some(Err(_)) | None => {
-            (OperationOutcome::Unknown, detail(OperationOutcome::Unknown, force))
-        }
+        Some(Err(_)) | None => (OperationOutcome::Unknown, UNKNOWN),
     }
 }
 

@@ -80,8 +80,9 @@ async fn follow(
     if !admin.settings.read_only {
         // Older servers use one name for all versions, and may just have written a pointer to the
         // new version.
-        let delete = |pointer: Option<Pointer>, _| {
-            (pointer.is_some_and(|pointer| pointer.seen == seen).then_some(RowChange::Delete), ())
+        let delete = |stored: Option<Pointer>, _| match stored {
+            Some(pointer) if pointer.seen == seen => (Some(RowChange::Delete), ()),
+            Some(_) | None => (None, ()),
         };
         let _deleted_next_time = table(admin).update(name, delete).await;
     }

@@ -106,8 +106,7 @@ pub(crate) async fn commit(
     let mut unknown = Vec::with_capacity(changes.len());
     for ((change, number), entry) in changes.into_iter().zip(numbers).zip(entries) {
         // The result to return if the task below panics.
-        let (no_result, force) = (None, false);
-        unknown.push(operated(&change, outcome::of(no_result, force)));
+        unknown.push(operated(&change, (OperationOutcome::Unknown, outcome::UNKNOWN)));
         intents.push(Intent { change, number, entry });
     }
 
@@ -139,10 +138,10 @@ fn intent_entry(
         keep_days: change.keep_days,
         bulk,
         proposed_by: change.proposed_by.clone(),
-        namespaces: change
-            .namespace
-            .clone()
-            .map_or_else(|| actor.sees().list(), |namespace| vec![namespace]),
+        namespaces: match &change.namespace {
+            Some(namespace) => vec![namespace.clone()],
+            None => actor.sees().list(),
+        },
         ..audit::entry(&admin.driver, actor, change.action)
     }
 }
@@ -201,18 +200,22 @@ struct StoreResults {
 async fn send_to_store(admin: &Admin, intents: &[Intent]) -> StoreResults {
     let mut operations = Vec::new();
     let mut proposing = Vec::new();
-    for Intent { change: Change { identity, step, proof, needs_pointer, .. }, .. } in intents {
-        match step {
+    for Intent { change, .. } in intents {
+        let identity = change.identity;
+        match &change.step {
             Step::Apply(event) => {
-                operations.push(Operation { identity: *identity, event: Event::clone(event) })
+                operations.push(Operation { identity, event: Event::clone(event) });
             }
-            Step::Propose(draft) => proposing.push(proposal::write(
-                admin,
-                *identity,
-                draft,
-                proof.as_ref(),
-                *needs_pointer,
-            )),
+            Step::Propose(draft) => {
+                let proof = change.proof.as_ref();
+                proposing.push(proposal::write(
+                    admin,
+                    identity,
+                    draft,
+                    proof,
+                    change.needs_pointer,
+                ));
+            }
             Step::Doubted { .. } | Step::Skip(_) => {}
         }
     }
@@ -242,8 +245,10 @@ impl StoreResults {
     fn next_outcome(&mut self, change: &Change, number: u64) -> Operated {
         let result = match &change.step {
             Step::Apply(_) => self.applied.next().map(|result| result.map_err(ChangeError::Store)),
-            // A doubt has stopped this change before the store. It is refused below.
-            Step::Doubted { .. } => None,
+            Step::Doubted { doubts, detail } => {
+                let refused = operated(change, (OperationOutcome::Refused, detail));
+                return Operated { doubts: doubts.clone(), ..refused };
+            }
             Step::Skip(result) => Some(result.clone().map_err(ChangeError::Store)),
             Step::Propose(draft) => match self.proposed.next() {
                 Some(Ok(())) => {
@@ -257,10 +262,6 @@ impl StoreResults {
             warn!(intent = number, %error, "a change of a key has failed");
         }
 
-        if let Step::Doubted { doubts, detail } = &change.step {
-            let refused = operated(change, (OperationOutcome::Refused, detail));
-            return Operated { doubts: doubts.clone(), ..refused };
-        }
         operated(change, outcome::of(result.as_ref(), change.force))
     }
 }

@@ -23,15 +23,7 @@ pub(super) fn report(
     history: &History,
     namespaces: Vec<String>,
 ) -> ClientReport {
-    // Add up all days. The history names each statistic by its position in the list of statistics.
-    let mut sums = Sums::default();
-    for (position, requests) in history.days.values().flatten() {
-        if let Some(statistic) = Statistic::at(*position)
-            && let Some(sum) = sums.get_mut(statistic)
-        {
-            *sum += requests;
-        }
-    }
+    let mut sums = sums_of_all_days(history);
 
     // The causes that this client has met, each with its number of requests.
     let all_causes: Vec<_> = causes().collect();
@@ -69,6 +61,19 @@ pub(super) fn report(
         .collect();
     let Document { markdown, html } = text;
     ClientReport { requests, rejected, markdown, html, namespaces }
+}
+
+fn sums_of_all_days(history: &History) -> Sums {
+    let mut sums = Sums::default();
+    // The history names each statistic by its position in the list of statistics.
+    for (position, requests) in history.days.values().flatten() {
+        if let Some(statistic) = Statistic::at(*position)
+            && let Some(sum) = sums.get_mut(statistic)
+        {
+            *sum += requests;
+        }
+    }
+    sums
 }
 
 fn overall(sums: &Sums, requests: u64, rejected: u64) -> String {

@@ -63,10 +63,13 @@ impl Client {
     /// The part of its `failures` that counts for the rule. A stranger counts only once, and a
     /// shared name only with failures that no bot can have caused.
     pub(crate) fn counted(&self, failures: Series) -> Series {
-        match self.successes.total() {
-            0 => failures.latest(1),
-            _ if self.is_shared => self.faults(),
-            _ => failures,
+        let is_stranger = self.successes.total() == 0;
+        if is_stranger {
+            failures.latest(1)
+        } else if self.is_shared {
+            self.faults()
+        } else {
+            failures
         }
     }
 
@@ -84,10 +87,11 @@ impl Client {
     /// and neither does a missing key under a shared name, which is a scanner's.
     pub(crate) fn failed(&self) -> Series {
         use RequestResult::{Abandoned, KeyMissing, OrderCompleted};
-        let is_scanner = |what| self.is_shared && what == Statistic::Result(KeyMissing);
         let mut rejections: Vec<_> = self.counts.keys().copied().collect();
-        rejections
-            .retain(|what| Setback::of(*what) == Some(Setback::Rejection) && !is_scanner(*what));
+        rejections.retain(|statistic| Setback::of(*statistic) == Some(Setback::Rejection));
+        if self.is_shared {
+            rejections.retain(|statistic| *statistic != Statistic::Result(KeyMissing));
+        }
 
         // These responses reach a client that had hung up, and has retried.
         let answers = self

@@ -103,14 +103,9 @@ impl Criteria {
         // same order.
         let others = other_keys(admin, &actor.sees(), &qualified, Search::BeforeRerun).await;
         for ((index, (_, record)), others) in indexes.into_iter().zip(qualified).zip(others) {
-            verdicts[index] = match doubt::against_rerun(record, &others) {
-                None => continue,
-                Some(Doubt::CannotCheck(_)) => RerunVerdict::Skipped(SkipReason::CannotCheck),
-                Some(Doubt::OtherKeyOpen(other)) if other.standing == Standing::Declined => {
-                    RerunVerdict::Skipped(SkipReason::OtherKeyFailed)
-                }
-                Some(_) => RerunVerdict::Skipped(SkipReason::OtherKey),
-            };
+            if let Some(doubt) = doubt::against_rerun(record, &others) {
+                verdicts[index] = RerunVerdict::Skipped(skip_reason_of_doubt(&doubt));
+            }
         }
         Ok(verdicts)
     }
@@ -205,6 +200,16 @@ const fn skip_reason(obstacle: Obstacle) -> SkipReason {
         Obstacle::MayHaveActed => SkipReason::MayHaveActed,
         Obstacle::OtherLocation => SkipReason::OtherLocation,
         Obstacle::LocationUnknown => SkipReason::LocationUnknown,
+    }
+}
+
+fn skip_reason_of_doubt(doubt: &Doubt) -> SkipReason {
+    if matches!(doubt, Doubt::CannotCheck(_)) {
+        SkipReason::CannotCheck
+    } else if matches!(doubt, Doubt::OtherKeyOpen(other) if other.standing == Standing::Declined) {
+        SkipReason::OtherKeyFailed
+    } else {
+        SkipReason::OtherKey
     }
 }
 

@@ -136,7 +136,8 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
     let plain_name = name.replace('_', "-");
     // This header of ours says what the response means, if its status does not.
     if plain_name == OUTCOME_HEADER {
-        if name == OUTCOME_HEADER && Word::read(value.as_bytes()).is_some_and(Word::is_final) {
+        let is_final_outcome = Word::read(value.as_bytes()).is_some_and(Word::is_final);
+        if name == OUTCOME_HEADER && is_final_outcome {
             return Ok(());
         }
         return Err(format!(
@@ -165,21 +166,22 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
 }
 
 fn why_forbidden(name: &str) -> Option<&'static str> {
-    let is_among = |patterns: &[&str]| {
-        patterns.iter().any(|pattern| {
-            name == *pattern || (pattern.ends_with('-') && name.starts_with(pattern))
-        })
-    };
     let are_cookies_stored = false;
-    if let Some((why, _)) = FORBIDDEN.iter().find(|(_, patterns)| is_among(patterns)) {
+    if let Some((why, _)) = FORBIDDEN.iter().find(|(_, patterns)| is_among(name, patterns)) {
         Some(why)
     } else if is_ours_in_responses(name) {
         Some("only the gateway sets it")
-    } else if !stored(name, are_cookies_stored) && !is_among(&MOMENTARY) {
+    } else if !stored(name, are_cookies_stored) && !is_among(name, &MOMENTARY) {
         Some("it gives the client credentials, or asks for them")
     } else {
         None
     }
+}
+
+fn is_among(name: &str, patterns: &[&str]) -> bool {
+    patterns
+        .iter()
+        .any(|pattern| name == *pattern || (pattern.ends_with('-') && name.starts_with(pattern)))
 }
 
 /// The addresses in a header that clients follow. Client libraries also follow names such as
