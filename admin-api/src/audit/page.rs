@@ -32,14 +32,12 @@ struct Group {
 impl Page {
     /// The index in `groups` of the group that `entry` belongs to, if the page has it.
     pub(super) fn group_of(&self, entry: &AuditEntry) -> Option<usize> {
+        if !entry.bulk {
+            return None;
+        }
         self.groups.iter().position(|group| {
-            let latest = &self.entries[group.index];
-            entry.bulk
-                && (&latest.actor, latest.action, &latest.reason)
-                    == (&entry.actor, entry.action, &entry.reason)
-                && (latest.force, latest.status, &latest.proposed_by)
-                    == (entry.force, entry.status, &entry.proposed_by)
-                && group.oldest_us.saturating_sub(entry.at_us) < PAUSE_US
+            let pause_us = group.oldest_us.saturating_sub(entry.at_us);
+            pause_us < PAUSE_US && is_same_command(&self.entries[group.index], entry)
         })
     }
 
@@ -50,16 +48,8 @@ impl Page {
             return self.entries.push(entry);
         }
 
-        let group = self.group_of(&entry).unwrap_or_else(|| {
-            self.groups.push(Group {
-                index: self.entries.len(),
-                oldest_us: 0,
-                keys: HashSet::new(),
-            });
-            self.entries.push(entry.clone());
-            self.groups.len() - 1
-        });
-        let group = &mut self.groups[group];
+        let index = self.group_of(&entry).unwrap_or_else(|| self.begin_group(&entry));
+        let group = &mut self.groups[index];
         group.oldest_us = entry.at_us;
 
         // Count each key once, by the first entry that we meet. That is its outcome, or else an
@@ -76,4 +66,21 @@ impl Page {
             }
         }
     }
+
+    /// Adds a group that `entry` stands for, and returns its index in `groups`.
+    fn begin_group(&mut self, entry: &AuditEntry) -> usize {
+        let index = self.entries.len();
+        self.entries.push(entry.clone());
+        self.groups.push(Group { index, oldest_us: entry.at_us, keys: HashSet::new() });
+        self.groups.len() - 1
+    }
+}
+
+fn is_same_command(one: &AuditEntry, other: &AuditEntry) -> bool {
+    one.actor == other.actor
+        && one.action == other.action
+        && one.reason == other.reason
+        && one.force == other.force
+        && one.status == other.status
+        && one.proposed_by == other.proposed_by
 }

@@ -140,23 +140,28 @@ impl<'a> Verification<'a> {
         };
 
         for stored in &snapshot.blocks {
-            let trimmed_before_us = stored.block.trimmed_before.unwrap_or(0);
-            this.claimed_trimmed_before_us = this.claimed_trimmed_before_us.max(trimmed_before_us);
-            if !this.is_trusted(stored) {
-                continue;
-            }
-
-            if stored.block.trimmed_at > Some(options.now_us.saturating_add(CLOCK_TOLERANCE_US)) {
-                this.trimmed_too_early_before_us =
-                    this.trimmed_too_early_before_us.max(trimmed_before_us);
-            } else {
-                this.trimmed_before_us = this.trimmed_before_us.max(trimmed_before_us);
-            }
+            this.note_trimming(stored);
         }
 
         let times_us = snapshot.entries.iter().map(|entry| entry.number);
         this.earliest_entry_us = times_us.filter(|at_us| *at_us >= this.trimmed_before_us).min();
         this
+    }
+
+    /// Notes which entries `stored` says were deleted, and how far we can believe that.
+    fn note_trimming(&mut self, stored: &StoredBlock) {
+        let Some(before_us) = stored.block.trimmed_before else { return };
+        self.claimed_trimmed_before_us = self.claimed_trimmed_before_us.max(before_us);
+        if !self.is_trusted(stored) {
+            return;
+        }
+
+        let latest_plausible_us = self.now_us.saturating_add(CLOCK_TOLERANCE_US);
+        if stored.block.trimmed_at.is_some_and(|at_us| at_us > latest_plausible_us) {
+            self.trimmed_too_early_before_us = self.trimmed_too_early_before_us.max(before_us);
+        } else {
+            self.trimmed_before_us = self.trimmed_before_us.max(before_us);
+        }
     }
 
     /// Whether `stored` is signed, or signatures cannot be checked. [`VerifyOptions::known`] makes
@@ -178,8 +183,8 @@ impl<'a> Verification<'a> {
         (entry.number == at_us).then_some(index)
     }
 
-    /// Each entry that the API can show needs a block, however old it claims to be.
-    fn check_stored_entries(&mut self) {
+    /// One for each stored entry.
+    fn coverages(&self) -> Vec<Coverage> {
         let snapshot = self.snapshot;
         let mut coverages = vec![Coverage::default(); snapshot.entries.len()];
         for stored in &snapshot.blocks {
@@ -193,9 +198,14 @@ impl<'a> Verification<'a> {
                 }
             }
         }
+        coverages
+    }
 
+    /// Each entry that the API can show needs a block, however old it claims to be.
+    fn check_stored_entries(&mut self) {
+        let snapshot = self.snapshot;
         let mut later_entry_us = None;
-        for (entry, coverage) in snapshot.entries.iter().zip(coverages) {
+        for (entry, coverage) in snapshot.entries.iter().zip(self.coverages()) {
             let at_us = entry.number;
             if !entry.has_valid_name {
                 self.add(FlawKind::Moved, at_us);

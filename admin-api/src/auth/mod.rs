@@ -119,9 +119,8 @@ impl Access {
             found = find_by_digest(self.all_tokens(driver).await?, &presented);
         }
 
-        if let Some(end_us) =
-            found.as_ref().and_then(|token| token.expired_at_us(driver.moment().now))
-        {
+        let Some(token) = found else { return Ok(None) };
+        if let Some(end_us) = token.expired_at_us(driver.moment().now) {
             let end = crate::time_text::rfc3339(end_us);
             let why = format!(
                 "This token expired on {end}. Create a new one on the server with `latchkey token \
@@ -129,12 +128,12 @@ impl Access {
             );
             return Err(ApiError::unusable_token(Code::Unauthenticated, why));
         }
-        if found.as_ref().is_some_and(|token| is_in_doubt(driver, token)) {
+        if is_in_doubt(driver, &token) {
             let why = "The store has lost data, so this token may have been revoked. On the \
                        server, check `latchkey token list`, then run `latchkey token confirm`.";
             return Err(ApiError::unusable_token(Code::Unauthenticated, why));
         }
-        Ok(found)
+        Ok(Some(token))
     }
 
     /// Reads the tokens again, so that a new one works at once. Anyone can cause this with a wrong
@@ -259,10 +258,11 @@ impl Access {
             return Ok(tokens.clone());
         }
 
-        // Keep the old copy, so that operators can sign in during an outage.
-        self.read_tokens(driver)
-            .await
-            .or_else(|error| cached.map(|(_, tokens)| tokens).ok_or(error))
+        match (self.read_tokens(driver).await, cached) {
+            // Keep the old copy, so that operators can sign in during an outage.
+            (Ok(tokens), _) | (Err(_), Some((_, tokens))) => Ok(tokens),
+            (Err(error), None) => Err(error),
+        }
     }
 
     /// Replaces the copy of the tokens. A copy is as old as the start of its read, so a slow read

@@ -62,9 +62,12 @@ pub(crate) async fn share(driver: &Driver, gateways: &Gateways) -> Result<(), St
     let own = gateways.list();
     let renew = |row: Option<Vec<Group>>, _| {
         let now = driver.moment().now;
-        let groups = merged(row.clone().unwrap_or_default(), &own, now.0 / SECOND_US);
-        let has_changed = row.unwrap_or_default() != groups;
-        (has_changed.then(|| RowChange::Put(groups, Kept::Until(now.plus(KEPT_US)))), ())
+        let stored = row.unwrap_or_default();
+        let groups = merged(stored.clone(), &own, now.0 / SECOND_US);
+        if groups == stored {
+            return (None, ());
+        }
+        (Some(RowChange::Put(groups, Kept::Until(now.plus(KEPT_US)))), ())
     };
     table(driver).update(FLEET, renew).await
 }

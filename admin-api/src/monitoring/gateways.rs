@@ -103,61 +103,84 @@ pub(super) fn without_successor<'a, 'b>(
     fleet: impl Iterator<Item = &'b GatewaySeen>,
     now_s: u64,
 ) -> Vec<(&'a str, WorkerActivity)> {
-    // By a gateway's name: when its oldest worker started, and when its newest live one did.
-    let mut first_starts = BTreeMap::<&str, u64>::new();
-    let mut live_starts = BTreeMap::<&str, u64>::new();
-    let mut fleet: Vec<_> = fleet.collect();
-    fleet.sort_by_key(|worker| worker.first_seen);
-    let mut rules = BTreeMap::<&str, BTreeSet<&String>>::new();
-    for worker in fleet {
-        if let Some(modes) = &worker.rules {
-            rules
-                .entry(&worker.node)
-                .or_default()
-                .extend(modes.enforcing.iter().chain(&modes.observing));
-        }
+    let mut successors = Successors::among(fleet, now_s);
 
-        let start_s = now_s.saturating_sub(worker.age().as_secs());
-        first_starts.entry(&worker.node).or_insert(start_s);
-        if is_live(worker) {
-            live_starts.insert(&worker.node, start_s);
-        }
-    }
-
-    // Whether a worker that started then can have taken over from the one with these `calls`.
-    let follows = |start_s: u64, calls: &WorkerActivity| {
-        start_s >= calls.first_s && start_s + HANDOVER_S >= calls.last_request_s
-    };
-    // First, drop the workers that have a successor with the same name.
     let mut gateways = BTreeMap::<&str, WorkerActivity>::new();
     for (node, calls) in ended {
-        if !live_starts.get(node).is_some_and(|start_s| follows(*start_s, &calls)) {
+        if !successors.has_one_with_same_name(node, &calls) {
             gateways.entry(node).and_modify(|all| all.join(calls)).or_insert(calls);
         }
     }
 
     // A gateway that has ended too counts as a successor only if it is among `gateways`, so that it
     // needs a successor of its own.
-    first_starts.retain(|node, _| live_starts.contains_key(node) || gateways.contains_key(node));
-    // Then drop the gateways that have a successor with another name, and use that successor up.
+    let Successors { first_starts, live_starts, .. } = &mut successors;
+    first_starts.retain(|node, _| live_starts.contains_key(*node) || gateways.contains_key(*node));
+
     let mut gateways = Vec::from_iter(gateways);
     gateways.sort_by_key(|(_, calls)| Reverse(calls.last_request_s));
-
-    gateways.retain(|(node, calls)| {
-        // Gateways whose rules are unknown count as related.
-        let is_related = |name: &str| match (rules.get(name), rules.get(node)) {
-            (Some(new), Some(old)) => !new.is_disjoint(old),
-            _ => true,
-        };
-        let mut others = first_starts.iter().filter(|(name, _)| *name != node && is_related(name));
-        let Some((&successor, _)) = others.find(|(_, start_s)| follows(**start_s, calls)) else {
-            return true;
-        };
-
-        first_starts.remove(successor);
-        false
-    });
+    gateways.retain(|(node, calls)| !successors.take_one_with_other_name(node, calls));
     gateways
+}
+
+/// The gateways that can have taken the place of ended ones, by name.
+#[derive(Default)]
+struct Successors<'a> {
+    /// When each gateway's oldest worker started, in s.
+    first_starts: BTreeMap<&'a str, u64>,
+    /// When its newest live worker started, in s.
+    live_starts: BTreeMap<&'a str, u64>,
+    rules: BTreeMap<&'a str, BTreeSet<&'a String>>,
+}
+
+impl<'a> Successors<'a> {
+    fn among(fleet: impl Iterator<Item = &'a GatewaySeen>, now_s: u64) -> Self {
+        let mut fleet: Vec<_> = fleet.collect();
+        fleet.sort_by_key(|worker| worker.first_seen);
+
+        let mut successors = Self::default();
+        for worker in fleet {
+            let node = worker.node.as_str();
+            if let Some(modes) = &worker.rules {
+                let rules = successors.rules.entry(node).or_default();
+                rules.extend(modes.enforcing.iter().chain(&modes.observing));
+            }
+
+            let start_s = now_s.saturating_sub(worker.age().as_secs());
+            successors.first_starts.entry(node).or_insert(start_s);
+            if is_live(worker) {
+                successors.live_starts.insert(node, start_s);
+            }
+        }
+        successors
+    }
+
+    fn has_one_with_same_name(&self, node: &str, calls: &WorkerActivity) -> bool {
+        self.live_starts.get(node).is_some_and(|start_s| can_follow(*start_s, calls))
+    }
+
+    /// Uses up a successor for the gateway `node`. Returns whether there was one.
+    fn take_one_with_other_name(&mut self, node: &str, calls: &WorkerActivity) -> bool {
+        let found = self.first_starts.iter().find(|&(&name, &start_s)| {
+            name != node && self.may_share_a_rule(name, node) && can_follow(start_s, calls)
+        });
+        let Some((&successor, _)) = found else { return false };
+
+        self.first_starts.remove(successor);
+        true
+    }
+
+    fn may_share_a_rule(&self, one: &str, other: &str) -> bool {
+        match (self.rules.get(one), self.rules.get(other)) {
+            (Some(one), Some(other)) => !one.is_disjoint(other),
+            _ => true,
+        }
+    }
+}
+
+/// Whether a worker that started at `start_s` can have taken over from the one with these `calls`.
+const fn can_follow(start_s: u64, calls: &WorkerActivity) -> bool {
+    start_s >= calls.first_s && start_s + HANDOVER_S >= calls.last_request_s
 }
 
 #[cfg(test)]

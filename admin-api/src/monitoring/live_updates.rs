@@ -167,17 +167,7 @@ async fn poll_for_changes(admin: Arc<Admin>) {
 async fn publish_changes(admin: &Arc<Admin>, has_new_listener: bool) {
     let last = admin.live_updates.last.borrow().clone().map(|(_, event)| event);
     let event = current_state(admin, last.as_ref()).await;
-    // Whether only the numbers of keys that need nobody have changed. Such events are rate-limited.
-    let is_only_busy = last.is_some_and(|last| {
-        let open = last.open.clone();
-        let now_us = last.now_us;
-        open != event.open
-            && open.stuck == event.open.stuck
-            && open.asking == event.open.asking
-            && open.needs_approval == event.open.needs_approval
-            && Event { open, now_us, ..event.clone() } == last
-    });
-
+    let is_only_busy = last.is_some_and(|last| is_only_busy_change(&last, &event));
     if is_only_busy && !has_new_listener && !admin.live_updates.busy.count(&BUSY) {
         return;
     }
@@ -185,15 +175,33 @@ async fn publish_changes(admin: &Arc<Admin>, has_new_listener: bool) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
     admin.live_updates.last.send_if_modified(|last| {
-        let (last_id, same) = match last {
-            Some((id, last)) => (*id, Event { now_us: event.now_us, ..last.clone() } == event),
-            None => (0, false),
+        let last_id = match last {
+            Some((_, last)) if is_same_state(last, &event) => return false,
+            Some((last_id, _)) => *last_id,
+            None => 0,
         };
-        if !same {
-            *last = Some((id.max(last_id + 1), event));
-        }
-        !same
+        *last = Some((id.max(last_id + 1), event));
+        true
     });
+}
+
+/// Whether only the numbers of keys that need nobody have changed. Such events are rate-limited.
+fn is_only_busy_change(last: &Event, event: &Event) -> bool {
+    let needs_same_attention = last.open.stuck == event.open.stuck
+        && last.open.asking == event.open.asking
+        && last.open.needs_approval == event.open.needs_approval;
+    if last.open == event.open || !needs_same_attention {
+        return false;
+    }
+
+    let with_last_numbers = Event { open: last.open.clone(), ..event.clone() };
+    is_same_state(last, &with_last_numbers)
+}
+
+/// Whether the events differ at most in their time.
+fn is_same_state(last: &Event, event: &Event) -> bool {
+    let last_at_same_time = Event { now_us: event.now_us, ..last.clone() };
+    last_at_same_time == *event
 }
 
 /// The state of all namespaces. If the store is unavailable, the event says so with `store: false`,

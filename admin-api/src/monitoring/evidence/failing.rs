@@ -52,8 +52,11 @@ impl RuleTraffic {
         // The finding's text counts all failures of known clients. But one customer must not decide
         // that there is a finding, so a client first counts with at most one failure more than it
         // has successes.
-        let capped = by_client.iter().map(|(client, own)| own.latest(client.successes.total() + 1));
-        high_share(&Series::sum_of(&Vec::from_iter(capped)), &self.successes, now_s)?;
+        let capped: Vec<Series> = by_client
+            .iter()
+            .map(|(client, own)| own.latest(client.successes.total() + 1))
+            .collect();
+        let _high_even_if_capped = high_share(&Series::sum_of(&capped), &self.successes, now_s)?;
 
         let since_s = high_share(&all, &self.successes, now_s)?;
         Some(describe(Level::Urgent, since_s, &by_client))
@@ -80,13 +83,6 @@ impl RuleTraffic {
         }
         let last_success_s = client.successes.last()?;
 
-        // A finding with this `level`, if `measure` returns since when the client's `own` failures
-        // are too many.
-        let judge = |level, own: Series, measure: fn(&Series, &Series, u64) -> Option<u64>| {
-            let since_s = measure(&own, &client.successes, now_s)?;
-            Some(describe(level, since_s, &[(client, own)]))
-        };
-
         // Whether the failures are surely different payments. A rejected request leaves no key, so
         // one customer's retries would look like different payments too.
         let are_different =
@@ -94,16 +90,27 @@ impl RuleTraffic {
         let is_urgent = !client.is_shared && (are_different || self.successes.has_stopped(now_s));
         let level = if is_urgent { Level::Urgent } else { Level::Act };
 
+        let failed = client.failed();
+        if let Some(since_s) = in_a_row(&failed, &client.successes, now_s) {
+            return Some(describe(level, since_s, &[(client, failed)]));
+        }
+
         // A customer's second tab gets `OrderCompleted` within a minute of the success. If such
         // errors go on after that, different orders have one number.
         let repeats = client.of(&[Statistic::Result(OrderCompleted)]);
-        let late = repeats.since(last_success_s + STEP_S + MINUTE_S);
-        let level_of_declines = if client.is_shared { Level::Act } else { Level::Note };
+        let late_repeats = repeats.latest(repeats.since(last_success_s + STEP_S + MINUTE_S));
+        if let Some(since_s) = in_a_row(&late_repeats, &client.successes, now_s) {
+            return Some(describe(level, since_s, &[(client, late_repeats)]));
+        }
 
-        judge(level, client.failed(), in_a_row)
-            .or_else(|| judge(level, repeats.latest(late), in_a_row))
-            .or_else(|| judge(Level::Act, client.failed(), high_share))
-            .or_else(|| judge(level_of_declines, client.failed_or_declined(), in_a_row))
+        if let Some(since_s) = high_share(&failed, &client.successes, now_s) {
+            return Some(describe(Level::Act, since_s, &[(client, failed)]));
+        }
+
+        let failed_or_declined = client.failed_or_declined();
+        let since_s = in_a_row(&failed_or_declined, &client.successes, now_s)?;
+        let level_of_declines = if client.is_shared { Level::Act } else { Level::Note };
+        Some(describe(level_of_declines, since_s, &[(client, failed_or_declined)]))
     }
 
     /// Whether the setbacks that `what` counts have grown. This covers what the other checks leave
@@ -116,22 +123,8 @@ impl RuleTraffic {
             if is_known && is_failure(what) { Series::default() } else { client.of(&[what]) }
         });
 
-        // If a client's authentication breaks, its failures no longer have its name. They must then
-        // be compared with each client's successes.
-        let has_lost_name = what == Statistic::Result(ClientUnknown);
-        // If the rule gives all callers one name, a bot and a customer look alike. Only a missing
-        // key shows a scanner.
-        let may_be_anyone = self.has_fixed_client && what != Statistic::Result(KeyMissing);
+        let risen = self.rise_of_kind(what, setback, &all, now_s);
         let is_idle = self.successes.has_stopped(now_s);
-        // Whether these requests may be those of real customers, and not of a bot.
-        let look_honest =
-            has_lost_name || (may_be_anyone && is_idle && setback != Setback::Harmless);
-        // Redirects count among the `successes`, so compare them only with the sure ones.
-        let is_redirect = what == Statistic::Redirected;
-        let successes =
-            if is_redirect { vec![&self.sure_successes] } else { self.successes(has_lost_name) };
-        let risen = rise(&all, &successes, look_honest, now_s);
-
         let Rise { level, since_s } = match setback {
             // No success excuses an error of the setup, so it is compared with none.
             Setback::Setup => {
@@ -142,6 +135,33 @@ impl RuleTraffic {
             Setback::Decline | Setback::Rejection | Setback::Attempt => risen?,
         };
         Some(Failing { leading: what, ..describe(level, since_s, &by_client) })
+    }
+
+    /// Compares the `requests` with this `setback`, which `what` counts, with the successes that
+    /// they may have replaced.
+    fn rise_of_kind(
+        &self,
+        what: Statistic,
+        setback: Setback,
+        requests: &Series,
+        now_s: u64,
+    ) -> Option<Rise> {
+        // If a client's authentication breaks, its failures no longer have its name. They must then
+        // be compared with each client's successes.
+        let has_lost_name = what == Statistic::Result(ClientUnknown);
+        // Redirects count among the `successes`, so compare them only with the sure ones.
+        let is_redirect = what == Statistic::Redirected;
+        let successes =
+            if is_redirect { vec![&self.sure_successes] } else { self.successes(has_lost_name) };
+
+        // If the rule gives all callers one name, a bot and a customer look alike. Only a missing
+        // key shows a scanner.
+        let may_be_anyone = self.has_fixed_client && what != Statistic::Result(KeyMissing);
+        let may_have_ended_successes =
+            setback != Setback::Harmless && self.successes.has_stopped(now_s);
+        let may_be_customers = has_lost_name || (may_be_anyone && may_have_ended_successes);
+
+        rise(requests, &successes, may_be_customers, now_s)
     }
 
     /// The `failures` of all clients together, and of each.
@@ -166,17 +186,23 @@ fn describe<'a>(level: Level, since_s: u64, by_client: &[(&'a Client, Series)]) 
         }
     }
 
+    Failing { level, since_s, failed, leading: leading_kind(by_kind, failed), client: blamed }
+}
+
+/// What most of the `failed` requests got. `by_kind` has their number for each statistic.
+fn leading_kind(mut by_kind: BTreeMap<Statistic, u64>, failed: u64) -> Statistic {
+    by_kind.retain(|what, count| *count > 0 && Setback::of(*what).is_some());
+
     // Everyday declines and double clicks can be more frequent than the errors that a check has
     // counted. So an error leads whenever errors are at least half of `failed`.
     let errors: u64 =
         by_kind.iter().filter(|(what, _)| is_failure(**what)).map(|(_, count)| count).sum();
-    by_kind.retain(|what, count| *count > 0 && Setback::of(*what).is_some());
-    let leading = by_kind
-        .into_iter()
-        .max_by_key(|(what, count)| (is_failure(*what) && 2 * errors >= failed, *count));
+    let errors_lead = 2 * errors >= failed;
+    let leading =
+        by_kind.into_iter().max_by_key(|(what, count)| (errors_lead && is_failure(*what), *count));
+
     // The server counts a failed attempt some seconds before a gateway reports what it was.
-    let leading = leading.map_or(Statistic::Unknown, |(what, _)| what);
-    Failing { level, since_s, failed, leading, client: blamed }
+    leading.map_or(Statistic::Unknown, |(what, _)| what)
 }
 
 fn is_failure(what: Statistic) -> bool {

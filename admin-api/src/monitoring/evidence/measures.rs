@@ -48,22 +48,25 @@ pub(super) fn in_a_row(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
 
 /// Since when the share of bad requests has not been calm, if it has reached [`FAILING_SHARE`] in
 /// that time.
-///
-/// Calm means below [`CALM_SHARE`], or that no bad requests come any more.
 pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64> {
-    let is_calm = |at_s: u64| {
-        let latest = good.stretch(at_s + 1, CALM_SUCCESSES, MINUTE_S);
-        !bad.still_comes(at_s) || share(bad, good, &latest) < CALM_SHARE
-    };
     // Go back from now to the last calm moment. If that is now, the range below is empty.
     let mut starts = bad.buckets(&ALWAYS).map(|(at_s, _)| at_s).chain([now_s + 1]);
-    let since_s = starts.rfind(|at_s| is_calm(at_s.saturating_sub(1)))?;
+    let since_s = starts.rfind(|at_s| is_calm(bad, good, at_s.saturating_sub(1)))?;
 
-    let is_high = |(at_s, _)| {
+    for (at_s, _) in bad.buckets(&(since_s..now_s + 1)) {
         let latest = bad.stretch(at_s + 1, ENOUGH, MINUTE_S);
-        bad.sum(&(since_s..latest.end)) >= ENOUGH && share(bad, good, &latest) >= FAILING_SHARE
-    };
-    bad.buckets(&(since_s..now_s + 1)).any(is_high).then_some(since_s)
+        let are_enough = bad.sum(&(since_s..latest.end)) >= ENOUGH;
+        if are_enough && share(bad, good, &latest) >= FAILING_SHARE {
+            return Some(since_s);
+        }
+    }
+    None
+}
+
+/// Whether the share of bad requests is below [`CALM_SHARE`] at `at_s`, or none come any more.
+fn is_calm(bad: &Series, good: &Series, at_s: u64) -> bool {
+    let latest = good.stretch(at_s + 1, CALM_SUCCESSES, MINUTE_S);
+    !bad.still_comes(at_s) || share(bad, good, &latest) < CALM_SHARE
 }
 
 /// Whether bad requests have doubled, and still come. `None` if they are not even worth a note.
@@ -73,9 +76,14 @@ pub(super) fn high_share(bad: &Series, good: &Series, now_s: u64) -> Option<u64>
 /// adds no bad ones. The first of the `goods` are the rule's successes, and the others its
 /// clients'.
 ///
-/// `look_honest` says that the bad requests may be real customers'. They then get at least a note
-/// even if they have replaced only a handful of good ones, or those of the evening before.
-pub(super) fn rise(bad: &Series, goods: &[&Series], look_honest: bool, now_s: u64) -> Option<Rise> {
+/// If the bad requests `may_be_customers`, and not a bot, they get at least a note even if they
+/// have replaced only a handful of good ones, or those of the evening before.
+pub(super) fn rise(
+    bad: &Series,
+    goods: &[&Series],
+    may_be_customers: bool,
+    now_s: u64,
+) -> Option<Rise> {
     let good = *goods.first()?;
     let share_now = share(bad, good, &bad.stretch(now_s + 1, ENOUGH, MINUTE_S));
     let since_s = onset(bad, good, share_now / CHANGE)?;
@@ -91,19 +99,21 @@ pub(super) fn rise(bad: &Series, goods: &[&Series], look_honest: bool, now_s: u6
         // Bad requests can also replace good ones so slowly that there is no rise. In the end only
         // bad ones come, as in a night with a scanner. So that gets at most a note.
         let since_s = in_a_row(bad, good, now_s)?;
-        let is_worth_a_note = look_honest && good.has_stopped(now_s);
+        let is_worth_a_note = may_be_customers && good.has_stopped(now_s);
         return is_worth_a_note.then_some(Rise { level: Level::Note, since_s });
     }
 
-    let has_fewer_successes =
-        has_fallen(good, &change.after, FALLEN_SHARE) || (look_honest && change.has_ended(good));
-    let has_replaced_successes = (has_fewer_successes && change.explains_fall_of(good))
-        || goods.iter().any(|series| change.has_replaced(series));
-    if has_replaced_successes {
+    let has_fewer_successes = has_fallen(good, &change.after, FALLEN_SHARE)
+        || (may_be_customers && change.has_ended(good));
+    if has_fewer_successes && change.explains_fall_of(good) {
+        return Some(Rise { level: Level::Urgent, since_s });
+    }
+    if goods.iter().any(|series| change.has_replaced(series)) {
         return Some(Rise { level: Level::Urgent, since_s });
     }
 
-    let is_worth_a_note = change.is_significant() || (look_honest && was_regular(good, since_s));
+    let is_worth_a_note =
+        change.is_significant() || (may_be_customers && was_regular(good, since_s));
     is_worth_a_note.then_some(Rise { level: Level::Note, since_s })
 }
 

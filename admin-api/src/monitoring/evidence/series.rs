@@ -26,10 +26,16 @@ const PAUSE_S: Range<u64> = 2 * STEP_S..30 * MINUTE_S;
 /// Chance exceeds this many standard deviations once in 700 times.
 const SURE_DEVIATIONS: f64 = 3.0;
 
-/// The buckets that have requests, in their order: each bucket's start in s, and the running total
-/// up to its end. 2 requests at 10 s and 3 at 30 s are `[(10, 2), (30, 5)]`.
+/// The buckets that have requests, in their order.
 #[derive(Default)]
-pub(crate) struct Series(Vec<(u64, u64)>);
+pub(crate) struct Series(Vec<Bucket>);
+
+#[derive(Clone, Copy)]
+struct Bucket {
+    start_s: u64,
+    /// The requests in this bucket and in all earlier ones.
+    running_total: u64,
+}
 
 impl Series {
     pub(crate) fn add(&mut self, at_s: u64, requests: u64) {
@@ -37,11 +43,11 @@ impl Series {
             return;
         }
         let index = self.index_of(at_s);
-        if self.0.get(index).is_none_or(|(start_s, _)| *start_s != at_s) {
-            self.0.insert(index, (at_s, self.before(index)));
+        if self.0.get(index).is_none_or(|bucket| bucket.start_s != at_s) {
+            self.0.insert(index, Bucket { start_s: at_s, running_total: self.before(index) });
         }
-        for (_, total) in &mut self.0[index..] {
-            *total += requests;
+        for bucket in &mut self.0[index..] {
+            bucket.running_total += requests;
         }
     }
 
@@ -63,9 +69,10 @@ impl Series {
         let mut left = Vec::new();
         let mut taken = 0;
         for (at_s, requests) in self.buckets(&ALWAYS).rev() {
-            let retried = requests.min(each * retries.since(at_s) - taken);
+            let still_to_take = each * retries.since(at_s) - taken;
+            let retried = requests.min(still_to_take);
             taken += retried;
-            left.push(Self(vec![(at_s, requests - retried)]));
+            left.push(Self(vec![Bucket { start_s: at_s, running_total: requests - retried }]));
         }
         Self::sum_of(&left)
     }
@@ -73,8 +80,11 @@ impl Series {
     /// Only the last `requests`.
     pub(super) fn latest(&self, requests: u64) -> Self {
         let earlier = self.total().saturating_sub(requests);
-        let kept = self.0.iter().filter(|(_, total)| *total > earlier);
-        Self(kept.map(|(at_s, total)| (*at_s, total - earlier)).collect())
+        let mut kept = Vec::new();
+        for bucket in self.0.iter().filter(|bucket| bucket.running_total > earlier) {
+            kept.push(Bucket { running_total: bucket.running_total - earlier, ..*bucket });
+        }
+        Self(kept)
     }
 
     /// Moves all requests into the last bucket, to save memory.
@@ -84,15 +94,12 @@ impl Series {
 
     /// The index of the first bucket that starts at `at_s` or later.
     fn index_of(&self, at_s: u64) -> usize {
-        self.0.partition_point(|(start_s, _)| *start_s < at_s)
+        self.0.partition_point(|bucket| bucket.start_s < at_s)
     }
 
     /// The requests in all buckets before `index`.
     fn before(&self, index: usize) -> u64 {
-        index.checked_sub(1).map_or(0, |last| {
-            let (_, total) = self.0[last];
-            total
-        })
+        index.checked_sub(1).map_or(0, |last| self.0[last].running_total)
     }
 
     /// The start and the requests of each bucket within `time`.
@@ -101,8 +108,8 @@ impl Series {
         time: &Range<u64>,
     ) -> impl DoubleEndedIterator<Item = (u64, u64)> + use<'_> {
         (self.index_of(time.start)..self.index_of(time.end)).map(|index| {
-            let (start_s, total) = self.0[index];
-            (start_s, total - self.before(index))
+            let bucket = self.0[index];
+            (bucket.start_s, bucket.running_total - self.before(index))
         })
     }
 
@@ -125,11 +132,11 @@ impl Series {
 
     /// The start of the first bucket with requests at or after `from_s`.
     pub(crate) fn first_from(&self, from_s: u64) -> Option<u64> {
-        self.0.get(self.index_of(from_s)).map(|(at_s, _)| *at_s)
+        self.0.get(self.index_of(from_s)).map(|bucket| bucket.start_s)
     }
 
     pub(crate) fn last(&self) -> Option<u64> {
-        self.0.last().map(|(at_s, _)| *at_s)
+        self.0.last().map(|bucket| bucket.start_s)
     }
 
     /// The end of the last bucket before `end_s`, or 0.
@@ -141,8 +148,8 @@ impl Series {
     /// too few requests, it begins at 0.
     pub(super) fn stretch(&self, end_s: u64, requests: u64, seconds: u64) -> Range<u64> {
         let Some(earlier) = self.sum(&(0..end_s)).checked_sub(requests) else { return 0..end_s };
-        let (start_s, _) = self.0[self.0.partition_point(|(_, total)| *total <= earlier)];
-        start_s.min(end_s.saturating_sub(seconds))..end_s
+        let first = self.0.partition_point(|bucket| bucket.running_total <= earlier);
+        self.0[first].start_s.min(end_s.saturating_sub(seconds))..end_s
     }
 
     /// The time that shows how often requests usually came. It ends with the last of them before

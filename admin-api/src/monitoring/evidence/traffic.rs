@@ -87,24 +87,8 @@ impl Summary for AllTraffic {
             }
         }
 
-        // A replay shows that payments work only if its client has missed the first response.
-        let missed =
-            [RequestResult::Abandoned, RequestResult::OutcomeUnknown].map(Statistic::Result);
-        let awaits_replays = client.of(&missed).since(at_s.saturating_sub(RETRY_WITHIN_S)) > 0;
-        let replayed = if awaits_replays { sums.replayed_successes } else { 0 };
-        let sure = sums.succeeded + sums.pending + replayed;
-
-        // Redirects, and requests behind a filter that reports no results, may be successes.
-        // Hang-ups and failed attempts are not.
-        let unclear = sums
-            .outcomes()
-            .unclear
-            .saturating_sub(sums.count_of(RequestResult::Abandoned) + sums.failed());
-        // Requests under a rule that only observes count unless they are known to have failed.
-        let observed =
-            sums.observed.requests.saturating_sub(sums.observed.failed + sums.observed.declined);
-        let successes = sure + unclear.max(sums.redirected) + observed;
-
+        let sure = sure_successes(&sums, client, at_s);
+        let successes = sure + possible_successes(&sums);
         rule.sure_successes.add(at_s, sure + sums.observed.succeeded);
         rule.successes.add(at_s, successes);
         client.successes.add(at_s, successes);
@@ -145,6 +129,29 @@ impl Summary for AllTraffic {
     }
 }
 
+/// How many of the guarded requests in `sums` are known to have succeeded. `sums` are the numbers
+/// of `client` in the bucket that starts at `at_s`.
+fn sure_successes(sums: &Sums, client: &Client, at_s: u64) -> u64 {
+    // A replay shows that payments work only if its client has missed the first response.
+    let missed = [RequestResult::Abandoned, RequestResult::OutcomeUnknown].map(Statistic::Result);
+    let awaits_replays = client.of(&missed).since(at_s.saturating_sub(RETRY_WITHIN_S)) > 0;
+    let replayed = if awaits_replays { sums.replayed_successes } else { 0 };
+    sums.succeeded + sums.pending + replayed
+}
+
+/// How many further requests in `sums` may have succeeded.
+fn possible_successes(sums: &Sums) -> u64 {
+    // Redirects, and requests behind a filter that reports no results, may be successes. Hang-ups
+    // and failed attempts are not.
+    let unsuccessful = sums.count_of(RequestResult::Abandoned) + sums.failed();
+    let unclear = sums.outcomes().unclear.saturating_sub(unsuccessful);
+
+    // Requests under a rule that only observes count unless they are known to have failed.
+    let observed =
+        sums.observed.requests.saturating_sub(sums.observed.failed + sums.observed.declined);
+    unclear.max(sums.redirected) + observed
+}
+
 impl RuleTraffic {
     /// The rule's successes first, and then, if `with_clients` is set, those of each of its largest
     /// clients.
@@ -152,15 +159,22 @@ impl RuleTraffic {
     /// A client that has sent only one burst is left out, because the end of a burst is no sign of
     /// trouble.
     pub(super) fn successes(&self, with_clients: bool) -> Vec<&Series> {
-        let mut all = Vec::new();
-        if with_clients {
-            all.extend(self.clients.values().map(|client| &client.successes));
+        let mut all = vec![&self.successes];
+        if !with_clients {
+            return all;
         }
-        // `usual` is the range of seconds in which the latest requests came, so `count` is its
-        // length.
-        all.retain(|own| own.usual(u64::MAX).count() as u64 > 2 * STEP_S);
-        all.sort_by_key(|own| Reverse(own.total()));
-        [&self.successes].into_iter().chain(all).take(1 + DETAILED_MAX).collect()
+
+        let mut of_clients = Vec::new();
+        for client in self.clients.values() {
+            let usual = client.successes.usual(u64::MAX);
+            let is_one_burst = usual.end.saturating_sub(usual.start) <= 2 * STEP_S;
+            if !is_one_burst {
+                of_clients.push(&client.successes);
+            }
+        }
+        of_clients.sort_by_key(|successes| Reverse(successes.total()));
+        all.extend(of_clients.into_iter().take(DETAILED_MAX));
+        all
     }
 }
 

@@ -49,15 +49,15 @@ impl Traffic {
             // Misses that came close to no rule may have slipped out of any.
             let is_near = |name: &str| kind.rule == name || kind.rule == NO_RULE;
             for (rule, traffic) in self.rules.iter().filter(|(name, _)| is_near(name)) {
-                // Whether the misses may be real customers' payments, and not a scanner's requests.
-                let look_honest = kind.may_pay && (kind.rule == *rule || is_all_idle);
+                // Otherwise the misses are probably a scanner's requests.
+                let may_be_customers = kind.may_pay && (kind.rule == *rule || is_all_idle);
 
                 // Possible payments may all come from one client that has changed its path. So
                 // they are also compared with the successes of each large client.
                 let with_clients = kind.may_pay && misses.still_comes(now_s);
                 let successes = traffic.successes(with_clients);
 
-                let risen = rise(&misses, &successes, look_honest, now_s);
+                let risen = rise(&misses, &successes, may_be_customers, now_s);
                 if let Some(Rise { level, since_s }) = risen {
                     let requests = misses.since(since_s);
                     found.push(Unguarded { level, rule, kind, request, since_s, requests });

@@ -22,26 +22,35 @@ pub(super) fn sentences(outage: &Outage, pace: u64) -> Vec<String> {
 }
 
 fn failures(Outage { upstream_errors, not_sent, .. }: &Outage) -> Option<String> {
-    let errors = format!("The service failed {}.", many(*upstream_errors, "request"));
-    let unsent = format!("{} did not reach the service.", many(*not_sent, "request"));
-    let parts = [(*upstream_errors, errors), (*not_sent, unsent)];
-    let parts: Vec<_> = parts.into_iter().filter(|(n, _)| *n > 0).map(|(_, text)| text).collect();
+    let mut parts = Vec::new();
+    if *upstream_errors > 0 {
+        parts.push(format!("The service failed {}.", many(*upstream_errors, "request")));
+    }
+    if *not_sent > 0 {
+        parts.push(format!("{} did not reach the service.", many(*not_sent, "request")));
+    }
     (!parts.is_empty()).then(|| parts.join(" "))
 }
 
 fn budgets(Outage { first_executions, re_executions, over_budget, .. }: &Outage) -> Option<String> {
+    if *over_budget == 0 {
+        return None;
+    }
+
     let ran = count(*re_executions);
     let rejected = count(*over_budget);
+    let text = format!("Budgets let {ran} of the retries run, and rejected {rejected}.");
+    if *first_executions == 0 {
+        return Some(text);
+    }
+
     // The service's load, as a multiple of what new requests alone would cause.
     let load = |retries: u64| (first_executions + retries) as f64 / *first_executions as f64;
-    let effect = format!(
-        " That kept its load at {:.1} times the new requests, instead of {:.1}.",
+    Some(format!(
+        "{text} That kept its load at {:.1} times the new requests, instead of {:.1}.",
         load(*re_executions),
         load(re_executions + over_budget)
-    );
-    let effect = if *first_executions > 0 { &effect } else { "" };
-    (*over_budget > 0)
-        .then(|| format!("Budgets let {ran} of the retries run, and rejected {rejected}.{effect}"))
+    ))
 }
 
 fn waiting(outage: &Outage, pace: u64) -> Option<String> {

@@ -68,19 +68,15 @@ impl Facts {
         let worst_first = [
             self.data_loss(),
             self.duplicates(),
-            self.write_failure
-                .as_deref()
-                .map(unusable_store)
-                .or_else(|| self.rejected_gateways())
-                .or_else(|| self.unavailable().filter(|finding| finding.is_urgent)),
+            self.unavailable_now(),
             lost_gateways,
-            self.store_risk().filter(|finding| !finding.remedy.is_empty()),
+            self.store_risk().filter(|finding| !is_note(finding)),
             self.unanswered_questions(),
             self.stuck_keys(),
             self.approvals(),
             self.refused_events(),
             self.missing_addresses(),
-            gateways.clone().filter(|finding| !finding.remedy.is_empty()),
+            gateways.clone().filter(|finding| !is_note(finding)),
             // Once all duplicates are checked, this is only a note.
             if self.duplicates.count > 0 { self.observed_duplicates() } else { None },
         ];
@@ -95,17 +91,27 @@ impl Facts {
             self.spent_budgets(),
         ];
         for line in worst_of_each_rule(of_rules.concat()) {
-            if line.remedy.is_empty() { notes.push(line) } else { findings.push(line) }
+            if is_note(&line) { notes.push(line) } else { findings.push(line) }
         }
         findings.sort_by_key(|finding| !finding.is_urgent);
 
         notes.extend(self.rules_with_only_misses(&rules, &misses));
-        notes.extend(
-            silent_gateways.into_iter().chain(gateways.filter(|note| note.remedy.is_empty())),
-        );
+        notes.extend(silent_gateways);
+        notes.extend(gateways.filter(is_note));
 
         let evidence = self.recent_payments();
         Status { must_act: !findings.is_empty(), findings, notes, evidence, rules, misses }
+    }
+
+    /// The worst reason why Latchkey cannot serve gateways at present.
+    fn unavailable_now(&self) -> Option<Finding> {
+        if let Some(why) = &self.write_failure {
+            return Some(unusable_store(why));
+        }
+        if let Some(finding) = self.rejected_gateways() {
+            return Some(finding);
+        }
+        self.unavailable().filter(|finding| finding.is_urgent)
     }
 
     fn notes(&self) -> Vec<Finding> {
@@ -147,7 +153,7 @@ impl Facts {
         }
 
         notes.extend(self.many_conflicts());
-        notes.extend(self.store_risk().filter(|finding| finding.remedy.is_empty()));
+        notes.extend(self.store_risk().filter(is_note));
         if self.workers.iter().any(|worker| is_live(worker) && !worker.reports_results) {
             let text = "Some gateways have an older filter, so the errors that they decide alone \
                         are not counted";
@@ -394,47 +400,43 @@ impl Facts {
     /// A line for each rule whose retry budgets reject retries. While a rule's service is down,
     /// they are meant to, so it gets none. Afterwards you may want to raise them.
     fn spent_budgets(&self) -> Vec<Finding> {
-        let remedy = "If the service can take more retries, raise the budgets for a while.";
         let mut lines = Vec::new();
         for rule in BTreeSet::from_iter(&self.rejecting_rules) {
-            if self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule) {
-                continue;
+            let is_down =
+                self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule);
+            if !is_down {
+                lines.push(self.spent_budget(rule));
             }
-
-            let mut clients = Vec::new();
-            for client in self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values()) {
-                let rejected = client
-                    .of(&[Statistic::OverBudget])
-                    .since(self.evidence.now_s.saturating_sub(BUDGETS_S));
-                if rejected > 0 {
-                    clients.push((rejected, client));
-                }
-            }
-
-            let mut text = format!("A retry budget of {rule} is rejecting retries");
-            let mut level = Level::Act;
-            if let Some((_, client)) = clients
-                .iter()
-                .filter(|(_, client)| !client.name.is_empty())
-                .max_by_key(|(rejected, _)| *rejected)
-            {
-                text += &format!(" of the client {}", client.name);
-                if clients.len() > 1 {
-                    text += &format!(" and {}", many(clients.len() as u64 - 1, "other"));
-                } else if client.successes.total() == 0 && self.evidence.has_worked(rule) {
-                    // The only client has never succeeded under a rule that works, so it may be a
-                    // bot.
-                    level = Level::Note;
-                }
-            }
-
-            lines.push(of_rule(
-                rule,
-                level,
-                line(FindingKind::SpentBudgets, text, "/budgets", remedy),
-            ));
         }
         lines
+    }
+
+    /// The line for `rule`, which names the client with the most rejected retries.
+    fn spent_budget(&self, rule: &str) -> Finding {
+        let since_s = self.evidence.now_s.saturating_sub(BUDGETS_S);
+        let mut clients = Vec::new();
+        for client in self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values()) {
+            let rejected = client.of(&[Statistic::OverBudget]).since(since_s);
+            if rejected > 0 {
+                clients.push((rejected, client));
+            }
+        }
+
+        let mut text = format!("A retry budget of {rule} is rejecting retries");
+        let mut level = Level::Act;
+        let named = clients.iter().filter(|(_, client)| !client.name.is_empty());
+        if let Some((_, client)) = named.max_by_key(|(rejected, _)| *rejected) {
+            text += &format!(" of the client {}", client.name);
+            if clients.len() > 1 {
+                text += &format!(" and {}", many(clients.len() as u64 - 1, "other"));
+            } else if client.successes.total() == 0 && self.evidence.has_worked(rule) {
+                // The only client has never succeeded under a rule that works, so it may be a bot.
+                level = Level::Note;
+            }
+        }
+
+        let remedy = "If the service can take more retries, raise the budgets for a while.";
+        of_rule(rule, level, line(FindingKind::SpentBudgets, text, "/budgets", remedy))
     }
 
     /// A note if many requests found their key running. These conflicts are duplicates that
@@ -464,9 +466,13 @@ impl Facts {
     }
 }
 
+const fn is_note(line: &Finding) -> bool {
+    line.remedy.is_empty()
+}
+
 /// The worst line for each kind and rule. Rules over [`LINES_MAX`] share a line without a rule.
 fn worst_of_each_rule(mut all: Vec<Finding>) -> Vec<Finding> {
-    all.sort_by_key(|line| (!line.is_urgent, line.remedy.is_empty()));
+    all.sort_by_key(|line| (!line.is_urgent, is_note(line)));
     let mut rules_by_kind = BTreeMap::<&str, BTreeSet<String>>::new();
     all.retain_mut(|line| {
         let rules = rules_by_kind.entry(line.kind.name()).or_default();

@@ -80,39 +80,50 @@ impl Facts {
                 continue;
             }
 
-            let is_cause = |outage: &&Outage| {
-                outage.rule == *rule && outage.to_s > failing.since_s && is_outage(failing.leading)
-            };
-            let errors = failures(rule, &failing, traffic.sure_successes.since(failing.since_s));
-            let finding = match self.outages.outages.iter().find(is_cause) {
-                Some(outage) if outage.ongoing => ongoing(outage),
-                Some(_) => Finding { kind: FindingKind::Outage, ..errors },
-                None => errors,
-            };
+            let succeeded = traffic.sure_successes.since(failing.since_s);
+            let finding = self.failures_or_outage(rule, &failing, succeeded);
             lines.push(of_rule(rule, failing.level, finding));
         }
 
         // A few payments and their retries are too few for the evidence, but may be all that a
         // small shop has.
         for outage in self.outages.outages.iter().filter(|outage| outage.ongoing) {
-            let from_s = outage.from_s + Width::TenSeconds.seconds();
-            let works = self
-                .evidence
-                .rules_named(&outage.rule)
-                .any(|rule| rule.successes.since(from_s) > 0);
-            // It is urgent if nothing succeeds, and requests do not even reach the service.
-            let level = match (works, outage.not_sent) {
-                (true, _) => Level::Note,
-                (false, 0) => Level::Act,
-                (false, _) => Level::Urgent,
-            };
-            lines.push(of_rule(&outage.rule, level, ongoing(outage)));
+            lines.push(of_rule(&outage.rule, self.level_of_outage(outage), ongoing(outage)));
         }
 
         for (rule, sums) in &self.evidence.by_rule {
             lines.extend(self.recent_failures(rule, sums));
         }
         lines
+    }
+
+    /// The line for the `failing` payments of `rule`, or for the outage that explains them.
+    fn failures_or_outage(&self, rule: &str, failing: &Failing<'_>, succeeded: u64) -> Finding {
+        let errors = failures(rule, failing, succeeded);
+        if !is_outage(failing.leading) {
+            return errors;
+        }
+
+        let mut outages = self.outages.outages.iter();
+        match outages.find(|outage| outage.rule == rule && outage.to_s > failing.since_s) {
+            Some(outage) if outage.ongoing => ongoing(outage),
+            Some(_) => Finding { kind: FindingKind::Outage, ..errors },
+            None => errors,
+        }
+    }
+
+    /// An outage is urgent if nothing succeeds, and requests do not even reach the service.
+    fn level_of_outage(&self, outage: &Outage) -> Level {
+        let from_s = outage.from_s + Width::TenSeconds.seconds();
+        let works =
+            self.evidence.rules_named(&outage.rule).any(|rule| rule.successes.since(from_s) > 0);
+        if works {
+            Level::Note
+        } else if outage.not_sent == 0 {
+            Level::Act
+        } else {
+            Level::Urgent
+        }
     }
 
     /// A note for many failures in the recent minutes, which the findings can miss.
@@ -126,7 +137,11 @@ impl Facts {
         let failed = sums.count_of(RequestResult::Abandoned).max(failed);
         let all = failed + sums.outcomes().succeeded + sums.observed.succeeded;
         let has_outage =
-            self.outages.outages.iter().any(|outage| [rule, NO_RULE].contains(&&*outage.rule));
+            self.outages.outages.iter().any(|outage| outage.rule == rule || outage.rule == NO_RULE);
+        let are_many = failed >= ENOUGH && failed as f64 >= FAILING_SHARE * all as f64;
+        if has_outage || !are_many {
+            return None;
+        }
 
         let text = format!(
             "{} of {}{} failed or lost their client in {RECENT_MINUTES} minutes",
@@ -134,8 +149,7 @@ impl Facts {
             many(all, "request"),
             named(" under", rule)
         );
-        (!has_outage && failed >= ENOUGH && failed as f64 >= FAILING_SHARE * all as f64)
-            .then(|| of_rule(rule, Level::Note, line(FindingKind::Errors, text, "/traffic", "")))
+        Some(of_rule(rule, Level::Note, line(FindingKind::Errors, text, "/traffic", "")))
     }
 
     /// A line for each rise of misses. The likeliest payments come first.

@@ -85,12 +85,10 @@ impl Facts {
             if guards && is_read(kind, request) {
                 continue;
             }
-            if let requests @ 1.. = series.sum(&self.evidence.recent) {
-                by_rule
-                    .entry(&kind.rule)
-                    .or_default()
-                    .entry((&kind.reason, request.clone()))
-                    .or_default()[0] += requests;
+            let requests = series.sum(&self.evidence.recent);
+            if requests > 0 {
+                let counts = by_rule.entry(&kind.rule).or_default();
+                counts.entry((&kind.reason, request.clone())).or_default()[0] += requests;
             }
         }
 
@@ -119,15 +117,7 @@ impl Facts {
         rules: &[RuleRow],
         misses: &[MissRow],
     ) -> Option<Finding> {
-        let has_worked = |row: &RuleRow| {
-            row.observed > 0
-                || self.evidence.rules_named(&row.rule).any(|rule| rule.successes.total() > 0)
-        };
-        let miss = misses.iter().find(|miss| {
-            !rules
-                .iter()
-                .any(|row| (miss.rule == NO_RULE || row.rule == miss.rule) && has_worked(row))
-        })?;
+        let miss = misses.iter().find(|miss| !self.is_near_working_rule(miss, rules))?;
 
         let requests = many(miss.requests, "request");
         let example = of_request(&miss.request);
@@ -141,6 +131,15 @@ impl Facts {
             ),
         };
         Some(of_rule(&miss.rule, Level::Note, line(FindingKind::Unguarded, text, MISSES, "")))
+    }
+
+    /// Whether the rule of `miss` has worked. If it came close to no rule, any of `rules` counts.
+    fn is_near_working_rule(&self, miss: &MissRow, rules: &[RuleRow]) -> bool {
+        let mut near = rules.iter().filter(|row| miss.rule == NO_RULE || row.rule == miss.rule);
+        near.any(|row| {
+            row.observed > 0
+                || self.evidence.rules_named(&row.rule).any(|rule| rule.successes.total() > 0)
+        })
     }
 }
 
