@@ -60,14 +60,15 @@ pub async fn note_server(
     server.secret_checksum = signer.checksum();
 
     let renew = |row: Option<Vec<ServerSetup>>, _| {
-        let is_kept = |other: &ServerSetup| {
-            other.id != server.id && other.seen_at_us.abs_diff(now.0) < MINUTE_US
-        };
-        let all = [server.clone()].into_iter().chain(row.into_iter().flatten().filter(is_kept));
-        (
-            Some(RowChange::Put(all.take(SERVERS_MAX).collect(), Kept::Until(now.plus(MINUTE_US)))),
-            (),
-        )
+        let mut all = vec![server.clone()];
+        for other in row.unwrap_or_default() {
+            let is_live = other.seen_at_us.abs_diff(now.0) < MINUTE_US;
+            if other.id != server.id && is_live {
+                all.push(other);
+            }
+        }
+        all.truncate(SERVERS_MAX);
+        (Some(RowChange::Put(all, Kept::Until(now.plus(MINUTE_US)))), ())
     };
     Table::new(driver.side_data(), COLLECTION).update(SERVERS, renew).await?;
 
@@ -79,19 +80,22 @@ pub async fn note_server(
 
 /// The configurations that this server's gateways use, the most recently seen first.
 fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
-    // For each configuration: when its newest worker started, and when any of them last called.
-    let mut times = BTreeMap::<_, [u64; 2]>::new();
+    let mut by_name = BTreeMap::<_, SeenConfiguration>::new();
     for worker in gateways.list() {
-        let [started_us, seen_us] = [worker.first_seen, worker.last_seen]
-            .map(|at| now_us.saturating_sub(at.elapsed().as_micros() as u64));
-        let latest = times.entry((worker.namespace, worker.configuration_hash)).or_default();
-        *latest = [latest[0].max(started_us), latest[1].max(seen_us)];
+        let started_at_us = now_us.saturating_sub(worker.first_seen.elapsed().as_micros() as u64);
+        let seen_at_us = now_us.saturating_sub(worker.last_seen.elapsed().as_micros() as u64);
+        let namespace = worker.namespace;
+        let hash = worker.configuration_hash;
+
+        // A configuration has the latest start and the latest call among its workers.
+        let name = (namespace.clone(), hash.clone());
+        let seen = SeenConfiguration { namespace, hash, started_at_us, seen_at_us };
+        let latest = by_name.entry(name).or_insert(seen);
+        latest.started_at_us = latest.started_at_us.max(started_at_us);
+        latest.seen_at_us = latest.seen_at_us.max(seen_at_us);
     }
 
-    let seen = |((namespace, hash), [started_at_us, seen_at_us]): (_, [u64; 2])| {
-        SeenConfiguration { namespace, hash, started_at_us, seen_at_us }
-    };
-    let mut all: Vec<_> = times.into_iter().map(seen).collect();
+    let mut all: Vec<SeenConfiguration> = by_name.into_values().collect();
     all.sort_by_key(|configuration| Reverse(configuration.seen_at_us));
     all.truncate(CONFIGURATIONS_MAX);
     all

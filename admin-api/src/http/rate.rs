@@ -92,16 +92,15 @@ impl ByUser {
         let now = Instant::now();
         all.retain(|_, busy| *busy > Some(now));
         let busy = all.entry(user.to_owned()).or_default();
-        let mut uncounted = *busy;
-        self.limit.count(if counts { busy } else { &mut uncounted }, now)
+        if counts { self.limit.count(busy, now) } else { self.limit.has_room(*busy, now) }
     }
 }
 
 impl Failures {
-    /// Whether `address` may try again. This counts on a copy, and so changes nothing.
+    /// Whether `address` may try again.
     pub(crate) fn allow(&self, address: Option<IpAddr>) -> bool {
-        let mut busy = self.by_address.lock().get(&network(address)).copied().flatten();
-        self.limit.count(&mut busy, Instant::now())
+        let busy = self.by_address.lock().get(&network(address)).copied().flatten();
+        self.limit.has_room(busy, Instant::now())
     }
 
     /// Counts a failure.
@@ -132,6 +131,11 @@ impl Limited {
 }
 
 impl Limit {
+    /// Whether one more at `now` would be within the limit.
+    fn has_room(&self, mut busy: Busy, now: Instant) -> bool {
+        self.count(&mut busy, now)
+    }
+
     /// Counts one more at `now`, if it is within the limit.
     fn count(&self, busy: &mut Busy, now: Instant) -> bool {
         let until = busy.map_or(now, |busy| busy.max(now)) + self.every;

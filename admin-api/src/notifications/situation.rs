@@ -180,18 +180,20 @@ pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, Sto
 /// `status` has no such finding. A finding is new for each rule, and again if it becomes urgent.
 pub(super) fn of_findings(status: &Status, read_at: StoreTime) -> Vec<Situation> {
     use FindingKind::{DataLoss, Other, Proposals, StuckKeys, SuspectedDuplicates};
-    let has_own = |kind: &FindingKind| {
-        matches!(kind, DataLoss | SuspectedDuplicates | StuckKeys | Proposals | Other)
-    };
-    let situation = |kind: FindingKind| {
+    let mut situations = Vec::new();
+    for kind in FindingKind::all() {
+        if matches!(kind, DataLoss | SuspectedDuplicates | StuckKeys | Proposals | Other) {
+            continue;
+        }
+
         let mut situation = Situation::empty(Kind::Finding(kind), read_at);
         for finding in status.findings.iter().filter(|finding| finding.kind == kind) {
             let digest = finding_digest(kind, &finding.rule, finding.is_urgent);
             situation.items.push(Item { digest, details: Details::Finding(finding.clone()) });
         }
-        situation
-    };
-    FindingKind::all().filter(|kind| !has_own(kind)).map(situation).collect()
+        situations.push(situation);
+    }
+    situations
 }
 
 /// The keys that need a person, that have a proposal, and that will soon expire.

@@ -76,13 +76,16 @@ pub struct InvalidResult {
 /// What a "done" with this `result` says about the money.
 #[must_use]
 pub fn kind_of(result: &Result<DoneResult, InvalidResult>) -> FinalKind {
-    let word = result.as_ref().map_or_else(|invalid| invalid.word, |result| result.word);
-    if result.as_ref().is_err_and(|invalid| invalid.is_unclear) {
-        return FinalKind::Unclear;
+    let word = match result {
+        Ok(result) => result.word,
+        Err(invalid) if invalid.is_unclear => return FinalKind::Unclear,
+        Err(invalid) => invalid.word,
+    };
+    match status_of(result) {
+        Some(status) if is_final(status, word) => FinalKind::of(status, word),
+        // Without a final status, only the answer "done" itself counts, which means a success.
+        Some(_) | None => FinalKind::Succeeded,
     }
-    // Without a final status, only the answer "done" itself counts, which means a success.
-    let status = status_of(result).filter(|status| is_final(*status, word));
-    status.map_or(FinalKind::Succeeded, |status| FinalKind::of(status, word))
 }
 
 fn is_final(status: u16, word: Option<Word>) -> bool {
@@ -344,23 +347,17 @@ fn read_done(
     }
 
     let response = response.map(|raw| serde_json::from_str::<Value>(raw.get()).unwrap_or_default());
-    let inside = response
-        .as_ref()
-        .and_then(|response| u16::try_from(response.get("status")?.as_u64()?).ok());
-    // The status can be in `response`, or by mistake next to it. If both places have one and they
-    // differ, neither counts. Only an invalid result uses this.
-    let status = if inside == others.status { inside } else { inside.xor(others.status) };
-
+    let status = intended_status(response.as_ref().and_then(status_in), others.status);
     let word = response.as_ref().and_then(word_in);
     // Without a `response`, any other member may be its misspelt name.
     let misplaced = if response.is_none() { others.first_name } else { others.misplaced_name };
     let result = if let Some(name) = misplaced {
         let name = printable(&name);
         Err(format!("`{name}`: is unknown here. Status, headers and body belong in `response`."))
+    } else if let Some(response) = response {
+        read_response(response, subject)
     } else {
-        response.map_or(Ok(DoneResult { status: 200, content: None, word }), |response| {
-            read_response(response, subject)
-        })
+        Ok(DoneResult { status: 200, content: None, word })
     };
 
     result.map_err(|why| InvalidResult {
@@ -369,6 +366,20 @@ fn read_done(
         word,
         is_unclear: word.is_none() && subject.outcomes.is_some(),
     })
+}
+
+/// The status that an invalid result seems to mean. It can be `inside` of `response`, or by mistake
+/// `outside`. If these differ, neither counts.
+const fn intended_status(inside: Option<u16>, outside: Option<u16>) -> Option<u16> {
+    match (inside, outside) {
+        (Some(inside), Some(outside)) if inside != outside => None,
+        (Some(_), _) => inside,
+        (None, _) => outside,
+    }
+}
+
+fn status_in(response: &Value) -> Option<u16> {
+    u16::try_from(response.get("status")?.as_u64()?).ok()
 }
 
 /// What the headers of `response` say about its meaning.
@@ -445,8 +456,14 @@ fn parse_response(response: Value) -> Result<DoneResult, String> {
         (None, None) => Vec::new(),
     };
 
+    let headers = header_lines(raw.headers.unwrap_or_default())?;
+    Ok(DoneResult { status: raw.status, content: Some(Content { headers, body }), word })
+}
+
+/// One line for each value, with its header's name in lower case.
+fn header_lines(by_name: BTreeMap<String, RawHeader>) -> Result<Vec<HeaderLine>, String> {
     let mut headers = Vec::new();
-    for (name, header) in raw.headers.unwrap_or_default() {
+    for (name, header) in by_name {
         if name.len() > HEADER_NAME_MAX {
             return Err(format!(
                 "response.headers: a name is longer than {HEADER_NAME_MAX} bytes."
@@ -463,5 +480,5 @@ fn parse_response(response: Value) -> Result<DoneResult, String> {
             headers.push(HeaderLine { name: name.to_ascii_lowercase(), value });
         }
     }
-    Ok(DoneResult { status: raw.status, content: Some(Content { headers, body }), word })
+    Ok(headers)
 }

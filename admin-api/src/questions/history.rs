@@ -137,8 +137,7 @@ impl StoredQuestions {
     /// Appends an answer, or counts it if it repeats the last one. A full list drops an old answer.
     fn add(&mut self, new: AnsweredQuestion) {
         if let Some(last) = self.answers.last_mut()
-            && (last.fence, last.answer, last.status) == (new.fence, new.answer, new.status)
-            && (last.is_trial, &last.detail) == (new.is_trial, &new.detail)
+            && is_same_answer(last, &new)
         {
             let count = last.count.saturating_add(1);
             *last = AnsweredQuestion { count, ..new };
@@ -159,6 +158,14 @@ impl StoredQuestions {
         let end = record.expires_at().plus(record.resolved_retention_us());
         RowChange::Put(self, Kept::Until(end))
     }
+}
+
+fn is_same_answer(one: &AnsweredQuestion, other: &AnsweredQuestion) -> bool {
+    one.fence == other.fence
+        && one.answer == other.answer
+        && one.status == other.status
+        && one.is_trial == other.is_trial
+        && one.detail == other.detail
 }
 
 pub(crate) fn table(admin: &Admin) -> Table<StoredQuestions> {

@@ -191,9 +191,16 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
 /// `range`, cut where each period begins. The first and the last piece can be shorter than a
 /// period.
 fn periods(range: Range<u64>, period_s: u64) -> impl Iterator<Item = Range<u64>> {
-    let piece = move |from_s: u64| from_s..(from_s - from_s % period_s + period_s).min(range.end);
-    std::iter::successors(Some(piece(range.start)), move |last| Some(piece(last.end)))
-        .take_while(|piece| !piece.is_empty())
+    let mut from_s = range.start;
+    std::iter::from_fn(move || {
+        if from_s >= range.end {
+            return None;
+        }
+        let next_period_s = from_s - from_s % period_s + period_s;
+        let piece = from_s..next_period_s.min(range.end);
+        from_s = piece.end;
+        Some(piece)
+    })
 }
 
 /// Whether `period` is whole, and so long ago that all its reports should have arrived.

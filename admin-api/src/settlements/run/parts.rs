@@ -274,9 +274,11 @@ pub(crate) async fn write(
 ) -> ApiResult<()> {
     let name = name(&progress.id, Some(number));
     let stored = to_stored(admin, name, part, is_signed).await?;
-    let write = |before: Option<StoredPart>, _| {
-        let put = || RowChange::Put(stored.clone(), Kept::Until(progress.expires_at()));
-        (before.is_some_and(|before| before.is_open).then(put), ())
+    let write = |before: Option<StoredPart>, _| match before {
+        Some(before) if before.is_open => {
+            (Some(RowChange::Put(stored.clone(), Kept::Until(progress.expires_at()))), ())
+        }
+        Some(_) | None => (None, ()),
     };
     Ok(table(admin).update(name, write).await?)
 }

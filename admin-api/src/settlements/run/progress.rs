@@ -217,10 +217,7 @@ pub(crate) async fn update(
 ) -> ApiResult<(Progress, bool)> {
     // Returns the write for the store, if any, and the result for our caller.
     let decide = |stored: Option<Progress>, moment: Moment| {
-        let Some(mut progress) = stored else {
-            let (no_write, missing) = (None, None);
-            return (no_write, missing);
-        };
+        let Some(mut progress) = stored else { return (None, None) };
         let is_changed = change(&mut progress, moment.now);
         let put = is_changed.then(|| RowChange::Put(progress.clone(), Kept::Listed));
         (put, Some((progress, is_changed)))
@@ -229,19 +226,16 @@ pub(crate) async fn update(
 }
 
 /// Notes that a settlement is being deleted, and returns whether the deletion may go on. If it is
-/// running now, this returns false and changes nothing.
+/// running now, this returns false and changes nothing. One that is already gone needs no note.
 pub(super) async fn begin_deletion(admin: &Admin, progress: &Progress) -> ApiResult<bool> {
-    let mark = |stored: Option<Progress>, _| {
-        // A settlement that is already gone needs no mark, and its deletion may go on.
-        let may_delete =
-            stored.as_ref().is_none_or(|stored| stored.state != SettlementState::Running);
-        let write = match stored {
-            Some(stored) if may_delete => {
-                Some(RowChange::Put(Progress { is_being_deleted: true, ..stored }, Kept::Listed))
-            }
-            Some(_) | None => None,
-        };
-        (write, may_delete)
+    // Returns the write for the store, if any, and the result for our caller.
+    let mark = |stored: Option<Progress>, _| match stored {
+        None => (None, true),
+        Some(stored) if stored.state == SettlementState::Running => (None, false),
+        Some(stored) => {
+            let marked = Progress { is_being_deleted: true, ..stored };
+            (Some(RowChange::Put(marked, Kept::Listed)), true)
+        }
     };
     Ok(table(admin).update(name(&progress.id, None), mark).await?)
 }

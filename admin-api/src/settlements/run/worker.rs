@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use latchkey_api::keys::operations::OperationOutcome;
+use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettlementState;
 use latchkey_core::doubt::OtherKeys;
@@ -25,7 +25,7 @@ use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, sleep};
 
 use super::actor;
-use super::parts::{self, Part, Step};
+use super::parts::{self, Part, SavedLine, Step};
 use super::progress::{self, Progress};
 use crate::Admin;
 use crate::auth::Actor;
@@ -214,15 +214,18 @@ async fn change(
     part: &mut Part,
 ) -> ApiResult<()> {
     let mut others = search_others(admin, actor, part).await;
-    let mut lines: Vec<_> =
-        part.lines.iter_mut().filter_map(|line| Some((line.step.take()?, line))).collect();
-    let preparing: Vec<_> = lines
-        .iter()
-        .map(|(step, _)| {
-            let of_key = step.identity().ok().and_then(|identity| others.remove(&identity));
-            prepare(admin, Requester { actor, reason: &taken.reason }, step, of_key)
-        })
-        .collect();
+    let mut lines = Vec::new();
+    for line in &mut part.lines {
+        if let Some(step) = line.step.take() {
+            lines.push((step, line));
+        }
+    }
+
+    let mut preparing = Vec::with_capacity(lines.len());
+    for (step, _) in &lines {
+        let of_key = step.identity().ok().and_then(|identity| others.remove(&identity));
+        preparing.push(prepare(admin, Requester { actor, reason: &taken.reason }, step, of_key));
+    }
     let prepared: Vec<_> =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).collect().await;
 
@@ -257,14 +260,7 @@ async fn change(
             return Err(ApiError::new(Code::StoreUnavailable, result.detail));
         }
 
-        line.verdict = LineVerdict::of(result.outcome.or_unknown());
-        line.detail = result.detail;
-        if step.is_selected {
-            line.name_key(&result.name, &result.identity);
-            if !result.doubts.is_empty() {
-                line.verdict = LineVerdict::Unsafe;
-            }
-        }
+        note_result(line, step, result);
 
         // If another run of this part has made the change, this run has skipped the key. The line
         // must still say what the settlement has done.
@@ -276,6 +272,17 @@ async fn change(
         }
     }
     Ok(())
+}
+
+fn note_result(line: &mut SavedLine, step: &Step, result: Operated) {
+    line.verdict = LineVerdict::of(result.outcome.or_unknown());
+    line.detail = result.detail;
+    if step.is_selected {
+        line.name_key(&result.name, &result.identity);
+        if !result.doubts.is_empty() {
+            line.verdict = LineVerdict::Unsafe;
+        }
+    }
 }
 
 async fn is_taken_over(admin: &Admin, taken: &Progress) -> bool {
