@@ -133,20 +133,15 @@ impl Execution {
         // request. So tell the client that the outcome is unknown. (A receipt is a response that
         // may mean success.)
         let is_refusal = !self.response.may_be_receipt() && !self.claim.subject.is_session;
-        let is_unstored_refusal = unstored && is_refusal && matches!(report, Report::Complete(_));
-        let unstored_hint = is_unstored_refusal.then_some(Hint::UNSTORED_FAILURE);
+        let is_final = matches!(report, Report::Complete(_));
+        let unstored_hint =
+            if unstored && is_final && is_refusal { Some(Hint::UNSTORED_FAILURE) } else { None };
 
         match fresh {
             FreshResponse::FromFilter { mut response, is_body_in_outcome } => {
                 // To save memory, only the report to the server has had the body so far.
                 if is_body_in_outcome && let Report::Complete(Outcome::Response(outcome)) = report {
-                    // Move the body out of the outcome only once the server has stored it. Until
-                    // then, copy it.
-                    response.body = if stored == Stored::Yes {
-                        std::mem::take(&mut outcome.body)
-                    } else {
-                        outcome.body.clone()
-                    };
+                    response.body = body_for_client(&mut outcome.body, stored);
                 }
                 if unstored {
                     response = response.unstored().with_hint(unstored_hint);
@@ -162,5 +157,14 @@ impl Execution {
                 }
             }
         }
+    }
+}
+
+/// The body of an outcome, for its client. It is moved out only once the server has stored the
+/// outcome. Until then, the report needs it too.
+fn body_for_client(body: &mut Vec<u8>, stored: Stored) -> Vec<u8> {
+    match stored {
+        Stored::Yes => std::mem::take(body),
+        Stored::Later | Stored::NotInTime => body.clone(),
     }
 }

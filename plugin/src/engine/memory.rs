@@ -29,6 +29,12 @@ struct Limit {
     client_percent: u32,
 }
 
+impl Usage {
+    const fn replace_bytes(&mut self, before: u64, now: u64) {
+        self.bytes = self.bytes.saturating_sub(before).saturating_add(now);
+    }
+}
+
 impl Limit {
     /// Whether a client may use `more` executions or bytes, when it uses `own` and all clients use
     /// `total`.
@@ -41,12 +47,16 @@ impl Limit {
             return false;
         }
 
-        let own_after = own.saturating_add(more);
         // A client's first request is bound only by `max`, and so is a check that adds nothing.
-        let needs_no_share = more == 0 || own == 0;
-        let left_by_others = own_after.saturating_add(self.max.saturating_sub(total_after));
+        if more == 0 || own == 0 {
+            return true;
+        }
+
+        let own_after = own.saturating_add(more);
+        let free_after = self.max.saturating_sub(total_after);
+        let left_by_others = own_after.saturating_add(free_after);
         let share_times_100 = left_by_others.saturating_mul(u64::from(self.client_percent));
-        needs_no_share || own_after.saturating_mul(100) <= share_times_100
+        own_after.saturating_mul(100) <= share_times_100
     }
 }
 
@@ -100,19 +110,20 @@ impl Ledger {
 
     /// Updates the memory charged for a request of `client` from `before` to `now` bytes.
     pub(super) fn change(&mut self, client: &str, before: u64, now: u64) {
-        for usage in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
-            usage.bytes = usage.bytes.saturating_sub(before).saturating_add(now);
+        self.total.replace_bytes(before, now);
+        if let Some(own) = self.clients.get_mut(client) {
+            own.replace_bytes(before, now);
         }
     }
 
     /// Stops counting a finished request of `client`, and its `bytes` of memory.
     pub(crate) fn remove(&mut self, client: &str, bytes: u64) {
         self.change(client, bytes, 0);
-        for usage in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
-            usage.executions = usage.executions.saturating_sub(1);
-        }
+        self.total.executions = self.total.executions.saturating_sub(1);
 
-        if self.clients.get(client).is_some_and(|usage| usage.executions == 0) {
+        let Some(own) = self.clients.get_mut(client) else { return };
+        own.executions = own.executions.saturating_sub(1);
+        if own.executions == 0 {
             self.clients.remove(client);
         }
     }

@@ -12,7 +12,7 @@
 //! of the request with the key that the upstream would get. A claim offers several, and the server
 //! grants one. The methods here do no I/O: they push commands for Envoy to `out`.
 
-use latchkey_core::config::Rule;
+use latchkey_core::config::{Config, Rule};
 use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
@@ -66,22 +66,7 @@ impl Engine {
             }
         };
 
-        execution.operation = OperationState::Idle;
-        // The client will get this reply's verdict, so keep the key's state to go with it.
-        if need != Need::Renew && matches!(reply, Reply::NotClaimed(_) | Reply::Fenced(_)) {
-            execution.key_standing = key_standing;
-        }
-        // "Running" after a report means that the server has recorded a timeout whose upstream call
-        // is still open. It makes retries wait, so the client may be told to retry.
-        if reply == Reply::Reported
-            && key_standing.is_some_and(|key| key.standing == Standing::Running)
-            && let Some(rule) = self.config.rules.get(execution.rule)
-        {
-            execution.invite_retry(rule);
-        }
-        if !matches!(reply, Reply::NeedsRetryToken(_)) {
-            execution.needs_retry_token = false;
-        }
+        execution.note_reply(need, &reply, key_standing, &self.config.rules);
 
         match need {
             Need::Claim => self.on_claim_reply(id, reply, sent_us, now_us, out),
@@ -110,52 +95,12 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
-        if let Reply::NotClaimed(verdict) = &reply
-            && let Stage::Claiming { .. } = execution.stage
-        {
-            execution.note_conflict(Awaited::of(verdict), out);
-        }
-
         match reply {
             Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
                 self.on_claim_granted(id, claimed, sent_us, now_us, out);
             }
-            // An earlier copy of this claim was granted, its reply was lost, and the grant has
-            // ended.
-            Reply::NotClaimed(Verdict::Spent) => {
-                execution.answer_spent(rule, out);
-                self.remove_waiter(id, now_us);
-            }
-            Reply::NotClaimed(Verdict::InProgress { age_us, lease_left_us })
-                if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
-            {
-                self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
-                self.note_still_undecided(id, Awaited::Execution, now_us);
-            }
-            // The server is asking the service whether an earlier attempt took effect.
-            Reply::NotClaimed(Verdict::Asking { last_status, has_open_call })
-                if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
-            {
-                self.wait(id, Verdict::Asking { last_status, has_open_call }, now_us, out);
-                self.note_still_undecided(id, Awaited::Answer { has_open_call }, now_us);
-            }
-            // The client already has its response and the claim was refused, so there is nothing to
-            // withdraw.
-            Reply::NotClaimed(_) | Reply::Fenced(_)
-                if matches!(execution.stage, Stage::Abandoning) =>
-            {
-                execution.stage = Stage::Gone;
-            }
-            Reply::NotClaimed(verdict) | Reply::Fenced(verdict) => {
-                let Some(verdict) = execution.decrypt_verdict(verdict, &self.secrets) else {
-                    return self.on_forged_outcome(id, now_us, out);
-                };
-                if let Stage::Waiting { .. } = execution.stage {
-                    self.answer_waiters_with_verdict(id, verdict, now_us, out);
-                } else {
-                    execution.answer_with_verdict(verdict, rule, out);
-                }
-            }
+            Reply::NotClaimed(verdict) => self.on_claim_refused(id, verdict, now_us, out),
+            Reply::Fenced(verdict) => self.end_claim_with_verdict(id, verdict, now_us, out),
             // A retry budget must be charged first, so resend the same claim through the queue for
             // retries.
             Reply::NeedsRetryToken(_) if !execution.needs_retry_token => {
@@ -186,6 +131,62 @@ impl Engine {
                 execution.claim_may_have_landed = true;
                 self.retry_unanswered(id, now_us);
             }
+        }
+    }
+
+    /// Lets the request wait if its key has no result yet and its rule allows that. Otherwise
+    /// answers its client.
+    fn on_claim_refused(&mut self, id: u64, verdict: Verdict, now_us: u64, out: &mut Vec<Command>) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
+        if let Stage::Claiming { .. } = execution.stage {
+            execution.note_conflict(Awaited::of(&verdict), out);
+        }
+
+        let may_wait = execution.may_wait() && rule.on_conflict.wait_ms > 0;
+        if let Verdict::Spent = verdict {
+            // An earlier copy of this claim was granted, its reply was lost, and the grant has
+            // ended.
+            execution.answer_spent(rule, out);
+            self.remove_waiter(id, now_us);
+        } else if may_wait && let Verdict::InProgress { age_us, lease_left_us } = verdict {
+            self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
+            self.note_still_undecided(id, Awaited::Execution, now_us);
+        } else if may_wait && let Verdict::Asking { last_status, has_open_call } = verdict {
+            // The server is asking the service whether an earlier attempt took effect.
+            self.wait(id, Verdict::Asking { last_status, has_open_call }, now_us, out);
+            self.note_still_undecided(id, Awaited::Answer { has_open_call }, now_us);
+        } else {
+            self.end_claim_with_verdict(id, verdict, now_us, out);
+        }
+    }
+
+    /// Gives `verdict` to the client of a refused claim, and to the waiters behind it.
+    fn end_claim_with_verdict(
+        &mut self,
+        id: u64,
+        verdict: Verdict,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+
+        // The client already has its response and the claim was refused, so there is nothing to
+        // withdraw.
+        if let Stage::Abandoning = execution.stage {
+            execution.stage = Stage::Gone;
+            return;
+        }
+
+        let Some(verdict) = execution.decrypt_verdict(verdict, &self.secrets) else {
+            return self.on_forged_outcome(id, now_us, out);
+        };
+        if let Stage::Waiting { .. } = execution.stage {
+            self.answer_waiters_with_verdict(id, verdict, now_us, out);
+        } else {
+            execution.answer_with_verdict(verdict, rule, out);
         }
     }
 
@@ -251,39 +252,9 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
 
-        match &mut execution.stage {
-            Stage::Claiming { request, .. } => {
-                // The server has asked for a changed claim, which may identify the client by
-                // another name. The execution's memory stays charged to the original name.
-                if execution.first_client.is_none() {
-                    execution.first_client = Some(execution.claim.subject.client.clone());
-                }
-
-                let claim = &mut execution.claim;
-                let identity = match detour {
-                    // The order under that previous name is another rule's, such as a payment's if
-                    // this is a refund. So claim again without that name.
-                    Detour::OrderName {
-                        index,
-                        rule: ref stored_rule,
-                        request: ref stored_request,
-                    } if self.config.is_foreign_order(rule, stored_request, stored_rule) => {
-                        request.digests.drop_previous(index, claim).map(|()| execution.identity)
-                    }
-                    Detour::Name(_)
-                    | Detour::Host(_)
-                    | Detour::FirstFraming
-                    | Detour::Deliveries
-                    | Detour::Order(_)
-                    | Detour::OrderName { .. } => {
-                        request.digests.apply_detour(detour, claim, &request.send, &self.secrets)
-                    }
-                };
-
-                match identity {
-                    Some(identity) => execution.identity = identity,
-                    None => execution.answer_with_verdict(Verdict::RuleChanged, rule, out),
-                }
+        match execution.stage {
+            Stage::Claiming { .. } => {
+                execution.change_claim(detour, rule, &self.config, &self.secrets, out);
             }
             // Anyone can forge an unauthenticated webhook event. This one may have waited for a
             // forged one, so it starts again.
@@ -402,6 +373,72 @@ impl Engine {
 }
 
 impl Execution {
+    /// Ends the operation that was sent for `need`, and keeps what its `reply` says about the key.
+    fn note_reply(
+        &mut self,
+        need: Need,
+        reply: &Reply,
+        key_standing: Option<KeyStanding>,
+        rules: &[Rule],
+    ) {
+        self.operation = OperationState::Idle;
+        // The client will get this reply's verdict, so keep the key's state to go with it.
+        if need != Need::Renew && matches!(reply, Reply::NotClaimed(_) | Reply::Fenced(_)) {
+            self.key_standing = key_standing;
+        }
+
+        // "Running" after a report means that the server has recorded a timeout whose upstream call
+        // is still open. It makes retries wait, so the client may be told to retry.
+        if *reply == Reply::Reported
+            && key_standing.is_some_and(|key| key.standing == Standing::Running)
+            && let Some(rule) = rules.get(self.rule)
+        {
+            self.invite_retry(rule);
+        }
+
+        if !matches!(reply, Reply::NeedsRetryToken(_)) {
+            self.needs_retry_token = false;
+        }
+    }
+
+    /// Makes the change (`detour`) that the server has asked for in a new request's claim. If that
+    /// is impossible, the client gets an error.
+    fn change_claim(
+        &mut self,
+        detour: Detour,
+        rule: &Rule,
+        config: &Config,
+        secrets: &[Secret],
+        out: &mut Vec<Command>,
+    ) {
+        let Stage::Claiming { request, .. } = &mut self.stage else { return };
+
+        // The changed claim may identify the client by another name. The execution's memory stays
+        // charged to the original name.
+        if self.first_client.is_none() {
+            self.first_client = Some(self.claim.subject.client.clone());
+        }
+
+        let identity = if let Detour::OrderName {
+            index,
+            rule: stored_rule,
+            request: stored_request,
+        } = &detour
+            && config.is_foreign_order(rule, stored_request, stored_rule)
+        {
+            // The order under that previous name is another rule's, such as a payment's if this is
+            // a refund. So claim again without that name.
+            request.digests.drop_previous(*index, &mut self.claim).map(|()| self.identity)
+        } else {
+            request.digests.apply_detour(detour, &mut self.claim, &request.send, secrets)
+        };
+
+        match identity {
+            Some(identity) => self.identity = identity,
+            None => self.answer_with_verdict(Verdict::RuleChanged, rule, out),
+        }
+    }
+
     /// Whether the `granted` fingerprint and upstream key belong to this request. The checksum of
     /// the fingerprint's settings is not compared, because older servers do not store it. Under
     /// `once_per`, the upstream key is not compared either, because the order's record determines

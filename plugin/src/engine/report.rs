@@ -219,44 +219,10 @@ impl Execution {
         // rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
-        let Classified { origin, meaning, key_standing, hint } =
-            self.classify(rule, &result, arrival, on_ambiguous);
+        let classified = self.classify(rule, &result, arrival, on_ambiguous);
+        let Classified { origin, key_standing, hint, .. } = classified;
 
-        let (status, mut headers, body) = match result {
-            CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
-            CallResult::Ended { status, headers, body } => (status, headers, body),
-        };
-        // Where the response echoes the key that was sent upstream, give the client its own key.
-        if let Some(key_echo) = &self.key_echo {
-            key_echo.restore(&mut headers);
-        }
-        // `effective_status` below is what the response means: it differs from the HTTP `status`
-        // if, say, a gRPC-Web 200 carries an error.
-        let retry_after = self.retry_after(rule);
-
-        let mut execution_result = match meaning {
-            Meaning::Final(_) => match status {
-                Some(status) => ExecutionResult::completed(status, &headers, body, rule, arrival),
-                None => ExecutionResult::unknown(None, on_ambiguous, retry_after, rule),
-            },
-            Meaning::Failed(kind) => match (origin, status) {
-                (Origin::Upstream(effective_status) | Origin::Filter(effective_status), _) => {
-                    let status = status.unwrap_or(effective_status);
-                    ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
-                }
-                // Envoy could not reach the upstream, or did not dispatch the call.
-                (Origin::NeverSent, None | Some(503)) => {
-                    ExecutionResult::unreachable(kind, retry_after, rule)
-                }
-                // Envoy has answered for its own reasons, such as a missing route or a rate limit.
-                (Origin::NeverSent, Some(status)) => {
-                    ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
-                }
-                (Origin::Unknown, _) => {
-                    ExecutionResult::unknown(status, on_ambiguous, retry_after, rule)
-                }
-            },
-        };
+        let mut execution_result = self.result_for(result, classified, rule, arrival, on_ambiguous);
 
         // Store which webhook body or JSON-RPC ids this response answers, so that a replay can be
         // checked or adapted.
@@ -273,6 +239,52 @@ impl Execution {
             execution_result.for_session()
         } else {
             execution_result.for_key(key_standing, hint, rule)
+        }
+    }
+
+    /// Chooses the report and the client's response, by what `result` means and who has sent it.
+    fn result_for(
+        &self,
+        result: CallResult,
+        classified: Classified,
+        rule: &Rule,
+        arrival: Arrival,
+        on_ambiguous: OnAmbiguous,
+    ) -> ExecutionResult {
+        let (status, mut headers, body) = match result {
+            CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
+            CallResult::Ended { status, headers, body } => (status, headers, body),
+        };
+        // Where the response echoes the key that was sent upstream, give the client its own key.
+        if let Some(key_echo) = &self.key_echo {
+            key_echo.restore(&mut headers);
+        }
+        let retry_after = self.retry_after(rule);
+
+        match classified.meaning {
+            Meaning::Final(_) => match status {
+                Some(status) => ExecutionResult::completed(status, &headers, body, rule, arrival),
+                None => ExecutionResult::unknown(None, on_ambiguous, retry_after, rule),
+            },
+            Meaning::Failed(kind) => match (classified.origin, status) {
+                // `effective_status` is what the response means: it differs from the HTTP `status`
+                // if, say, a gRPC-Web 200 carries an error.
+                (Origin::Upstream(effective_status) | Origin::Filter(effective_status), _) => {
+                    let status = status.unwrap_or(effective_status);
+                    ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
+                }
+                // Envoy could not reach the upstream, or did not dispatch the call.
+                (Origin::NeverSent, None | Some(503)) => {
+                    ExecutionResult::unreachable(kind, retry_after, rule)
+                }
+                // Envoy has answered for its own reasons, such as a missing route or a rate limit.
+                (Origin::NeverSent, Some(status)) => {
+                    ExecutionResult::failed(kind, status, &headers, body, rule, arrival)
+                }
+                (Origin::Unknown, _) => {
+                    ExecutionResult::unknown(status, on_ambiguous, retry_after, rule)
+                }
+            },
         }
     }
 
@@ -383,7 +395,8 @@ impl ExecutionResult {
         rule: &Rule,
         arrival: Arrival,
     ) -> Self {
-        let body_to_store = (arrival.is_whole && arrival.has_room).then_some(&mut body);
+        let can_keep_body = arrival.is_whole && arrival.has_room;
+        let body_to_store = if can_keep_body { Some(&mut body) } else { None };
         let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
 
         let response = match rule.execute {

@@ -116,6 +116,31 @@ impl Awaited {
     }
 }
 
+impl WaitQueues {
+    /// Adds `execution`, which has this `id` and `fingerprint`, to the end of its queue. Returns
+    /// the queue's new length.
+    fn push(
+        &mut self,
+        id: u64,
+        execution: &Execution,
+        fingerprint: Fingerprint,
+        now_us: u64,
+    ) -> usize {
+        let empty_queue = WaitQueue {
+            rule: execution.rule,
+            fingerprint,
+            members: VecDeque::new(),
+            tries: 0,
+            seen_us: now_us,
+            awaited: Awaited::Execution,
+        };
+        let queue = self.by_key.entry(execution.queue_id()).or_insert(empty_queue);
+        queue.members.push_back(id);
+        self.waiters = self.waiters.saturating_add(1);
+        queue.members.len()
+    }
+}
+
 impl WaitQueue {
     /// Whether `execution` may join this queue of duplicates. It needs the same fingerprint as the
     /// queue, unless it is an unauthenticated webhook event.
@@ -201,19 +226,8 @@ impl Engine {
         execution.begin_waiting(now_us.saturating_add(wait_us));
         out.push(Command::Count(Metric::Waits));
 
-        let empty_queue = WaitQueue {
-            rule: execution.rule,
-            fingerprint,
-            members: VecDeque::new(),
-            tries: 0,
-            seen_us: now_us,
-            awaited: Awaited::Execution,
-        };
-        let queue = self.waits.by_key.entry(execution.queue_id()).or_insert(empty_queue);
-        queue.members.push_back(id);
-        self.waits.waiters = self.waits.waiters.saturating_add(1);
-
-        if queue.members.len() == 1 {
+        let queue_length = self.waits.push(id, execution, fingerprint, now_us);
+        if queue_length == 1 {
             self.make_leader(id, now_us);
         }
     }
@@ -376,7 +390,11 @@ impl Engine {
 
         // Ids ascend, so the set sorts these waiters by arrival.
         let mut waiters = BTreeSet::new();
-        waiters.extend(queues.filter_map(|(_, queue)| queue.members.front().copied()));
+        for (_, queue) in queues {
+            if let Some(&id) = queue.members.front() {
+                waiters.insert(id);
+            }
+        }
 
         for id in waiters {
             if let Some(waiter) = self.executions.get(&id)
@@ -414,27 +432,9 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let Some(leader) = self.executions.get(&leader_id) else { return };
-        let queue_id = leader.queue_id();
-        let Some(mut queue) = self.waits.by_key.remove(&queue_id) else { return };
-
-        let mut answered = Vec::new();
-        for id in std::mem::take(&mut queue.members) {
-            let member = self.executions.get(&id);
-            if member.is_none_or(|member| member.fingerprint() == leader.fingerprint()) {
-                answered.push(id);
-            } else {
-                queue.members.push_back(id);
-            }
-        }
-
-        if let Some(next) = queue.members.front().copied() {
-            self.waits.by_key.insert(queue_id, queue);
-            self.make_leader(next, now_us);
-        }
+        let Some(answered) = self.dequeue_same_requests(leader_id, now_us) else { return };
 
         let mut streams = Vec::new();
-        self.waits.waiters = self.waits.waiters.saturating_sub(answered.len());
         for id in answered {
             if let Some(execution) = self.executions.get_mut(&id) {
                 if let Some(stream) = execution.stream.take() {
@@ -448,6 +448,32 @@ impl Engine {
         }
 
         out.push(Command::AnswerAll { streams, answer: response.exposed() });
+    }
+
+    /// Takes the leader, and the waiters with its fingerprint, out of their queue. The first of the
+    /// others becomes the leader. `None` if there is no such queue.
+    fn dequeue_same_requests(&mut self, leader_id: u64, now_us: u64) -> Option<Vec<u64>> {
+        let leader = self.executions.get(&leader_id)?;
+        let queue_id = leader.queue_id();
+        let mut queue = self.waits.by_key.remove(&queue_id)?;
+
+        let mut dequeued = Vec::new();
+        for id in std::mem::take(&mut queue.members) {
+            let member = self.executions.get(&id);
+            if member.is_none_or(|member| member.fingerprint() == leader.fingerprint()) {
+                dequeued.push(id);
+            } else {
+                queue.members.push_back(id);
+            }
+        }
+
+        if let Some(next) = queue.members.front().copied() {
+            self.waits.by_key.insert(queue_id, queue);
+            self.make_leader(next, now_us);
+        }
+
+        self.waits.waiters = self.waits.waiters.saturating_sub(dequeued.len());
+        Some(dequeued)
     }
 }
 
@@ -545,36 +571,40 @@ impl Execution {
         }
 
         match report {
-            Report::Complete(outcome) => {
-                // The service has refused a webhook event that may be forged. The real one must
-                // run.
-                if self.claim.terms.refuses_event(outcome.status(), self.response.kind) {
-                    return None;
-                }
-
-                let verdict = Verdict::Completed(outcome.clone());
-                let (replay, metric) = HttpResponse::verdict(verdict, rule);
-                Some((replay.about(self.key_standing, &rule.responses), metric))
-            }
-            Report::Fail { .. } => {
-                let asks = self
-                    .ticket()
-                    .is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
-                if self.claim.terms.allows_forged_events() || (asks && report.is_unknown()) {
-                    return None;
-                }
-                let Some(FreshResponse::FromFilter { response, .. }) = response else {
-                    return None;
-                };
-
-                let recipient = self.request.recipient.as_ref();
-                // Note which JSON-RPC ids this response answers, so that it can be adapted to each
-                // waiter.
-                let made_for = recipient.map(|recipient| recipient.note().to_vec());
-                let shared = HttpResponse { made_for, ..response.clone().shared(rule) };
-                Some((shared, Metric::RetryLater))
-            }
+            Report::Complete(outcome) => self.replay_for_waiters(outcome, rule),
+            Report::Fail { .. } => self.failure_for_waiters(report, response.as_ref()?, rule),
         }
+    }
+
+    fn replay_for_waiters(&self, outcome: &Outcome, rule: &Rule) -> Option<(HttpResponse, Metric)> {
+        // The service has refused a webhook event that may be forged. The real one must run.
+        if self.claim.terms.refuses_event(outcome.status(), self.response.kind) {
+            return None;
+        }
+
+        let verdict = Verdict::Completed(outcome.clone());
+        let (replay, metric) = HttpResponse::verdict(verdict, rule);
+        Some((replay.about(self.key_standing, &rule.responses), metric))
+    }
+
+    fn failure_for_waiters(
+        &self,
+        report: &Report,
+        fresh: &FreshResponse,
+        rule: &Rule,
+    ) -> Option<(HttpResponse, Metric)> {
+        let asks_service =
+            self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
+        let will_ask_service = asks_service && report.is_unknown();
+        if self.claim.terms.allows_forged_events() || will_ask_service {
+            return None;
+        }
+        let FreshResponse::FromFilter { response, .. } = fresh else { return None };
+
+        // Note which JSON-RPC ids this response answers, so that it can be adapted to each waiter.
+        let made_for = self.request.recipient.as_ref().map(|recipient| recipient.note().to_vec());
+        let shared = HttpResponse { made_for, ..response.clone().shared(rule) };
+        Some((shared, Metric::RetryLater))
     }
 }
 

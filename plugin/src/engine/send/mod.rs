@@ -75,26 +75,36 @@ impl Execution {
     fn key_echo_for(&self, request: &Request, rule: &Rule) -> Option<KeyEcho> {
         let derived_key = &self.ticket()?.candidate.derived_key;
 
-        let is_key_header = |name: &String| rule.keys().any(|key| key.headers.contains(name));
-        let key_header = request.client_key.iter().find(|(name, _)| is_key_header(name));
-        // The key as the client has sent it.
-        let sent = match key_header.or(request.client_key.first()) {
-            // Prefer a header that the rule reads. `client_key` can also have `Idempotency-Key`.
-            Some((_, key)) => value::bytes(key).to_vec(),
-            // No header has a key. If the request has none at all, or the key is a credential, the
-            // response keeps the derived key.
-            None if self.claim.subject.key.is_empty() || rule.key.is_credential => {
-                derived_key.clone().into_bytes()
-            }
-            // The key came from elsewhere, such as the body.
-            None => self.claim.subject.key.clone().into_bytes(),
-        };
+        let sent = self.key_to_echo(request, rule, derived_key);
 
         Some(KeyEcho {
             derived: derived_key.clone(),
             headers: rule.keys().flat_map(|key| key.headers.iter().cloned()).collect(),
             sent,
         })
+    }
+
+    /// The key that the client gets back in place of `derived_key`: its own, as it has sent it.
+    fn key_to_echo(&self, request: &Request, rule: &Rule, derived_key: &str) -> Vec<u8> {
+        // Prefer a header that the rule reads. `client_key` can also have `Idempotency-Key`.
+        for (name, key) in &request.client_key {
+            if rule.keys().any(|source| source.headers.contains(name)) {
+                return value::bytes(key).to_vec();
+            }
+        }
+        if let Some((_, key)) = request.client_key.first() {
+            return value::bytes(key).to_vec();
+        }
+
+        // If the request has no key at all, or the key is a credential, the response keeps the
+        // derived key.
+        let key = &self.claim.subject.key;
+        if key.is_empty() || rule.key.is_credential {
+            return derived_key.as_bytes().to_vec();
+        }
+
+        // The key came from elsewhere, such as the body.
+        key.as_bytes().to_vec()
     }
 
     /// The command that sends the client's request upstream, with Latchkey's headers added.
@@ -171,12 +181,7 @@ fn set_key_headers(
     // They may also be wrong if the client used the key header of a previous version of the rule.
     let may_use_previous_header = !sends_derived_key && !rule.previous.is_empty();
     if sends_derived_key != rule_derives_key || may_use_previous_header {
-        match &mut request.send {
-            Send::Detached { headers, .. } => headers.retain(|header| !client_key.contains(header)),
-            Send::Attached { remove } => {
-                remove.extend(client_key.iter().map(|(name, _)| name.clone()))
-            }
-        }
+        remove_headers(&mut request.send, client_key);
         if !sends_derived_key {
             our_headers.extend(client_key.iter().cloned());
         }
@@ -188,6 +193,13 @@ fn set_key_headers(
     } else {
         // The upstream gets the client's key, and the derived key in a header of its own.
         our_headers.push((ours::OPERATION.to_owned(), derived_key.clone()));
+    }
+}
+
+fn remove_headers(send: &mut Send, unwanted: &[(String, String)]) {
+    match send {
+        Send::Detached { headers, .. } => headers.retain(|header| !unwanted.contains(header)),
+        Send::Attached { remove } => remove.extend(unwanted.iter().map(|(name, _)| name.clone())),
     }
 }
 
