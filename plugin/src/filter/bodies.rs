@@ -29,8 +29,8 @@ pub(super) struct BodyWatchdog {
     /// Set once any body has reached the filter, which proves that Envoy does not withhold them.
     has_seen_body: Cell<bool>,
     watched: RefCell<Vec<Watched>>,
-    /// Until when requests are rejected after a withheld body. 0 if no body was ever withheld.
-    rejected_until_us: Cell<u64>,
+    /// Until when requests are rejected after a withheld body. `None` if none was ever withheld.
+    rejected_until_us: Cell<Option<u64>>,
 }
 
 /// A request that is watched to detect whether Envoy withholds its body from the filter.
@@ -70,9 +70,10 @@ impl BodyWatchdog {
         let Ok(mut watched) = self.watched.try_borrow_mut() else { return Ok(()) };
 
         // After a withheld body, reject all requests for a while, and then all but one probe.
-        let rejected_until_us = self.rejected_until_us.get();
-        let has_withheld = rejected_until_us > 0;
-        if has_withheld && (!watched.is_empty() || host.now_us() < rejected_until_us) {
+        let has_probe = !watched.is_empty();
+        if let Some(until_us) = self.rejected_until_us.get()
+            && (has_probe || host.now_us() < until_us)
+        {
             return Err(BodiesUnavailable);
         }
 
@@ -104,7 +105,7 @@ impl BodyWatchdog {
             .map(|Watched { stream, rule, .. }| WithheldBody { stream, rule })
             .collect();
         if !withheld.is_empty() {
-            self.rejected_until_us.set(now_us.saturating_add(REJECT_FOR_US));
+            self.rejected_until_us.set(Some(now_us.saturating_add(REJECT_FOR_US)));
         }
         withheld
     }

@@ -27,14 +27,15 @@ pub(super) fn send_with(
     response: &mut HttpResponse,
     before_send: impl FnOnce(&HttpResponse),
 ) {
-    let request_headers = || host.map(Map::RequestHeaders);
     // Copy the rule's `echo` headers from the request.
-    response.repeat(request_headers);
+    response.repeat(|| host.map(Map::RequestHeaders));
+
     // Swap in this client's CORS headers, if it needs its own, and keep the common ones to put
     // back.
-    let common_headers = response
-        .headers_for(request_headers)
-        .map(|client_headers| std::mem::replace(&mut response.headers, client_headers));
+    let mut common_headers = None;
+    if let Some(client_headers) = response.headers_for(|| host.map(Map::RequestHeaders)) {
+        common_headers = Some(std::mem::replace(&mut response.headers, client_headers));
+    }
 
     before_send(response);
     host.answer(response);

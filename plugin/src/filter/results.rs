@@ -95,6 +95,12 @@ struct Count {
     conflicts: u32,
 }
 
+struct UnsentReport {
+    /// The time of the report's first count.
+    since_us: u64,
+    report: ResultReport,
+}
+
 /// Counts one worker's requests by what their clients got, such as a replay or an error, for the
 /// server's statistics.
 pub(super) struct Results {
@@ -109,8 +115,8 @@ pub(super) struct Results {
     /// When a timer tick first saw request counts that are not yet in a statistics report for the
     /// server.
     counted_since_us: Cell<Option<u64>>,
-    /// The reports of request counts that wait for a call. Each has the time of its first count.
-    unsent: RefCell<VecDeque<(u64, ResultReport)>>,
+    /// The reports of request counts that wait for a call.
+    unsent: RefCell<VecDeque<UnsentReport>>,
     next_report_us: Cell<u64>,
     is_debugging: Cell<bool>,
     next_log_level_us: Cell<u64>,
@@ -148,7 +154,11 @@ impl Results {
     /// Removes and returns the rule and client that [`Self::begin`] saved for `stream`, without
     /// counting the request.
     pub(super) fn cancel(&self, stream: u32) -> Option<Attribution> {
-        self.open.try_borrow_mut().ok()?.remove(&stream).map(|request| request.attribution)
+        Some(self.take_open(stream)?.attribution)
+    }
+
+    fn take_open(&self, stream: u32) -> Option<OpenRequest> {
+        self.open.try_borrow_mut().ok()?.remove(&stream)
     }
 
     pub(super) fn note_meaning(&self, stream: u32, meaning: Meaning) {
@@ -170,8 +180,9 @@ impl Results {
     /// Counts the result of the request on `stream`, at most once. That stream's context must be
     /// active.
     pub(super) fn end(&self, stream: u32, result: impl FnOnce() -> &'static str) {
-        let open = self.open.try_borrow_mut().ok().and_then(|mut open| open.remove(&stream));
-        let Some(OpenRequest { attribution, meaning, is_conflict }) = open else { return };
+        let Some(OpenRequest { attribution, meaning, is_conflict }) = self.take_open(stream) else {
+            return;
+        };
 
         let result = result();
         // The request has passed unguarded because no server answered, which is a miss too.
@@ -222,6 +233,7 @@ impl Results {
         let Ok(mut misses) = self.misses.try_borrow_mut() else { return };
         let may_pay = missed.may_pay(status);
 
+        // Each reason needs the request's text. `repeat_n` moves it into the last copy.
         let copies = std::iter::repeat_n(missed.request, missed.reasons.len());
         for ((rule, reason), request) in missed.reasons.into_iter().zip(copies) {
             if self.is_debugging.get() {
@@ -233,11 +245,16 @@ impl Results {
             *requests = requests.saturating_add(1);
         }
 
-        // Bound the memory: keep the most frequent paths, and sum up the others under an empty
-        // path. Those sums need room too: one for each rule, reason, and value of `may_pay`.
-        let rare_counters = self.rule_names.len().saturating_mul(const { 2 * Reason::ALL.len() });
-        if misses.len() > rare_counters.saturating_add(PATHS_BEFORE_TRIM) {
-            keep_leading(&mut misses, PATHS_MAX);
+        self.trim_misses(&mut misses);
+    }
+
+    /// Bounds the memory of `misses`: keeps the most frequent paths, and sums up the others under
+    /// an empty path.
+    fn trim_misses(&self, misses: &mut Misses) {
+        // Those sums need room too: one for each rule, reason, and value of `may_pay`.
+        let sums = self.rule_names.len().saturating_mul(const { 2 * Reason::ALL.len() });
+        if misses.len() > sums.saturating_add(PATHS_BEFORE_TRIM) {
+            keep_leading(misses, PATHS_MAX);
         }
     }
 
@@ -287,7 +304,7 @@ impl Results {
             misses: self.take_misses(),
             ..ResultReport::default()
         };
-        unsent.push_back((since_us, report));
+        unsent.push_back(UnsentReport { since_us, report });
         self.counted_since_us.set(None);
         self.next_report_us.set(now_us.saturating_add(REPORT_EVERY_US));
     }
@@ -338,7 +355,7 @@ impl Results {
 
     /// Takes the oldest queued report, and sets its age: the time since its first count.
     pub(super) fn take_report(&self, now_us: u64) -> Option<ResultReport> {
-        let (since_us, report) = self.unsent.try_borrow_mut().ok()?.pop_front()?;
+        let UnsentReport { since_us, report } = self.unsent.try_borrow_mut().ok()?.pop_front()?;
         Some(ResultReport { ago_us: now_us.saturating_sub(since_us), ..report })
     }
 

@@ -5,12 +5,17 @@ use std::cell::RefCell;
 
 use super::host::{Host, IdMap};
 
-/// The names in Envoy's filter state that hold the duration of each step of a request, in the
-/// steps' order.
-const STEPS: [&str; 3] = ["latchkey_claim_us", "latchkey_upstream_us", "latchkey_store_us"];
+// The names in Envoy's filter state that hold the duration of each step of a request.
+const CLAIM: &str = "latchkey_claim_us";
+const UPSTREAM: &str = "latchkey_upstream_us";
+const STORE: &str = "latchkey_store_us";
 
-/// When each of a request's [`STEPS`] began, in µs. `None` if it has not begun.
-type StepStarts = [Option<u64>; STEPS.len()];
+/// When each of a request's steps began, in their order. `None` if a step has not begun.
+struct StepStarts {
+    claim_us: u64,
+    upstream_us: Option<u64>,
+    store_us: Option<u64>,
+}
 
 /// For each request in flight, when its steps began: the claim, the upstream's work, and storing
 /// the outcome.
@@ -21,7 +26,8 @@ impl Timings {
     /// Starts timing a request's first step, the claim.
     pub(super) fn start_claim(&self, host: &dyn Host, stream: u32) {
         if let Ok(mut streams) = self.0.try_borrow_mut() {
-            streams.insert(stream, [Some(host.now_us()), None, None]);
+            let starts = StepStarts { claim_us: host.now_us(), upstream_us: None, store_us: None };
+            streams.insert(stream, starts);
         }
     }
 
@@ -29,10 +35,10 @@ impl Timings {
     /// and the step of storing, which began when that call ended, is cancelled.
     pub(super) fn start_upstream(&self, host: &dyn Host, stream: u32) {
         if let Ok(mut streams) = self.0.try_borrow_mut()
-            && let Some([_, upstream, store]) = streams.get_mut(&stream)
+            && let Some(starts) = streams.get_mut(&stream)
         {
-            upstream.get_or_insert_with(|| host.now_us());
-            *store = None;
+            starts.upstream_us.get_or_insert_with(|| host.now_us());
+            starts.store_us = None;
         }
     }
 
@@ -40,24 +46,41 @@ impl Timings {
     pub(super) fn start_next_step(&self, host: &dyn Host, stream: u32) {
         if let Ok(mut streams) = self.0.try_borrow_mut()
             && let Some(starts) = streams.get_mut(&stream)
-            && let Some(start) = starts.iter_mut().find(|start| start.is_none())
         {
-            *start = Some(host.now_us());
+            if starts.upstream_us.is_none() {
+                starts.upstream_us = Some(host.now_us());
+            } else if starts.store_us.is_none() {
+                starts.store_us = Some(host.now_us());
+            }
         }
     }
 
     /// Writes each step's duration to the filter state of `stream`, whose context must be active.
     pub(super) fn log(&self, host: &dyn Host, stream: u32) {
-        let Some(starts) = self.remove(stream) else { return };
+        let Some(StepStarts { claim_us, upstream_us, store_us }) = self.take(stream) else {
+            return;
+        };
+        let now_us = host.now_us();
 
         // A step ends when the next one begins, and the last one ends now.
-        let ends = starts.into_iter().skip(1).flatten().chain([host.now_us()]);
-        for ((name, start), end) in STEPS.into_iter().zip(starts.into_iter().flatten()).zip(ends) {
-            host.set_property(name, end.saturating_sub(start).to_string().as_bytes());
+        log_step(host, CLAIM, claim_us, upstream_us.unwrap_or(now_us));
+        if let Some(upstream_us) = upstream_us {
+            log_step(host, UPSTREAM, upstream_us, store_us.unwrap_or(now_us));
+        }
+        if let Some(store_us) = store_us {
+            log_step(host, STORE, store_us, now_us);
         }
     }
 
-    pub(super) fn remove(&self, stream: u32) -> Option<StepStarts> {
+    pub(super) fn remove(&self, stream: u32) {
+        self.take(stream);
+    }
+
+    fn take(&self, stream: u32) -> Option<StepStarts> {
         self.0.try_borrow_mut().ok()?.remove(&stream)
     }
+}
+
+fn log_step(host: &dyn Host, name: &str, start_us: u64, end_us: u64) {
+    host.set_property(name, end_us.saturating_sub(start_us).to_string().as_bytes());
 }

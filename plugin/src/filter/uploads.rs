@@ -62,6 +62,17 @@ pub(super) enum UploadAction {
     Reject { rule: usize },
 }
 
+/// What a tick finds of one upload.
+#[derive(Clone, Copy)]
+struct Situation {
+    /// Envoy holds the upload, and no piece has come for [`SLOW_AFTER_US`].
+    is_stalled: bool,
+    /// The upload has had no rule for [`SLOW_AFTER_US`].
+    is_slow: bool,
+    /// The other uploads take over half of the room.
+    is_crowded: bool,
+}
+
 /// One worker's uploads by stream, and so by age. They take nothing from any client's share of
 /// memory.
 #[derive(Default)]
@@ -110,40 +121,61 @@ impl Uploads {
 
         let mut reads = 0_usize;
         for (&stream, upload) in waiting.iter_mut().filter(|(_, upload)| upload.size > 0) {
-            let is_held = upload.state == UploadState::Held;
-            let is_stalled =
-                is_held && now_us.saturating_sub(upload.last_piece_us) >= SLOW_AFTER_US;
-            let is_slow = now_us.saturating_sub(upload.began_us) >= SLOW_AFTER_US;
-            let other_bytes = self.bytes.get().saturating_sub(upload.size);
-            let is_crowded = other_bytes as u64 > room(limits) / 2;
+            let situation = self.situation_of(upload, now_us, limits);
 
             // Searching a body is slow, so search only an upload that may be resumed below.
-            if upload.may_pass && (is_stalled || (is_crowded && upload.is_too_long)) {
+            let may_be_resumed =
+                situation.is_stalled || (situation.is_crowded && upload.is_too_long);
+            if upload.may_pass && may_be_resumed {
                 upload.may_pass = would_pass(stream, upload);
                 reads = reads.saturating_add(1);
             }
 
-            // No rule could guard this upload, so it can go on without its copy.
-            let is_unguardable = upload.may_pass && upload.is_too_long;
-            if is_crowded && (is_unguardable || is_slow) {
-                self.drop_copy(upload);
-                if is_held && is_unguardable {
-                    actions.push((stream, UploadAction::Resume));
-                } else if is_held {
-                    upload.state = UploadState::Rejected;
-                    actions.push((stream, UploadAction::Reject { rule: upload.rule }));
-                }
-            } else if is_stalled && upload.may_pass {
-                upload.state = UploadState::Watched;
-                actions.push((stream, UploadAction::Resume));
+            if let Some(action) = self.advance(upload, situation) {
+                actions.push((stream, action));
             }
-
             if actions.len().max(reads) >= PER_TICK_MAX {
                 break;
             }
         }
 
         actions
+    }
+
+    fn situation_of(&self, upload: &Upload, now_us: u64, limits: &Limits) -> Situation {
+        let quiet_us = now_us.saturating_sub(upload.last_piece_us);
+        let other_bytes = self.bytes.get().saturating_sub(upload.size);
+        Situation {
+            is_stalled: upload.state == UploadState::Held && quiet_us >= SLOW_AFTER_US,
+            is_slow: now_us.saturating_sub(upload.began_us) >= SLOW_AFTER_US,
+            is_crowded: other_bytes as u64 > room(limits) / 2,
+        }
+    }
+
+    /// Moves `upload` to the state that its `situation` calls for. Returns what to do with its
+    /// stream, if anything.
+    fn advance(&self, upload: &mut Upload, situation: Situation) -> Option<UploadAction> {
+        // No rule could guard this upload, so it can go on without its copy.
+        let is_unguardable = upload.may_pass && upload.is_too_long;
+
+        if situation.is_crowded && (is_unguardable || situation.is_slow) {
+            let was_held = upload.state == UploadState::Held;
+            self.drop_copy(upload);
+            if !was_held {
+                return None;
+            }
+            if is_unguardable {
+                return Some(UploadAction::Resume);
+            }
+            upload.state = UploadState::Rejected;
+            return Some(UploadAction::Reject { rule: upload.rule });
+        }
+
+        if situation.is_stalled && upload.may_pass {
+            upload.state = UploadState::Watched;
+            return Some(UploadAction::Resume);
+        }
+        None
     }
 
     /// Frees the room that `upload` takes.

@@ -18,10 +18,19 @@ use proxy_wasm::types::Action;
 /// `FilterDataStatus::StopIterationAndWatermark` in proxy-wasm-cpp-sdk's `proxy_wasm_enums.h`.
 const STOP_ITERATION_AND_WATERMARK: u32 = 2;
 
+/// How far the function below has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BodyCallback {
+    NotRunning,
+    /// The filter's callback runs, and may ask to hold the body.
+    Running,
+    /// The filter's callback has asked to hold the body.
+    Holding,
+}
+
 thread_local! {
-    /// `None` outside the function below. That function sets `Some(false)`, and the filter's
-    /// callback changes it to `Some(true)` to hold the body.
-    pub(super) static HOLDS: Cell<Option<bool>> = const { Cell::new(None) };
+    pub(super) static BODY_CALLBACK: Cell<BodyCallback> =
+        const { Cell::new(BodyCallback::NotRunning) };
 }
 
 unsafe extern "C" {
@@ -30,7 +39,9 @@ unsafe extern "C" {
 
 #[unsafe(no_mangle)]
 extern "C" fn latchkey_on_request_body(context: u32, size: usize, end_of_stream: bool) -> u32 {
-    HOLDS.set(Some(false));
+    BODY_CALLBACK.set(BodyCallback::Running);
     let action = proxy_on_request_body(context, size, end_of_stream);
-    if HOLDS.take() == Some(true) { STOP_ITERATION_AND_WATERMARK } else { action as u32 }
+
+    let holds = BODY_CALLBACK.replace(BodyCallback::NotRunning) == BodyCallback::Holding;
+    if holds { STOP_ITERATION_AND_WATERMARK } else { action as u32 }
 }

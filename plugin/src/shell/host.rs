@@ -13,6 +13,7 @@ use proxy_wasm::hostcalls;
 use proxy_wasm::types::LogLevel;
 
 use super::header_map;
+use super::hold::{BODY_CALLBACK, BodyCallback};
 use crate::filter::host::{Buffer, Host, Map, MetricType};
 use crate::responses::HttpResponse;
 
@@ -181,7 +182,7 @@ impl Envoy {
 // lengths, or to live variables that the host writes.
 impl Host for Envoy {
     fn can_hold(&self) -> bool {
-        super::hold::HOLDS.get().is_some()
+        BODY_CALLBACK.get() != BodyCallback::NotRunning
     }
 
     fn warn(&self, message: &str) {

@@ -100,7 +100,7 @@ fn action(turn: Turn) -> Action {
         Turn::Hold => {
             // The SDK has no action for this, so `hold` replaces the return value on its way to
             // Envoy.
-            hold::HOLDS.set(Some(true));
+            hold::BODY_CALLBACK.set(hold::BodyCallback::Holding);
             Action::Pause
         }
     }

@@ -62,30 +62,33 @@ impl LongCalls {
         let (bytes, version) = host.shared_data(NAME);
         let stored: Vec<_> = bytes.chunks_exact(ENTRY_BYTES).filter_map(Entry::decode).collect();
 
-        let mut entries = stored.clone();
-        entries
+        let mut others = stored.clone();
+        others
             .retain(|entry| entry.root != own.root && entry.unix_s.abs_diff(own.unix_s) < EXPIRY_S);
-        let elsewhere = entries.iter().fold(0, |sum, entry| entry.calls.saturating_add(sum));
+        let elsewhere = others.iter().fold(0, |sum, entry| entry.calls.saturating_add(sum));
 
         // Skip the write if it would say nothing new. An entry has the time in seconds, so one with
         // calls is rewritten each second. Without calls, the entry is removed once.
         let is_current = if calls > 0 { stored.contains(&own) } else { self.published.calls == 0 };
-        if is_current {
+        if is_current || write_entries(host, others, own, version) {
             self.published = own;
-        } else {
-            if calls > 0 {
-                entries.push(own);
-            }
-            let bytes: Vec<_> = entries.iter().flat_map(Entry::encode).collect();
-            // If another root context has changed the shared data meanwhile, the write fails and
-            // the next tick retries.
-            if host.set_shared_data(NAME, &bytes, version) {
-                self.published = own;
-            }
         }
 
         usize::try_from(elsewhere).unwrap_or(usize::MAX)
     }
+}
+
+/// Replaces the shared data with the entries of the `others`, and the `own` one if it has calls.
+/// Returns false if another root context has changed the data since `version`. The next tick then
+/// retries.
+fn write_entries(host: &dyn Host, others: Vec<Entry>, own: Entry, version: u32) -> bool {
+    let mut entries = others;
+    if own.calls > 0 {
+        entries.push(own);
+    }
+
+    let bytes: Vec<_> = entries.iter().flat_map(Entry::encode).collect();
+    host.set_shared_data(NAME, &bytes, version)
 }
 
 impl Entry {

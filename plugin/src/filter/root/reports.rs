@@ -61,10 +61,7 @@ impl Reports {
     pub(super) fn next_call(&mut self, shared: &Shared, now_us: u64) -> Option<Vec<u8>> {
         let Shared { observations, results, .. } = shared;
         let quiet_us = now_us.saturating_sub(self.last_call_us);
-        // A backlog skips the interval, unless an earlier call still has to be sent again.
-        let has_backlog =
-            self.is_empty() && (observations.fills_a_call() || results.queued_reports() > 1);
-        if self.is_in_flight || (quiet_us < CALL_INTERVAL_US && !has_backlog) {
+        if !self.may_call(shared, quiet_us) {
             return None;
         }
 
@@ -83,6 +80,20 @@ impl Reports {
         self.is_in_flight = true;
         self.last_call_us = now_us;
         Some(call.encode_to_vec())
+    }
+
+    /// Whether a call may go out, `quiet_us` after the last one did.
+    fn may_call(&self, shared: &Shared, quiet_us: u64) -> bool {
+        if self.is_in_flight {
+            return false;
+        }
+        if quiet_us >= CALL_INTERVAL_US {
+            return true;
+        }
+
+        // A backlog skips the interval, unless an earlier call still has to be sent again.
+        self.is_empty()
+            && (shared.observations.fills_a_call() || shared.results.queued_reports() > 1)
     }
 
     /// Takes the queued reports that fit in one call, and gives the call its id.

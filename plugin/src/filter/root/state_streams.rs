@@ -173,11 +173,7 @@ impl StateStreams {
         now_us: u64,
     ) -> Option<EndedCall> {
         let stream = self.open.iter_mut().find(|stream| stream.token == token)?;
-        // A reply is an HTTP status in two bytes, big-endian, and then the body.
-        let (status, body) = match message.split_first_chunk() {
-            Some((status, body)) => (Some(u16::from_be_bytes(*status)), body),
-            None => (None, &[][..]),
-        };
+        let (status, body) = split_reply(message);
 
         let phase = stream.phase;
         // `GO_AWAY` answers no call: the server asks to end the stream after its current call.
@@ -250,13 +246,7 @@ impl StateStreams {
         }
 
         let timed_out = self.cancel_timed_out(host, now_us);
-        // Reset outdated gRPC streams that never answered a ping, because a graceful close may get
-        // no answer either.
-        for stream in
-            self.open.extract_if(.., |stream| !stream.is_proven && stream.is_retired(now_us))
-        {
-            host.cancel_stream(stream.token);
-        }
+        self.cancel_retired_unproven(host, now_us);
         if self.is_draining {
             self.drain(host);
         }
@@ -287,6 +277,16 @@ impl StateStreams {
             self.back_off(host, obstacle);
         }
         timed_out
+    }
+
+    /// Cancels the retired gRPC streams that never answered a ping, because a graceful close may
+    /// get no answer either.
+    fn cancel_retired_unproven(&mut self, host: &dyn Host, now_us: u64) {
+        for stream in
+            self.open.extract_if(.., |stream| !stream.is_proven && stream.is_retired(now_us))
+        {
+            host.cancel_stream(stream.token);
+        }
     }
 
     /// Closes the free gRPC streams that have retired, and pings those that have been idle.
@@ -395,6 +395,15 @@ impl Phase {
     fn ended(self, result: CallResult) -> Option<EndedCall> {
         let Self::Calling(pending) = self else { return None };
         Some(EndedCall { pending, result })
+    }
+}
+
+/// Splits a reply into its HTTP status (two bytes, big-endian) and its body. A `message` that is
+/// too short has neither.
+fn split_reply(message: &[u8]) -> (Option<u16>, &[u8]) {
+    match message.split_first_chunk() {
+        Some((status, body)) => (Some(u16::from_be_bytes(*status)), body),
+        None => (None, &[][..]),
     }
 }
 

@@ -57,7 +57,7 @@ pub(super) struct Choosing {
     rule: usize,
     body: Body,
     /// The size from which an upload's beginning is searched for the fields again.
-    next_read_size: usize,
+    next_search_size: usize,
     /// When the upload was first parked.
     began_us: Option<u64>,
     /// If the upload has stalled: how much of it has gone to the service.
@@ -106,7 +106,12 @@ impl Choosing {
 
     /// Whether to try choosing the rule now, and on what: the whole body, a beginning of which more
     /// may be read, or a beginning that has to suffice. `None` if the filter should wait for more.
-    fn arrived(&self, shared: &Shared, is_whole: bool, is_unwatched: bool) -> Option<Arrived> {
+    fn ready_to_search(
+        &self,
+        shared: &Shared,
+        is_whole: bool,
+        is_unwatched: bool,
+    ) -> Option<Arrived> {
         let size = self.size();
         let is_out_of_room = self.is_upload()
             && size > UNCOUNTED_BYTES
@@ -122,8 +127,8 @@ impl Choosing {
             return Some(Arrived::Whole);
         }
 
-        let is_read_due = self.is_upload() && size >= self.next_read_size;
-        (is_out_of_room || is_read_due).then_some(Arrived::Beginning)
+        let is_search_due = self.is_upload() && size >= self.next_search_size;
+        if is_out_of_room || is_search_due { Some(Arrived::Beginning) } else { None }
     }
 
     /// Moves the headers and the held bytes into an [`Upload`], which the root context can check
@@ -201,7 +206,7 @@ impl Stream {
             request,
             rule,
             body,
-            next_read_size: 1,
+            next_search_size: 1,
             began_us: None,
             forwarded: None,
         });
@@ -247,7 +252,7 @@ impl Stream {
             return Turn::Continue;
         }
 
-        let Some(arrived) = choosing.arrived(&shared, is_whole, is_unwatched) else {
+        let Some(arrived) = choosing.ready_to_search(&shared, is_whole, is_unwatched) else {
             return self.wait_for_more(&shared, rule, choosing);
         };
         self.try_to_choose(&shared, rule, choosing, arrived, is_whole)
@@ -268,7 +273,7 @@ impl Stream {
         };
         if let Decision::ReadBody(request) = admission.decision {
             choosing.request.headers = request.headers;
-            choosing.next_read_size = next_read_size(choosing.size());
+            choosing.next_search_size = next_search_size(choosing.size());
             return self.wait_for_more(shared, rule, choosing);
         }
 
@@ -342,15 +347,7 @@ impl Stream {
             }
             Body::Held(held) => {
                 let Some(piece) = self.read_request_body(size) else { return false };
-
-                // Envoy usually shows only the new piece. If an earlier filter has buffered
-                // meanwhile, it shows the held bytes again, followed by the new ones. Say that the
-                // filter holds `ab`, and Envoy shows `abc`. If Envoy has received fewer than 5
-                // bytes, the body is `abc`. Otherwise it is `ababc`.
-                let size_if_new = held.len().saturating_add(size) as u64;
-                let includes_held = held.is_empty()
-                    || (piece.starts_with(held) && self.received_bytes() < size_if_new);
-                if includes_held {
+                if self.repeats_held_bytes(held, &piece) {
                     *held = piece;
                 } else {
                     held.extend_from_slice(&piece);
@@ -361,6 +358,21 @@ impl Stream {
                 self.read_request_body(size).is_some_and(|piece| copy.try_append(&piece))
             }
         }
+    }
+
+    /// Whether the bytes that Envoy has `shown` are the whole body so far, and not just a piece.
+    ///
+    /// Envoy usually shows only the new piece. If an earlier filter has buffered meanwhile, it
+    /// shows the `held` bytes again, followed by the new ones. Say that the filter holds `ab`, and
+    /// Envoy shows `abc`. If Envoy has received fewer than 5 bytes, the body is `abc`. Otherwise it
+    /// is `ababc`.
+    fn repeats_held_bytes(&self, held: &[u8], shown: &[u8]) -> bool {
+        if held.is_empty() {
+            return true;
+        }
+
+        let size_if_new = held.len().saturating_add(shown.len()) as u64;
+        shown.starts_with(held) && self.received_bytes() < size_if_new
     }
 
     /// How much Envoy has received of the body. `request.size` would be the whole `Content-Length`.
@@ -376,48 +388,63 @@ impl Stream {
 
     /// Keeps the request undecided until its next callback, if the memory limits allow that.
     fn wait_for_more(&mut self, shared: &Shared, rule: &Rule, mut choosing: Choosing) -> Turn {
-        let size = choosing.size();
-        let limits = &shared.config.limits;
-
-        let turn = match choosing.body {
-            Body::Passed(_) => Turn::Continue,
-            // A stalled upload: let the next piece go to the service, unless a rule now guards it.
-            Body::Held(ref bytes) if let Some(forwarded) = choosing.forwarded => {
-                let Undecided { headers, length, .. } = &*choosing.request;
-                if size < forwarded.saturating_add(FORWARDED_PIECE_BYTES) {
-                    Turn::Hold
-                } else if would_pass(self.host.as_ref(), shared, headers, *length, bytes) {
-                    choosing.forwarded = Some(size);
-                    Turn::Continue
-                } else {
-                    return self.reject_overloaded(shared, rule);
-                }
-            }
-            // Hold at most `BEGINNING_BYTES`. Above that, Envoy may stop reading, and the request
-            // would hang.
-            Body::Held(_) if size <= BEGINNING_BYTES && self.host.can_hold() => Turn::Hold,
-            Body::Held(_) | Body::Buffered(_) => {
-                choosing.body = Body::Buffered(size);
-                Turn::Pause
-            }
+        let Some(turn) = self.turn_while_undecided(shared, &mut choosing) else {
+            return self.reject_overloaded(shared, rule);
         };
-
-        // Charge the body's memory: an upload to the room for uploads, and any other large body to
-        // the limit for incomplete bodies.
-        if choosing.request.must_wait && choosing.is_upload() && size > UNCOUNTED_BYTES {
-            if !shared.uploads.has_room(size, limits) {
-                return self.reject_overloaded(shared, rule);
-            }
-            shared.uploads.put(self.id, choosing.park_upload(self.host.now_us()));
-        } else if turn != Turn::Continue && size > SMALL_BYTES {
-            if !shared.arriving.add(UNKNOWN_CLIENT, size, limits) {
-                return self.reject_overloaded(shared, rule);
-            }
-            self.charged_bytes = Some(size);
+        if !self.try_charge_body(shared, &mut choosing, turn) {
+            return self.reject_overloaded(shared, rule);
         }
 
         self.state = StreamState::Choosing(choosing);
         turn
+    }
+
+    /// What Envoy should do with the body so far, which is also noted in `choosing`. `None` if the
+    /// request must be cut off.
+    fn turn_while_undecided(&self, shared: &Shared, choosing: &mut Choosing) -> Option<Turn> {
+        let size = choosing.size();
+        match choosing.body {
+            Body::Passed(_) => Some(Turn::Continue),
+            // A stalled upload: let the next piece go to the service, unless a rule now guards it.
+            Body::Held(ref bytes) if let Some(forwarded) = choosing.forwarded => {
+                if size < forwarded.saturating_add(FORWARDED_PIECE_BYTES) {
+                    return Some(Turn::Hold);
+                }
+                let Undecided { headers, length, .. } = &*choosing.request;
+                if !would_pass(self.host.as_ref(), shared, headers, *length, bytes) {
+                    return None;
+                }
+                choosing.forwarded = Some(size);
+                Some(Turn::Continue)
+            }
+            // Hold at most `BEGINNING_BYTES`. Above that, Envoy may stop reading, and the request
+            // would hang.
+            Body::Held(_) if size <= BEGINNING_BYTES && self.host.can_hold() => Some(Turn::Hold),
+            Body::Held(_) | Body::Buffered(_) => {
+                choosing.body = Body::Buffered(size);
+                Some(Turn::Pause)
+            }
+        }
+    }
+
+    /// Charges the body's memory: an upload to the room for uploads, where it is parked, and any
+    /// other large body to the limit for incomplete bodies. Returns false if it does not fit.
+    fn try_charge_body(&mut self, shared: &Shared, choosing: &mut Choosing, turn: Turn) -> bool {
+        let size = choosing.size();
+        let limits = &shared.config.limits;
+
+        if choosing.request.must_wait && choosing.is_upload() && size > UNCOUNTED_BYTES {
+            if !shared.uploads.has_room(size, limits) {
+                return false;
+            }
+            shared.uploads.put(self.id, choosing.park_upload(self.host.now_us()));
+        } else if turn != Turn::Continue && size > SMALL_BYTES {
+            if !shared.arriving.add(UNKNOWN_CLIENT, size, limits) {
+                return false;
+            }
+            self.charged_bytes = Some(size);
+        }
+        true
     }
 }
 
@@ -425,7 +452,7 @@ impl Stream {
 ///
 /// A short body is searched after each piece, and a longer one whenever it has doubled. So the work
 /// grows like the body. Above `BEGINNING_BYTES`, no size makes another search due (`usize::MAX`).
-fn next_read_size(size: usize) -> usize {
+fn next_search_size(size: usize) -> usize {
     match size {
         ..SHORT_BODY_BYTES => size.saturating_add(1),
         SHORT_BODY_BYTES..=BEGINNING_BYTES => size.saturating_mul(2).min(BEGINNING_BYTES + 1),

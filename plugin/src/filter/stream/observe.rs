@@ -166,17 +166,7 @@ impl Stream {
         } = observed;
         let Some(rule) = shared.config.rules.get(rule) else { return };
 
-        headers.extend(self.origin_headers());
-        // The rule's `outcomes` may need the host to which the route has rewritten the request.
-        // Envoy shows that only now. In attached mode (Envoy's router sends the request), an
-        // enforcing rule would not get it in time, so observe mode does without it too.
-        if rule.statuses.needs_hosts()
-            && rule.execute != Execute::Attached
-            && let Some(host) = self.host.property(&["request", "host"])
-        {
-            headers.push((HOST_HEADER.to_owned(), host));
-        }
-
+        self.add_routing_headers(&mut headers, rule);
         let status = self.response_status();
         // The service's own host names, with which a condition can compare a redirect's target.
         let own_hosts = request.claim.as_ref().and_then(|claim| claim.subject.own_hosts.as_deref());
@@ -185,10 +175,7 @@ impl Stream {
         let described =
             rule.statuses.describe_at(own_hosts, status.unwrap_or(0), &headers, raw_body);
 
-        // Decompress the body, because in enforce mode the gateway would have asked for an
-        // uncompressed response.
-        let encoding = take_content_encoding(&mut headers);
-        let body = body.and_then(|body| challenge::decoded(&body.bytes, &encoding));
+        let body = decompress(body, &mut headers);
         let has_body = body.is_some();
 
         let began_at = StoreTime(began_us);
@@ -206,12 +193,11 @@ impl Stream {
             .with_ending(call.rpc_ending(has_body));
         let response = UpstreamResponse { described, ..response };
 
-        // A condition in `outcomes` needs the body too. But that does not matter if the service has
-        // named the outcome in a header (`word`).
-        let needs_body = needs_body || (described.is_unreadable() && response.word().is_none());
-        let unreadable_body = (needs_body && !has_body).then_some(CannotTell::UnreadableBody);
-        let cannot_tell =
-            observe::cannot_tell(&response, ended_at.since(began_at), rule).or(unreadable_body);
+        let mut cannot_tell = observe::cannot_tell(&response, ended_at.since(began_at), rule);
+        let lacks_needed_body = !has_body && (needs_body || condition_needs_body(&response));
+        if cannot_tell.is_none() && lacks_needed_body {
+            cannot_tell = Some(CannotTell::UnreadableBody);
+        }
 
         let exchange = Exchange {
             call: &call,
@@ -223,18 +209,50 @@ impl Stream {
             cannot_tell,
         };
         let observation = exchange.observation(request, &shared.secrets);
+        shared.observations.push_observed(
+            &shared.metrics,
+            self.monotonic_us(ended_at),
+            observation,
+        );
+    }
 
-        // Convert the response's time of day to this worker's monotonic clock.
-        let age_us = self.host.unix_us().saturating_sub(ended_at.0);
-        let at_us = self.host.now_us().saturating_sub(age_us);
-        shared.observations.push_observed(&shared.metrics, at_us, observation);
+    /// Adds what only Envoy knows about a response to its `headers`: who has answered, and for
+    /// which host.
+    fn add_routing_headers(&self, headers: &mut Vec<(String, Vec<u8>)>, rule: &Rule) {
+        headers.extend(self.origin_headers());
+
+        // The rule's `outcomes` may need the host to which the route has rewritten the request.
+        // Envoy shows that only now. In attached mode (Envoy's router sends the request), an
+        // enforcing rule would not get it in time, so observe mode does without it too.
+        if rule.statuses.needs_hosts()
+            && rule.execute != Execute::Attached
+            && let Some(host) = self.host.property(&["request", "host"])
+        {
+            headers.push((HOST_HEADER.to_owned(), host));
+        }
+    }
+
+    /// Converts a time of day to this worker's monotonic clock.
+    fn monotonic_us(&self, at: StoreTime) -> u64 {
+        let age_us = self.host.unix_us().saturating_sub(at.0);
+        self.host.now_us().saturating_sub(age_us)
     }
 }
 
-/// Removes all `Content-Encoding` headers, and returns the last value. Empty if there is none.
-fn take_content_encoding(headers: &mut Vec<(String, Vec<u8>)>) -> Vec<u8> {
+/// Decompresses a response's `body`, because in enforce mode the gateway would have asked for an
+/// uncompressed response. Removes all `Content-Encoding` headers, of which the last one counts.
+fn decompress(body: Option<BodyCopy>, headers: &mut Vec<(String, Vec<u8>)>) -> Option<Vec<u8>> {
     let encodings = headers.extract_if(.., |(name, _)| name == "content-encoding");
-    encodings.last().map(|(_, value)| value).unwrap_or_default()
+    let encoding = encodings.last().map(|(_, value)| value).unwrap_or_default();
+
+    let body = body?;
+    challenge::decoded(&body.bytes, &encoding)
+}
+
+/// Whether a condition in the rule's `outcomes` could not read the body, and the service has not
+/// named the outcome in a header (`word`) instead.
+fn condition_needs_body(response: &UpstreamResponse<'_>) -> bool {
+    response.described.is_unreadable() && response.word().is_none()
 }
 
 /// The response to a request in observe mode, with its times and the rule that classifies it.
@@ -278,15 +296,12 @@ impl Exchange<'_> {
         // The rule's limits for unauthenticated senders, if they apply to this request.
         observation.strangers = claim.terms.strangers.map(Into::into);
 
-        // Some responses, such as 409, mean "still running" only after an attempt with an unknown
-        // outcome. Only the server knows of earlier attempts, so tell it whether they would matter.
-        let after_unknown = UpstreamResponse { follows_unknown: true, ..self.response };
         let run = ObservedRun {
             claim,
             began_at: self.began_at,
             ended_at: self.ended_at,
             result,
-            may_mean_running: self.meaning(&after_unknown) != self.meaning(&self.response),
+            may_mean_running: self.may_mean_running(),
             wait_ms: self.rule.on_conflict.wait_ms,
             is_rejected,
             is_resent: observation.resent,
@@ -294,6 +309,13 @@ impl Exchange<'_> {
         };
         observation.run = encode_run(run).encode_to_vec();
         observation
+    }
+
+    /// Whether the response, such as a 409, would mean "still running" after an attempt with an
+    /// unknown outcome. Only the server knows of earlier attempts.
+    fn may_mean_running(&self) -> bool {
+        let after_unknown = UpstreamResponse { follows_unknown: true, ..self.response };
+        self.meaning(&after_unknown) != self.meaning(&self.response)
     }
 
     fn meaning(&self, response: &UpstreamResponse<'_>) -> Meaning {
@@ -341,19 +363,29 @@ impl Exchange<'_> {
         request: &ObservedRequest,
         secrets: &[Secret],
     ) -> Option<Result<Sealed, Fail>> {
-        let status = self.status();
         let origin = observe::origin(&self.response);
-        let kind = match self.rule.meaning_under(&claim.terms, origin, &self.response) {
-            Meaning::Final(kind) => kind,
-            Meaning::Failed(kind) => {
-                // Anyone can forge an unauthenticated webhook event, so its `Retry-After` must not
-                // delay the real one.
-                let heeds_retry_after = status.is_some() && !claim.terms.allows_forged_events();
-                let retry_after_us = if heeds_retry_after { self.retry_after_us } else { 0 };
-                return Some(Err(Fail::observed(kind, status, retry_after_us)));
-            }
-        };
+        match self.rule.meaning_under(&claim.terms, origin, &self.response) {
+            Meaning::Final(kind) => self.final_outcome(kind, claim, request, secrets).map(Ok),
+            Meaning::Failed(kind) => Some(Err(self.failure(kind, claim))),
+        }
+    }
 
+    fn failure(&self, kind: FailKind, claim: &Claim) -> Fail {
+        let status = self.status();
+        // Anyone can forge an unauthenticated webhook event, so its `Retry-After` must not delay
+        // the real one.
+        let heeds_retry_after = status.is_some() && !claim.terms.allows_forged_events();
+        let retry_after_us = if heeds_retry_after { self.retry_after_us } else { 0 };
+        Fail::observed(kind, status, retry_after_us)
+    }
+
+    fn final_outcome(
+        &self,
+        kind: FinalKind,
+        claim: &Claim,
+        request: &ObservedRequest,
+        secrets: &[Secret],
+    ) -> Option<Sealed> {
         let secret = secrets.first()?;
         let fingerprint = &claim.candidates.first()?.fingerprint;
         // Encrypt a tombstone, which is an outcome with only the status, for this key and request.
@@ -362,7 +394,7 @@ impl Exchange<'_> {
             key: claim.subject.lock_key(),
             fingerprint,
         };
-        let outcome = Outcome::Tombstone { status: status?, location: None };
+        let outcome = Outcome::Tombstone { status: self.status()?, location: None };
         let sealed = lock.seal(secrets, claim.execution.0, outcome)?;
 
         let redirect = self
@@ -379,6 +411,6 @@ impl Exchange<'_> {
                 .missing_condition(&self.response, self.call.headers()),
             set_cookies: Vec::new(),
         };
-        Some(Ok(facts.attach(sealed, &claim.terms, request.recipient.as_ref(), secret)))
+        Some(facts.attach(sealed, &claim.terms, request.recipient.as_ref(), secret))
     }
 }

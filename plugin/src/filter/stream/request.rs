@@ -150,14 +150,8 @@ impl Stream {
         let rule = index.and_then(|index| shared.config.rules.get(index));
         // While the body has yet to decide, `rule` is only the first that may apply.
         let is_rule_provisional = matches!(decision, Decision::ReadBody(_));
-        if let Some(index) = index
-            && let Some(rule) = rule
-            && !is_rule_provisional
-        {
-            self.host.set_property(access_log::RULE, rule.name.as_bytes());
-            if rule.is_for_events() && rule.mode == RuleMode::Enforce {
-                self.prepare_event_report(shared, index, rule);
-            }
+        if !is_rule_provisional {
+            self.note_rule(shared);
         }
 
         let headers = unguarded.map(|(_, headers)| headers);
@@ -184,6 +178,18 @@ impl Stream {
                 self.reject(&responses::overloaded(Backoff::default()), None)
             }
             (Decision::Guard(plan), Some(rule)) => self.guard(shared, plan, rule, &progress),
+        }
+    }
+
+    /// Names the request's rule, if it has one, in the access log. For a webhook event, also
+    /// prepares its report.
+    fn note_rule(&mut self, shared: &Shared) {
+        let Some(index) = self.rule else { return };
+        let Some(rule) = shared.config.rules.get(index) else { return };
+
+        self.host.set_property(access_log::RULE, rule.name.as_bytes());
+        if rule.is_for_events() && rule.mode == RuleMode::Enforce {
+            self.prepare_event_report(shared, index, rule);
         }
     }
 

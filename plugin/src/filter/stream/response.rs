@@ -65,14 +65,27 @@ impl Stream {
             }
         }
 
-        if let Some(shared) = &self.shared {
-            if let StreamState::Observed(observed) = &mut self.state {
-                observed.note_headers(self.host.as_ref(), shared);
-            }
-            // The response may be an error that was converted to gRPC-Web, Connect or HTML.
-            if self.reader.is_some() {
-                self.restore_content_type(shared);
-            }
+        if let StreamState::Observed(observed) = &mut self.state
+            && let Some(shared) = &self.shared
+        {
+            observed.note_headers(self.host.as_ref(), shared);
+        }
+        self.repair_local_reply();
+        if let StreamState::Bypassed = self.state {
+            self.mark_bypassed();
+        }
+
+        Turn::Continue
+    }
+
+    /// Undoes what Envoy and later filters have changed in the filter's own response, if this is
+    /// one.
+    fn repair_local_reply(&self) {
+        // The response may be an error that was converted to gRPC-Web, Connect or HTML.
+        if self.reader.is_some()
+            && let Some(shared) = &self.shared
+        {
+            self.restore_content_type(shared);
         }
 
         if self.has_origin
@@ -80,19 +93,19 @@ impl Stream {
         {
             reply::deduplicate_cors_headers(self.host.as_ref());
         }
+
+        // Restore the error's status. Envoy answers anything that claims to be gRPC with 200, which
+        // looks like a success.
         if let StreamState::Answered(Some(status)) = self.state {
-            // Restore the error's status. Envoy answers anything that claims to be gRPC with 200,
-            // which looks like a success.
             self.host.set_header(Map::ResponseHeaders, ":status", status.to_string().as_bytes());
         }
-        // Tell the client that its request has run unguarded, although it had a key.
-        if let StreamState::Bypassed = self.state {
-            self.host.set_header(Map::ResponseHeaders, ours::STATUS, b"bypassed");
-            let (expose_name, expose_value) = EXPOSE;
-            self.host.add_header(Map::ResponseHeaders, expose_name, expose_value.as_bytes());
-        }
+    }
 
-        Turn::Continue
+    /// Tells the client that its request has run unguarded, although it had a key.
+    fn mark_bypassed(&self) {
+        self.host.set_header(Map::ResponseHeaders, ours::STATUS, b"bypassed");
+        let (expose_name, expose_value) = EXPOSE;
+        self.host.add_header(Map::ResponseHeaders, expose_name, expose_value.as_bytes());
     }
 
     /// Removes the headers that the route has added to a replay a second time. Needed only if
