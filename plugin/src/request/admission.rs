@@ -109,14 +109,7 @@ pub fn admit_with(
     };
 
     let has_key = has_key_in_headers(rule, &headers);
-    // Pass a request that has no key, needs none, and cannot have one in its body. In observe mode
-    // such a request goes on below, because equal content can still show a retry. That does not
-    // apply to a rule that locks login sessions.
-    if matches!(has_key, Ok(false))
-        && needs_no_key(rule)
-        && !rule.keys().any(KeyRule::reads_body)
-        && (rule.mode == RuleMode::Enforce || rule.key.is_session)
-    {
+    if matches!(has_key, Ok(false)) && passes_without_key_header(rule) {
         return Admission {
             rule: Some(index),
             decision: Decision::Unkeyed,
@@ -149,7 +142,8 @@ pub(super) fn decide(
     // needs a key or has one. Its body may never end. So if the rule may read keys from the body,
     // the request counts as having none.
     if !headers.is_guardable() {
-        if (key_may_be_in_body || !has_key) && needs_no_key(rule) {
+        let counts_as_unkeyed = key_may_be_in_body || !has_key;
+        if counts_as_unkeyed && needs_no_key(rule) {
             return Ok(Decision::Unkeyed);
         }
         return Err(not_guardable(&headers));
@@ -160,6 +154,18 @@ pub(super) fn decide(
     }
 
     make_plan(index, rule, has_key, headers, attributes)
+}
+
+/// Whether `rule` is done with a request whose headers have no key: it needs none, and the body
+/// cannot have one.
+fn passes_without_key_header(rule: &Rule) -> bool {
+    if !needs_no_key(rule) || rule.keys().any(KeyRule::reads_body) {
+        return false;
+    }
+
+    // Observe mode goes on with such a request, because equal content can still show a retry. That
+    // does not apply to a rule that locks login sessions.
+    rule.mode == RuleMode::Enforce || rule.key.is_session
 }
 
 const fn needs_no_key(rule: &Rule) -> bool {
@@ -179,14 +185,28 @@ fn has_key_in_headers(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
     }
 
     // The current rule comes first. Its error counts only if no previous rule finds a key.
-    let mut lookups =
-        rule.keys().map(|source| Ok(!source.reads_body() && request.key(source)?.is_some()));
-    let current = lookups.next().unwrap_or(Ok(false));
-    if current == Ok(true) || lookups.any(|previous| previous == Ok(true)) {
+    let current = has_key_at(&request, &rule.key);
+    if current == Ok(true) {
         return Ok(true);
+    }
+    for previous in &rule.previous {
+        if has_key_at(&request, &previous.key) == Ok(true) {
+            return Ok(true);
+        }
     }
 
     current.map_err(|error| key_invalid(rule, &error))
+}
+
+/// Whether `request`, whose body has not arrived, has a key where `source` expects it.
+fn has_key_at(
+    request: &find_key::Request<'_, Vec<u8>>,
+    source: &KeyRule,
+) -> Result<bool, key::KeyError> {
+    if source.reads_body() {
+        return Ok(false);
+    }
+    Ok(request.key(source)?.is_some())
 }
 
 /// Finds the request's client, and plans to guard the request. Without a client, the request may be

@@ -92,13 +92,7 @@ pub(super) fn choose_rule<'a>(
     let route_rule = route_rule(config, attributes)?;
     let no_rule = Reached::NoRule(route_rule.map(|(index, _)| index));
 
-    // A header such as `X-HTTP-Method-Override` can name another method, so match each of them.
-    let overrides = headers
-        .0
-        .iter()
-        .filter(|(name, _)| overrides_method(name))
-        .map(|(_, value)| value.as_slice());
-    let methods: Vec<_> = [method].into_iter().chain(overrides).collect();
+    let methods = all_methods(method, headers);
     // Most requests are GETs. Unless a rule guards GET, skip the work of normalizing their path.
     if matches!(methods[..], [b"GET"]) && !config.rules.iter().any(guards_get) {
         return Err(NotChosen::missed(no_rule, Decision::Pass));
@@ -152,6 +146,17 @@ fn route_rule<'a>(
     Ok(Some(named))
 }
 
+/// The request's `method`, and those that headers such as `X-HTTP-Method-Override` name.
+fn all_methods<'a>(method: &'a [u8], headers: &'a Headers) -> Vec<&'a [u8]> {
+    let mut methods = vec![method];
+    for (name, value) in &headers.0 {
+        if overrides_method(name) {
+            methods.push(value.as_slice());
+        }
+    }
+    methods
+}
+
 fn guards_get(rule: &Rule) -> bool {
     rule.matches.methods.iter().any(|method| method == "GET")
 }
@@ -194,12 +199,12 @@ fn choose_by_condition<'a>(
 ) -> Result<(usize, &'a Rule), NotChosen> {
     // The rules that may still apply once the body has arrived.
     let mut possible = Vec::new();
-    // The fallbacks if no rule fits: the first error of a rule in observe mode, and the first rule
-    // for which only the session is missing.
-    let mut observed_refusal = None;
-    let mut without_session = None;
-    // For the statistics if no rule fits: the rule that came closest, and why it did not fit.
-    let mut reached = Reached::Condition(candidates.first().map_or(0, |(index, _)| *index));
+    let first_index = candidates.first().map_or(0, |(index, _)| *index);
+    let mut fallbacks = Fallbacks {
+        observed_refusal: None,
+        without_session: None,
+        reached: Reached::Condition(first_index),
+    };
 
     for &(index, rule) in candidates {
         let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
@@ -207,7 +212,7 @@ fn choose_by_condition<'a>(
         if selection == Selection::Fits && candidates.len() > 1 {
             selection = select_by_session(rule, headers, body);
             if selection == Selection::Other {
-                without_session.get_or_insert((index, rule));
+                fallbacks.without_session.get_or_insert((index, rule));
             }
         }
 
@@ -216,7 +221,7 @@ fn choose_by_condition<'a>(
             _ if rule.matches.is_path_too_long(target) => path_too_long(),
             Selection::Other => continue,
             Selection::Undecided => {
-                reached = Reached::UndecidedBody(index);
+                fallbacks.reached = Reached::UndecidedBody(index);
                 continue;
             }
             // The body of an upgrade or a gRPC request may never end, so such a request gets the
@@ -247,23 +252,39 @@ fn choose_by_condition<'a>(
         }
         // Keep looking: a rule in observe mode must not let the request past a later rule in
         // enforce mode.
-        observed_refusal
-            .get_or_insert(NotChosen::under_rule(index, Decision::ObserveRefused(problem)));
+        let refusal = NotChosen::under_rule(index, Decision::ObserveRefused(problem));
+        fallbacks.observed_refusal.get_or_insert(refusal);
     }
 
     if let Some(&(index, first)) = possible.first() {
         let undecided = Undecided::new(headers, first, &possible);
         return Err(NotChosen::under_rule(index, Decision::ReadBody(Box::new(undecided))));
     }
-    if let Some(refusal) = observed_refusal {
-        return Err(refusal);
-    }
-    // The session's rule lets the request pass, and counts it as `unkeyed`.
-    if let Some(session_rule) = without_session {
-        return Ok(session_rule);
-    }
+    fallbacks.choose()
+}
 
-    // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its
-    // path has a rule.
-    Err(NotChosen::missed(reached, Decision::Unmatched))
+/// What the search for a rule has passed over, in case no rule fits.
+struct Fallbacks<'a> {
+    /// The first error of a rule in observe mode.
+    observed_refusal: Option<NotChosen>,
+    /// The first rule for which only the session is missing, with its index.
+    without_session: Option<(usize, &'a Rule)>,
+    /// For the statistics: the rule that came closest, and why it did not fit.
+    reached: Reached,
+}
+
+impl<'a> Fallbacks<'a> {
+    fn choose(self) -> Result<(usize, &'a Rule), NotChosen> {
+        if let Some(refusal) = self.observed_refusal {
+            return Err(refusal);
+        }
+        // The session's rule lets the request pass, and counts it as `unkeyed`.
+        if let Some(session_rule) = self.without_session {
+            return Ok(session_rule);
+        }
+
+        // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because
+        // its path has a rule.
+        Err(NotChosen::missed(self.reached, Decision::Unmatched))
+    }
 }

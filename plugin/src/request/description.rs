@@ -24,6 +24,9 @@ const NAMED_HOSTS_MAX: usize = 8;
 /// How many bytes of a request's own hosts are stored.
 const OWN_HOSTS_BYTES_MAX: usize = 4096;
 
+/// The result of [`key_header`] if no header has the key, or the key cannot be shown.
+const NO_KEY_HEADER: &str = "";
+
 /// The request's method and path, without the query and the parameters that may hold secrets. A
 /// webhook event also shows the `other_parts` of its key, which distinguish events with the same
 /// id.
@@ -146,7 +149,7 @@ fn truncate(text: &str, bytes_max: usize) -> &str {
 /// The header in which the service gets its key, so that operators can look the request up there:
 ///
 /// * `None` in the usual case: `Idempotency-Key` has a key that the gateway derives.
-/// * An empty name if no header has the key, or the key cannot be shown.
+/// * [`NO_KEY_HEADER`] if no header has the key, or the key cannot be shown.
 /// * Otherwise the header's name.
 pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Box<str>> {
     match (rule.mode, &rule.key.upstream) {
@@ -155,10 +158,10 @@ pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Bo
         (RuleMode::Observe, _) | (_, UpstreamKey::Client) => {
             // The record has only a digest of a credential, so it cannot show what the service got.
             if rule.key.is_credential {
-                return Some("".into());
+                return Some(NO_KEY_HEADER.into());
             }
             let sent = rule.key.headers.iter().find(|name| !header(headers, name).is_empty());
-            Some(sent.map_or("", String::as_str).into())
+            Some(sent.map_or(NO_KEY_HEADER, String::as_str).into())
         }
     }
 }

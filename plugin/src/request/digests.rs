@@ -59,17 +59,17 @@ struct Digest {
     /// format.
     framed: Framed,
     /// Whether `framed` can still compute the digest for another spelling of the host.
-    has_body: bool,
+    can_rehash: bool,
 }
 
 impl Digest {
     fn new(recipe: &Recipe, mut framed: Framed, host: &[u8]) -> Self {
         let value = framed.digest(host);
-        let has_body = framed.size() <= FRAMED_BYTES_MAX;
-        if !has_body {
+        let can_rehash = framed.size() <= FRAMED_BYTES_MAX;
+        if !can_rehash {
             framed.drop_body();
         }
-        Self { recipe: recipe.checksum(), value, framed, has_body }
+        Self { recipe: recipe.checksum(), value, framed, can_rehash }
     }
 }
 
@@ -89,11 +89,7 @@ impl Digests {
         // attempt: every Envoy configuration that 0.3.0 generated did so.
         if let Some(path) = normalized_path(request.path) {
             frames.extend(Recipe::frame_all(&recipes, &Parts { path: &path, ..*request }));
-            for indexes in &mut by_name {
-                let normalized: Vec<_> =
-                    indexes.iter().map(|index| index.saturating_add(recipes.len())).collect();
-                indexes.extend(normalized);
-            }
+            add_second_round(&mut by_name, recipes.len());
         }
 
         // `frames` has one entry for each recipe, and then perhaps another round for the normalised
@@ -105,12 +101,7 @@ impl Digests {
             .map(|(recipe, framed)| Digest::new(recipe, framed, request.authority))
             .collect();
 
-        // `has_changed` means that the first version hashed this request differently. Hashing it
-        // that way later needs the body, which in attached mode only Envoy keeps.
-        let copies_body = rule.execute == Execute::Attached
-            && digests.iter().any(|digest| digest.framed.has_changed())
-            && request.body.len() <= COPIED_BYTES_MAX;
-        let body = copies_body.then(|| request.body.to_vec());
+        let body = copy_body_if_needed(request.body, &digests, rule);
         Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
     }
 
@@ -155,20 +146,24 @@ impl Digests {
     ) -> Vec<Candidate> {
         // Derive the idempotency key for the upstream from the client's key and not from the order,
         // so that enabling `once_per` does not change the derived key.
-        let identity = if subject.order.is_some() {
-            &Identity::of_key(subject).unwrap_or(identity)
+        let key_identity = if subject.order.is_some() {
+            Identity::of_key(subject).unwrap_or(identity)
         } else {
-            &identity
+            identity
         };
+        let Some(current_indexes) = self.by_name.first() else { return Vec::new() };
 
-        let current_indexes = self.by_name.first().into_iter().flatten();
-        let digests = current_indexes.filter_map(|index| self.digests.get(*index));
-        let candidates = digests.flat_map(|Digest { recipe, value, .. }| {
-            secrets
-                .iter()
-                .map(|secret| Candidate { recipe: *recipe, ..secret.candidate(identity, value) })
-        });
-        candidates.take(CLAIM_CANDIDATES_MAX).collect()
+        let mut candidates = Vec::new();
+        for digest in current_indexes.iter().filter_map(|index| self.digests.get(*index)) {
+            for secret in secrets {
+                if candidates.len() == CLAIM_CANDIDATES_MAX {
+                    return candidates;
+                }
+                let candidate = secret.candidate(&key_identity, &digest.value);
+                candidates.push(Candidate { recipe: digest.recipe, ..candidate });
+            }
+        }
+        candidates
     }
 
     /// Changes `claim` as the server's reply asks, and computes its candidates again. Returns the
@@ -235,7 +230,7 @@ impl Digests {
             digest.value = digest.framed.as_at_first(body)?.digest(host);
             digest.recipe = FIRST_VERSION_RECIPE;
             // `framed` has the current format, so a later change of the host must not use it.
-            digest.has_body = false;
+            digest.can_rehash = false;
         }
         Some(())
     }
@@ -250,7 +245,7 @@ impl Digests {
             return;
         }
 
-        for digest in self.digests.iter_mut().filter(|digest| digest.has_body) {
+        for digest in self.digests.iter_mut().filter(|digest| digest.can_rehash) {
             digest.value = digest.framed.digest(spelling);
         }
     }
@@ -271,12 +266,23 @@ impl Digests {
 
     /// The memory that the digests and the copied body use, in bytes.
     pub(super) fn size(&self) -> usize {
-        self.digests
-            .iter()
-            .map(|digest| digest.framed.size())
-            .chain([self.cookies.len()])
-            .fold(self.body.as_ref().map_or(0, Vec::len), usize::saturating_add)
+        let mut bytes = self.body.as_ref().map_or(0, Vec::len);
+        for digest in &self.digests {
+            bytes = bytes.saturating_add(digest.framed.size());
+        }
+        bytes.saturating_add(self.cookies.len())
     }
+}
+
+/// A copy of `body`, if it may have to be hashed again in the format of Latchkey's first version.
+/// Only attached mode needs the copy, because there only Envoy keeps the body.
+fn copy_body_if_needed(body: &[u8], digests: &[Digest], rule: &Rule) -> Option<Vec<u8>> {
+    if rule.execute != Execute::Attached || body.len() > COPIED_BYTES_MAX {
+        return None;
+    }
+
+    let differs_in_first_format = digests.iter().any(|digest| digest.framed.has_changed());
+    if differs_in_first_format { Some(body.to_vec()) } else { None }
 }
 
 /// The variants of one storage name's `recipes`, in the order in which they are tried.
@@ -314,15 +320,33 @@ fn add_recipes<'r>(
 
     let mut indexes = Vec::new();
     for recipe in with_account.chain(variants.iter().cloned()) {
-        let index = recipes.iter().position(|known| *known == recipe).unwrap_or(recipes.len());
-        if index == recipes.len() {
-            recipes.push(recipe);
-        }
+        let index = find_or_add(recipes, recipe);
         if !indexes.contains(&index) {
             indexes.push(index);
         }
     }
     indexes
+}
+
+/// The index of `recipe` in `recipes`, to which it is added unless it is there.
+fn find_or_add<'r>(recipes: &mut Vec<Cow<'r, Recipe>>, recipe: Cow<'r, Recipe>) -> usize {
+    if let Some(index) = recipes.iter().position(|known| *known == recipe) {
+        return index;
+    }
+
+    let index = recipes.len();
+    recipes.push(recipe);
+    index
+}
+
+/// Extends each name's indexes to a second round of digests, which follows the `round_length`
+/// digests of the first. With three recipes, `[0, 2]` becomes `[0, 2, 3, 5]`.
+fn add_second_round(by_name: &mut [Vec<usize>], round_length: usize) {
+    for indexes in by_name {
+        let second: Vec<_> =
+            indexes.iter().map(|index| index.saturating_add(round_length)).collect();
+        indexes.extend(second);
+    }
 }
 
 /// The variants of `recipes` that leave the idempotency key out of the fingerprint, for the key's

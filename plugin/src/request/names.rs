@@ -16,6 +16,7 @@ use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target}
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::syntax::is_plain_host;
+use latchkey_core::key::KeyError;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_core::record::order::OrderDigest;
@@ -64,7 +65,7 @@ struct OrderDigests {
     own: Option<OrderDigest>,
     /// The order id's digest without the rule's `orders` setting. It finds orders stored before
     /// `orders` was set.
-    unnamed: Option<OrderDigest>,
+    without_group: Option<OrderDigest>,
     /// The digest with the id's UUID in lower case, if the id has one with capitals.
     lower_case: Option<OrderDigest>,
 }
@@ -155,7 +156,7 @@ impl<'r> NameFinder<'_, 'r> {
     /// older forms. Empty if the request has no key and needs none. `Err` if its key, client or
     /// order is missing or invalid.
     fn names(&self) -> Result<Vec<StorageName<'r>>, Problem> {
-        let Self { plan, config, rule, request, spelling, .. } = *self;
+        let Self { plan, rule, request, spelling, .. } = *self;
 
         let current_key = request.key_spelled(&rule.key, spelling);
         let previous_keys: Vec<_> = rule
@@ -163,25 +164,36 @@ impl<'r> NameFinder<'_, 'r> {
             .iter()
             .map(|previous| request.key_spelled(&previous.key, spelling).ok().flatten())
             .collect();
-        // Without a key where the rule now expects it, accept one where a previous rule had it:
-        // clients do not switch at the moment that the rule changes. Only under `once_per` does a
-        // request without any key get a name, that of its order.
-        let key = match (&current_key, previous_keys.iter().flatten().next()) {
-            (Ok(Some(key)), _) | (_, Some(key)) => Some(key),
-            (Err(error), None) => return Err(key_invalid(rule, error)),
-            (Ok(None), None) if rule.key.required => return Err(key_missing(rule)),
-            (Ok(None), None) if rule.once_per.is_none() => return Ok(Vec::new()),
-            (Ok(None), None) => None,
-        };
+        let key = choose_key(rule, &current_key, &previous_keys)?;
+        // Only under `once_per` does a request without any key get a name, that of its order.
+        if key.is_none() && rule.once_per.is_none() {
+            return Ok(Vec::new());
+        }
+
         let client = plan.client.as_ref().map_err(Problem::clone)?;
         let order = self.find_order()?;
-        let orders = order.as_ref().map(FoundOrder::digests).unwrap_or_default();
+
+        let namings = self.namings(key, &previous_keys, client.as_deref(), order.as_ref());
+        let older = older_namings(&namings);
+        Ok(self.distinct_names(namings.into_iter().chain(older), order.as_ref()))
+    }
+
+    /// One naming for the current rule, and then one for each of its previous versions.
+    fn namings<'s>(
+        &'s self,
+        key: Option<&Found>,
+        previous_keys: &[Option<Found>],
+        client: Option<&'s str>,
+        order: Option<&FoundOrder<'_>>,
+    ) -> Vec<Naming<'s, 'r>> {
+        let Self { plan, config, rule, .. } = *self;
+        let orders = order.map(FoundOrder::digests).unwrap_or_default();
 
         let mut namings = Vec::with_capacity(previous_keys.len().saturating_add(1));
         namings.push(Naming {
             key: key.cloned(),
             namespace: &config.namespace,
-            client: client.as_deref(),
+            client,
             client_rule: &rule.client,
             scope: rule.key.scope,
             query_exclude: current_query_exclude(&rule.fingerprints),
@@ -190,7 +202,7 @@ impl<'r> NameFinder<'_, 'r> {
         });
 
         // A previous version that finds no key or order of its own uses the current one.
-        let previous_rules = rule.previous.iter().zip(&previous_keys).zip(&plan.previous_clients);
+        let previous_rules = rule.previous.iter().zip(previous_keys).zip(&plan.previous_clients);
         for ((previous, previous_key), previous_client) in previous_rules {
             let previous_order = match &previous.once_per {
                 Some(once_per) if order.is_some() => self.read_order(once_per).ok(),
@@ -208,8 +220,7 @@ impl<'r> NameFinder<'_, 'r> {
             });
         }
 
-        let older = older_namings(&namings);
-        Ok(self.distinct_names(namings.into_iter().chain(older), order.as_ref()))
+        namings
     }
 
     /// The request's order, if its rule has `once_per`. The rule's previous versions are tried too,
@@ -339,9 +350,30 @@ impl FoundOrder<'_> {
         let name = self.once_per.orders.as_deref();
         OrderDigests {
             own: Some(self.id.digest(name)),
-            unnamed: name.is_some().then(|| self.id.digest(None)),
+            without_group: name.is_some().then(|| self.id.digest(None)),
             lower_case: self.id.lower_case_digest(name),
         }
+    }
+}
+
+/// The key where `rule` expects it, or else the first where a previous version had it: clients do
+/// not switch at the moment that the rule changes. `None` if there is no key, and none is required.
+fn choose_key<'k>(
+    rule: &Rule,
+    current: &'k Result<Option<Found>, KeyError>,
+    previous: &'k [Option<Found>],
+) -> Result<Option<&'k Found>, Problem> {
+    if let Ok(Some(key)) = current {
+        return Ok(Some(key));
+    }
+    if let Some(key) = previous.iter().flatten().next() {
+        return Ok(Some(key));
+    }
+
+    match current {
+        Err(error) => Err(key_invalid(rule, error)),
+        Ok(_) if rule.key.required => Err(key_missing(rule)),
+        Ok(_) => Ok(None),
     }
 }
 
@@ -349,8 +381,9 @@ impl FoundOrder<'_> {
 fn older_namings<'a, 'r>(namings: &[Naming<'a, 'r>]) -> Vec<Naming<'a, 'r>> {
     let mut older = Vec::new();
 
-    for naming in namings.iter().filter(|naming| naming.orders.unnamed.is_some()) {
-        let orders = OrderDigests { own: naming.orders.unnamed, ..OrderDigests::default() };
+    // The order may have been stored before its rule joined a group with `orders`.
+    for naming in namings.iter().filter(|naming| naming.orders.without_group.is_some()) {
+        let orders = OrderDigests { own: naming.orders.without_group, ..OrderDigests::default() };
         older.push(Naming { key: naming.key.clone(), orders, ..*naming });
     }
 

@@ -38,10 +38,7 @@ pub(super) fn decide(
         // Observe the request even if its key is missing or invalid, because it can still pay its
         // order.
         make_plan(index, rule, has_key.unwrap_or(false), headers, attributes)?
-    } else if matches!(has_key, Ok(false))
-        && !rule.key.is_session
-        && !rule.keys().any(KeyRule::reads_body)
-        && headers.is_guardable()
+    } else if matches!(has_key, Ok(false)) && reads_key_from_headers(rule) && headers.is_guardable()
     {
         // Without a key, observe the request anyway: equal content from one client suggests a
         // retry. If the client is unknown too, there is nothing to compare.
@@ -57,6 +54,11 @@ pub(super) fn decide(
 
     let Decision::Guard(plan) = decision else { return Ok(decision) };
     Ok(Decision::Observe(plan))
+}
+
+/// Whether `rule` has a key, and not a session, and none of its versions reads it from the body.
+fn reads_key_from_headers(rule: &Rule) -> bool {
+    !rule.key.is_session && !rule.keys().any(KeyRule::reads_body)
 }
 
 /// The observe mode report for a request that `rule` would have rejected.
@@ -156,10 +158,7 @@ impl Plan {
             }
         };
 
-        // Equal request content does not prove a retry. So under `once_per` or `one_at_a_time`,
-        // observe mode does not detect retries by comparing content.
-        let compares_content = rule.once_per.is_none() && !rule.key.is_session;
-        let client = compares_content.then(|| client_identity(config, &observation.client));
+        let client = client_for_comparing(config, rule, &observation.client);
 
         // The request has no key, order or session, so there is no claim. Only its content can show
         // a retry.
@@ -167,10 +166,7 @@ impl Plan {
             if let Some(client) = client
                 && lacks_only_key
             {
-                // Hash the raw bytes: without a key, requests that differ in any byte count as
-                // different.
-                let content = self.with_parts(body, |parts| Recipe::default().digest(parts));
-                observation.name = name_by_content(&client, &secret.fingerprint(&content)).to_vec();
+                observation.name = self.name_by_raw_content(&client, secret, body);
             }
             return Some(ObservedRequest {
                 observation,
@@ -188,20 +184,15 @@ impl Plan {
         add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);
         digests.add_cookies(&mut claim.subject, secrets);
 
-        if let Some(key) = Identity::of_key(&claim.subject) {
-            let fingerprint = claim.candidates.first()?.fingerprint.digest;
-            observation.name = key.0.to_vec();
-            observation.fingerprint = fingerprint.to_vec();
-            // If the fingerprint ignores the body, it cannot show that two requests have equal
-            // content.
-            if let Some(client) = client
-                && rule.fingerprints.first()?.body != BodyMode::Ignore
-            {
-                observation.other_name = name_by_content(&client, &fingerprint).to_vec();
-            }
-        }
-
+        set_names_from_claim(&mut observation, &claim, rule, client)?;
         Some(ObservedRequest { observation, claim: Some(claim), recipient, delivery, has_payment })
+    }
+
+    /// The observation's name for a request without a key. Hashes the raw bytes, so that requests
+    /// which differ in any byte count as different.
+    fn name_by_raw_content(&self, client: &Identity, secret: &Secret, body: &[u8]) -> Vec<u8> {
+        let content = self.with_parts(body, |parts| Recipe::default().digest(parts));
+        name_by_content(client, &secret.fingerprint(&content)).to_vec()
     }
 
     /// The client's name for operators, under the first version of `rule` that finds a name.
@@ -216,6 +207,28 @@ impl Plan {
         }
         None
     }
+}
+
+/// Names `observation` by the key of `claim`, if it has one. With a `client`, also names it by the
+/// request's content. `None` if the claim or the rule lacks a fingerprint.
+fn set_names_from_claim(
+    observation: &mut Observation,
+    claim: &Claim,
+    rule: &Rule,
+    client: Option<Identity>,
+) -> Option<()> {
+    let Some(key) = Identity::of_key(&claim.subject) else { return Some(()) };
+    let fingerprint = claim.candidates.first()?.fingerprint.digest;
+    observation.name = key.0.to_vec();
+    observation.fingerprint = fingerprint.to_vec();
+
+    // If the fingerprint ignores the body, it cannot show that two requests have equal content.
+    if let Some(client) = client
+        && rule.fingerprints.first()?.body != BodyMode::Ignore
+    {
+        observation.other_name = name_by_content(&client, &fingerprint).to_vec();
+    }
+    Some(())
 }
 
 /// A relaxed copy of `rule` that does not reject the request with `problem`. It drops `once_per` if
@@ -236,12 +249,19 @@ fn relax(rule: &Rule, problem: Kind) -> Rule {
 }
 
 /// A digest of the namespace and the client alone, for matching that client's requests by content.
-fn client_identity(config: &Config, client: &str) -> Identity {
-    Identity::of(&Subject {
+///
+/// `None` under `once_per` or `one_at_a_time`. Equal content does not prove a retry, so observe
+/// mode does not compare it there.
+fn client_for_comparing(config: &Config, rule: &Rule, client: &str) -> Option<Identity> {
+    if rule.once_per.is_some() || rule.key.is_session {
+        return None;
+    }
+
+    Some(Identity::of(&Subject {
         namespace: config.namespace.clone(),
         client: client.to_owned(),
         ..Subject::default()
-    })
+    }))
 }
 
 #[cfg(test)]

@@ -75,14 +75,7 @@ impl HttpResponse {
         }
 
         if self.is_problem {
-            // A stranger is a sender whom nobody has authenticated.
-            if !matches!(recipient, Recipient::Stranger(_)) {
-                return None;
-            }
-            // The error for a response that was not stored includes its `Location`, which an
-            // unauthenticated sender must not see.
-            let headers = self.headers.iter().filter(|(name, _)| name != "location").cloned();
-            return Some(Self { headers: headers.collect(), ..self.clone() });
+            return self.error_for_recipient(recipient);
         }
 
         // `made_for` identifies the request that the service has answered: its body, or its ids.
@@ -105,13 +98,30 @@ impl HttpResponse {
             }
             Fit::Refused => Response::new(self.status, Vec::new(), Vec::new()),
         };
+        Some(self.with_content(response))
+    }
 
+    /// The gateway's error as `recipient` may see it. `None` if no change is needed.
+    fn error_for_recipient(&self, recipient: &Recipient) -> Option<Self> {
+        let is_unauthenticated = matches!(recipient, Recipient::Stranger(_));
+        if !is_unauthenticated {
+            return None;
+        }
+
+        // The error for a response that was not stored includes its `Location`, which an
+        // unauthenticated sender must not see.
+        let headers = self.headers.iter().filter(|(name, _)| name != "location").cloned();
+        Some(Self { headers: headers.collect(), ..self.clone() })
+    }
+
+    /// This response with the status, headers and body of the adapted `response`.
+    fn with_content(&self, response: Response) -> Self {
         let Response { status, mut headers, body, .. } = response;
         // Fitting may have dropped the gateway's own headers, so restore them exactly once.
         headers.retain(|header| !is_added_by_gateway(header));
         headers.extend(self.headers.iter().filter(|header| is_added_by_gateway(header)).cloned());
 
-        Some(Self {
+        Self {
             status,
             headers,
             body,
@@ -122,7 +132,7 @@ impl HttpResponse {
             problem: None,
             made_for: None,
             has_key_succeeded: self.has_key_succeeded,
-        })
+        }
     }
 
     fn error_for_other_ids(&self, rule: &Rule) -> Self {

@@ -48,19 +48,25 @@ pub fn outcome(
 }
 
 fn stored_headers(headers: &[(String, Vec<u8>)], rule: &StoreRule) -> Vec<(String, Vec<u8>)> {
-    // Store a header only if a client would get it (`answered`), and a replay may have it
-    // (`stored`). `MADE_AT_HEADER` is the gateway's own, from which a replay gets its `Age`.
     let connection = connection(headers);
-    let is_kept = |name: &str| {
-        answered(name) && stored(name, rule.set_cookie) && !is_hop_by_hop(name, &connection)
-    };
-
     headers
         .iter()
-        .filter(|(name, _)| is_kept(name) || name == MADE_AT_HEADER)
+        .filter(|(name, _)| is_stored_header(name, &connection, rule))
         .filter(|(name, value)| is_valid(name, value))
         .cloned()
         .collect()
+}
+
+/// `connection` has the header names that the response's `Connection` header lists.
+fn is_stored_header(name: &str, connection: &[String], rule: &StoreRule) -> bool {
+    // This header is the gateway's own, from which a replay gets its `Age`.
+    if name == MADE_AT_HEADER {
+        return true;
+    }
+
+    // Store a header only if a client would get it (`answered`), and a replay may have it
+    // (`stored`).
+    answered(name) && stored(name, rule.set_cookie) && !is_hop_by_hop(name, connection)
 }
 
 /// Whether a client reads this response while the service still writes it. A JSON sequence with
