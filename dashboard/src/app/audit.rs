@@ -60,7 +60,7 @@ pub(crate) fn AuditLogPage(app: App) -> impl IntoView {
 async fn load_page(query: AuditQuery) -> fetch::ApiResult<(AuditQuery, AuditPage)> {
     // Grouping lists a change to many keys as one entry. It is the default, except in a search for
     // one key or token.
-    let grouped = query.grouped.or(Some(query.subject.is_none()));
+    let grouped = Some(query.grouped.unwrap_or(query.subject.is_none()));
     let mut request = AuditQuery { grouped, ..query.clone() };
     let mut page = AuditPage { entries: Vec::new(), next: None };
 
@@ -243,31 +243,34 @@ fn details(entry: &AuditEntry) -> AnyView {
 
 /// The badge for how `act` ended. A change to many keys gets a badge for each of its results.
 fn result(act: &Act) -> AnyView {
-    let badge = |text, tone| view! { <Badge text tone /> }.into_any();
-    let counted = |(outcome, keys): &(_, usize)| {
-        let (text, tone) = words::outcome(*outcome);
-        let number = (act.entry.outcomes.len() > 1).then(|| time::count(*keys as u64) + " ");
-        view! { <div>{number}{badge(text, tone)}</div> }
-    };
-
-    if !act.entry.outcomes.is_empty() {
-        return act.entry.outcomes.iter().map(counted).collect_view().into_any();
+    let outcomes = &act.entry.outcomes;
+    if outcomes.is_empty() {
+        let (text, tone) = single_result(act);
+        return view! { <Badge text tone /> }.into_any();
     }
 
-    match (act.end, act.entry.outcome) {
-        (End::Known, Some(outcome)) => {
-            let (text, tone) = words::outcome(outcome);
-            badge(text, tone)
-        }
-        (End::Known, None) if act.entry.action == Action::Expire => {
-            badge("Outcome unknown", Tone::Warn)
-        }
-        // An action that changes no key, such as signing in, records no outcome when it succeeds.
-        (End::Known, None) if !act.entry.action.known().is_none_or(words::changes_a_key) => {
-            badge("Done", Tone::Calm)
-        }
-        (End::Known | End::Unknown, None | Some(_)) => badge("Result unknown", Tone::Warn),
+    let mut lines = Vec::new();
+    for (outcome, keys) in outcomes {
+        let (text, tone) = words::outcome(*outcome);
+        let number = (outcomes.len() > 1).then(|| time::count(*keys as u64) + " ");
+        let badge = view! { <Badge text tone /> }.into_any();
+        lines.push(view! { <div>{number}{badge}</div> });
+    }
+    lines.into_any()
+}
+
+/// The text and the colour for how `act` ended, if it is not a change to many keys.
+fn single_result(act: &Act) -> (&'static str, Tone) {
+    let entry = &act.entry;
+    // An action that changes no key, such as signing in, records no outcome when it succeeds.
+    let needs_no_outcome = entry.action.known().is_some_and(|action| !words::changes_a_key(action));
+
+    match (act.end, entry.outcome) {
+        (End::Known, Some(outcome)) => words::outcome(outcome),
+        (End::Known, None) if entry.action == Action::Expire => ("Outcome unknown", Tone::Warn),
+        (End::Known, None) if needs_no_outcome => ("Done", Tone::Calm),
+        (End::Known | End::Unknown, None | Some(_)) => ("Result unknown", Tone::Warn),
         // This page has only the intent. Its outcome may be on a newer page.
-        (End::Elsewhere, _) => badge("See newer entries", Tone::Calm),
+        (End::Elsewhere, _) => ("See newer entries", Tone::Calm),
     }
 }

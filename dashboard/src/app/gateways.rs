@@ -68,26 +68,27 @@ fn table(list: page::Data<GatewayList>) -> AnyView {
 
 /// Each rule with its mode. Nothing if the gateways name no rules.
 fn modes(rules: &[GatewayRule]) -> Option<AnyView> {
-    let line = |observes: bool, mode: &'static str, tone: Tone| {
-        let names: Vec<_> = rules
-            .iter()
-            .filter(|rule| rule.observes == observes)
-            .map(|rule| rule.rule.as_str())
-            .collect();
-        (!names.is_empty()).then(|| {
-            view! { <li data-mode=mode><Badge text=mode tone />" "{names.join(", ")}</li> }
-        })
-    };
+    if rules.is_empty() {
+        return None;
+    }
 
-    (!rules.is_empty()).then(|| {
-        view! {
-            <ul class="modes" aria-label="Modes of rules">
-                {line(false, "Enforcing", Tone::Calm)}
-                {line(true, "Only observing", Tone::Busy)}
-            </ul>
-        }
-        .into_any()
-    })
+    let (observing, enforcing): (Vec<_>, Vec<_>) = rules.iter().partition(|rule| rule.observes);
+    let list = view! {
+        <ul class="modes" aria-label="Modes of rules">
+            {mode_line(&enforcing, "Enforcing", Tone::Calm)}
+            {mode_line(&observing, "Only observing", Tone::Busy)}
+        </ul>
+    };
+    Some(list.into_any())
+}
+
+fn mode_line(rules: &[&GatewayRule], mode: &'static str, tone: Tone) -> Option<AnyView> {
+    if rules.is_empty() {
+        return None;
+    }
+
+    let names: Vec<_> = rules.iter().map(|rule| rule.rule.as_str()).collect();
+    Some(view! { <li data-mode=mode><Badge text=mode tone />" "{names.join(", ")}</li> }.into_any())
 }
 
 /// A warning if the live workers have different configurations or filter versions, because they may

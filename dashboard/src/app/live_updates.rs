@@ -128,18 +128,25 @@ impl Tab {
     /// Handles the events of the stream, and the messages of other tabs.
     fn on_event(self, event: &web_sys::Event) {
         let text = event.dyn_ref::<MessageEvent>().and_then(|message| message.data().as_string());
-        match (event.type_().as_str(), text) {
-            // A "message" comes from another tab. "state", "open" and "error" come from the stream.
-            ("message", Some(text)) if text == TAKEN => self.close(),
-            ("message", Some(text)) if text == FREE => self.is_free.set_value(true),
-            // The server's state, from this tab's stream or passed on by another tab.
-            (kind, Some(text)) => {
-                if kind == "state" {
-                    self.broadcast(&text);
-                }
-                apply_event(self.app, &text);
-            }
-            (kind, None) => self.app.stream.connected.set(kind == "open"),
+        let kind = event.type_();
+        // Only the stream's "open" and "error" have no text.
+        let Some(text) = text else { return self.app.stream.connected.set(kind == "open") };
+
+        if kind == "message" {
+            return self.on_message_from_tab(&text);
+        }
+        if kind == "state" {
+            self.broadcast(&text);
+        }
+        apply_event(self.app, &text);
+    }
+
+    fn on_message_from_tab(self, text: &str) {
+        match text {
+            TAKEN => self.close(),
+            FREE => self.is_free.set_value(true),
+            // The other tab passes on the server's state.
+            _ => apply_event(self.app, text),
         }
     }
 

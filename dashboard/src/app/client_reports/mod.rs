@@ -176,21 +176,7 @@ fn ShareForm(
 ) -> impl IntoView {
     let reason = RwSignal::new(String::new());
     let created = RwSignal::new(None::<fetch::ApiResult<ReportLink>>);
-
-    // Hide the new link once it is revoked, so that nobody sends it. Revoked means that it was in
-    // `links` and no longer is: a new link is also missing there until the next poll. So the effect
-    // returns the link's id while it is listed, and gets that back as `listed_before`.
-    Effect::new(move |listed_before: Option<Option<String>>| {
-        let id = created.get()?.ok()?.id;
-        if links.get().iter().flatten().any(|link| link.id == id) {
-            return Some(id);
-        }
-
-        if listed_before.flatten() == Some(id) {
-            created.set(None);
-        }
-        None
-    });
+    hide_when_revoked(created, links);
 
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
@@ -223,6 +209,27 @@ fn ShareForm(
         </form>
         {live(result)}
     }
+}
+
+/// Hides the `created` link once it is revoked, so that nobody sends it. Revoked means that it was
+/// in `links` and no longer is: a new link is also missing there until the next poll.
+fn hide_when_revoked(
+    created: RwSignal<Option<fetch::ApiResult<ReportLink>>>,
+    links: Memo<Option<Vec<ReportLinkInfo>>>,
+) {
+    let listed_id = StoredValue::new(None::<String>);
+    Effect::new(move |_| {
+        let listed_before = listed_id.get_value();
+        listed_id.set_value(None);
+        let Some(Ok(ReportLink { id, .. })) = created.get() else { return };
+
+        let is_listed = links.get().unwrap_or_default().iter().any(|link| link.id == id);
+        if is_listed {
+            listed_id.set_value(Some(id));
+        } else if listed_before == Some(id) {
+            created.set(None);
+        }
+    });
 }
 
 #[component]

@@ -18,6 +18,13 @@ use crate::logic::route::Route;
 use crate::logic::words;
 use crate::logic::words::Tone;
 
+/// What a search has found, and the text that it was for.
+#[derive(Clone)]
+struct Searched {
+    found: FoundKeys,
+    text: String,
+}
+
 /// The dialog.
 #[component]
 pub(crate) fn SearchDialog(app: App) -> impl IntoView {
@@ -43,46 +50,22 @@ fn SearchForm(
     linked: Option<String>,
 ) -> impl IntoView {
     let busy = RwSignal::new(false);
-    let response = RwSignal::new(None::<fetch::ApiResult<(FoundKeys, String)>>);
+    let response = RwSignal::new(None::<fetch::ApiResult<Searched>>);
     let text = RwSignal::new(String::new());
 
-    let search = move || {
-        busy.set(true);
-        let text = text.get_untracked().trim().to_owned();
-        leptos::task::spawn_local(async move {
-            let body = FindKeys { text: text.clone(), client: None, namespace: None };
-            let result = fetch::post::<FoundKeys>("/keys/find", &body).await;
-            // `try_set` hands the value back if the signal was dropped with its dialog.
-            let is_dialog_closed = busy.try_set(false).is_some();
-            if is_dialog_closed {
-                return;
-            }
-
-            match result {
-                Ok(found) => match key_to_open(&found, &text) {
-                    Some(identity) => open_key(app, identity, text),
-                    None => response.set(Some(Ok((found, text)))),
-                },
-                Err(failure) => {
-                    app.check_session(&failure);
-                    response.set(Some(Err(failure)));
-                }
-            }
-        });
-    };
     if let Some(name) = linked {
         text.set(name);
-        search();
+        search(app, &text.get_untracked(), busy, response);
     }
 
     let on_submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        search();
+        search(app, &text.get_untracked(), busy, response);
     };
     let is_disabled = move || busy.get() || text.with(|text| text.trim().is_empty());
-    let results = move || {
+    let shown_response = move || {
         response.get().map(|response| match response {
-            Ok((found, text)) => results(&found, &text),
+            Ok(Searched { found, text }) => results(&found, &text),
             Err(failure) => view! { <FailureAlert failure /> }.into_any(),
         })
     };
@@ -102,13 +85,44 @@ fn SearchForm(
                     bind:value=text
                 />
             </label>
-            {live(results)}
+            {live(shown_response)}
             <div class="buttons">
                 <button type="button" on:click=move |_| app.search_open.set(false)>"Cancel"</button>
                 <button type="submit" class="primary" disabled=is_disabled>"Find"</button>
             </div>
         </form>
     }
+}
+
+/// Searches for `text`. Opens the page of a single match, and otherwise sets `response`.
+fn search(
+    app: App,
+    text: &str,
+    busy: RwSignal<bool>,
+    response: RwSignal<Option<fetch::ApiResult<Searched>>>,
+) {
+    busy.set(true);
+    let text = text.trim().to_owned();
+    leptos::task::spawn_local(async move {
+        let body = FindKeys { text: text.clone(), client: None, namespace: None };
+        let result = fetch::post::<FoundKeys>("/keys/find", &body).await;
+        // `try_set` hands the value back if the signal was dropped with its dialog.
+        let is_dialog_closed = busy.try_set(false).is_some();
+        if is_dialog_closed {
+            return;
+        }
+
+        match result {
+            Ok(found) => match key_to_open(&found, &text) {
+                Some(identity) => open_key(app, identity, text),
+                None => response.set(Some(Ok(Searched { found, text }))),
+            },
+            Err(failure) => {
+                app.check_session(&failure);
+                response.set(Some(Err(failure)));
+            }
+        }
+    });
 }
 
 /// The identity of the key whose page opens at once. `None` if the list of results is needed: there

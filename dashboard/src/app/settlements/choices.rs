@@ -92,45 +92,11 @@ fn SheetField(draft: Draft) -> impl IntoView {
     })
 }
 
-/// How a line of the file names its order. The choice is stored as a template, in which `{column}`
-/// stands for the line's cell in that column.
+/// How a line of the file names its order.
 #[component]
 fn OrderFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
-    let mut options = vec![Choice::new("", "Choose\u{2026}")];
-    options.extend(columns.iter().map(|column| Choice::new(&template_of(column), column)));
-
-    let template = Memo::new(move |_| draft.choices.with(|choices| choices.template.clone()));
-    let plain_templates: Vec<_> = options.iter().map(|option| option.value.clone()).collect();
-    // A template that is more than one column, such as `order-{order}`, gets an extra option. The
-    // server has guessed it, or a developer has written it.
-    let pattern =
-        Memo::new(move |_| Some(template.get()).filter(|text| !plain_templates.contains(text)));
-
-    let column = move || {
-        let mut options = options.clone();
-        options.extend(pattern.get().map(|pattern| Choice::plain(&pattern)));
-        let choose = move |text| draft.choices.update(|choices| choices.template = text);
-        view! {
-            <SelectField
-                label="Order column"
-                options
-                value=move || template.get()
-                on_change=choose
-            />
-        }
-    };
-
+    let column = order_column_field(draft, &columns);
     let by = Memo::new(move |_| draft.choices.with(|choices| choices.by));
-    let by_name = move || {
-        let found = NAMES.into_iter().find(|(name, _)| *name == by.get());
-        found.map(|(_, text)| text.to_owned()).unwrap_or_default()
-    };
-    let set_by = move |chosen: String| {
-        let found = NAMES.into_iter().find(|(_, text)| *text == chosen);
-        draft.choices.update(|choices| choices.by = found.map(|(by, _)| by).unwrap_or_default());
-    };
-    let names = NAMES.map(|(_, text)| Choice::plain(text)).into();
-
     let recommendation = move || match by.get() {
         MatchBy::UpstreamKey => {
             "The upstream key names exactly one request, so this match is exact."
@@ -148,8 +114,8 @@ fn OrderFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
         <fieldset id="settle-keys">
             <legend>"Which order is each line about?"</legend>
             <div class="filters">
-                {live(column)}
-                <SelectField label="That column has" options=names value=by_name on_change=set_by />
+                {column}
+                {match_by_field(draft, by)}
                 {text_field(draft, "Only this client (optional)", |choices| &mut choices.client)}
                 {text_field(draft, "Only this rule (optional)", |choices| &mut choices.rule)}
             </div>
@@ -168,6 +134,53 @@ fn OrderFields(draft: Draft, columns: Vec<String>) -> impl IntoView {
             <MissingWarning draft choice=MissingChoice::ClientOrRule />
         </fieldset>
     }
+}
+
+/// The dropdown for the column that names the order. The choice is stored as a template, in which
+/// `{column}` stands for the line's cell in that column.
+fn order_column_field(draft: Draft, columns: &[String]) -> AnyView {
+    let mut options = vec![Choice::new("", "Choose\u{2026}")];
+    options.extend(columns.iter().map(|column| Choice::new(&template_of(column), column)));
+
+    let template = Memo::new(move |_| draft.choices.with(|choices| choices.template.clone()));
+    let plain_templates: Vec<_> = options.iter().map(|option| option.value.clone()).collect();
+    // A template that is more than one column, such as `order-{order}`, gets an extra option. The
+    // server has guessed it, or a developer has written it.
+    let custom_template = Memo::new(move |_| {
+        let template = template.get();
+        if plain_templates.contains(&template) { None } else { Some(template) }
+    });
+
+    live(move || {
+        let mut options = options.clone();
+        if let Some(custom_template) = custom_template.get() {
+            options.push(Choice::plain(&custom_template));
+        }
+        let choose = move |text| draft.choices.update(|choices| choices.template = text);
+        view! {
+            <SelectField
+                label="Order column"
+                options
+                value=move || template.get()
+                on_change=choose
+            />
+        }
+    })
+}
+
+/// The dropdown for which of a key's names the order column has. An option's value is its text.
+fn match_by_field(draft: Draft, by: Memo<MatchBy>) -> AnyView {
+    let options = NAMES.map(|(_, text)| Choice::plain(text)).into();
+    let value = move || {
+        let found = NAMES.into_iter().find(|(name, _)| *name == by.get());
+        found.map(|(_, text)| text.to_owned()).unwrap_or_default()
+    };
+    let on_change = move |chosen: String| {
+        let found = NAMES.into_iter().find(|(_, text)| *text == chosen);
+        draft.choices.update(|choices| choices.by = found.map(|(by, _)| by).unwrap_or_default());
+    };
+
+    view! { <SelectField label="That column has" options value on_change /> }.into_any()
 }
 
 /// The column with the result, and what each of its values means.

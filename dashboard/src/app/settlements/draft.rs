@@ -189,23 +189,31 @@ impl Draft {
                 Some(Previewing::Unwanted) | None => return,
             }
 
-            self.error.set(response.as_ref().err().cloned().map(DraftError::Preview));
-            let mut preview = match response {
-                Ok(preview) => preview,
-                Err(failure) => return self.app.check_session(&failure),
-            };
-            if let Some(csv) = preview.csv.take() {
-                dom::save_file(&derived_file_name(&name, "preview"), &csv);
-            }
-
-            let is_first = self.preview.with_untracked(Option::is_none);
-            self.app.announce(preview.summary.join(" "));
-            self.choices.set(preview.choices.clone());
-            self.preview.set(Some(preview));
-            if is_first {
-                self.go_to(Step::Meaning);
+            match response {
+                Ok(preview) => self.show_preview(preview, &name),
+                Err(failure) => {
+                    self.error.set(Some(DraftError::Preview(failure.clone())));
+                    self.app.check_session(&failure);
+                }
             }
         });
+    }
+
+    /// Shows the `preview` of the file `name`, and saves its table if it has one. A file's first
+    /// preview leads on to step 2.
+    fn show_preview(self, mut preview: SettlementPreview, name: &str) {
+        self.error.set(None);
+        if let Some(csv) = preview.csv.take() {
+            dom::save_file(&derived_file_name(name, "preview"), &csv);
+        }
+
+        let is_first = self.preview.with_untracked(Option::is_none);
+        self.app.announce(preview.summary.join(" "));
+        self.choices.set(preview.choices.clone());
+        self.preview.set(Some(preview));
+        if is_first {
+            self.go_to(Step::Meaning);
+        }
     }
 
     /// Starts the server's job that makes the changes of the last preview, and returns to step 1.
@@ -228,18 +236,22 @@ impl Draft {
                 self.app.check_session(&failure);
                 return self.error.set(Some(DraftError::Start(failure)));
             }
-            self.error.set(None);
-            self.preview.set(None);
-            self.reason.set(String::new());
-            self.step.set(Step::File);
-
-            self.app.announce("Started. You can close this page.");
-            // Otherwise the browser would not report the same file again.
-            if let Some(input) = document().get_element_by_id("settle-file") {
-                input.unchecked_into::<HtmlInputElement>().set_value("");
-            }
-            dom::focus("settlements");
+            self.reset_after_start();
         });
+    }
+
+    fn reset_after_start(self) {
+        self.error.set(None);
+        self.preview.set(None);
+        self.reason.set(String::new());
+        self.step.set(Step::File);
+
+        self.app.announce("Started. You can close this page.");
+        // Otherwise the browser would not report the same file again.
+        if let Some(input) = document().get_element_by_id("settle-file") {
+            input.unchecked_into::<HtmlInputElement>().set_value("");
+        }
+        dom::focus("settlements");
     }
 }
 

@@ -25,17 +25,7 @@ pub(super) fn Settlements(
     data: Data<SettlementList>,
 ) -> impl IntoView {
     let app = confirming.app;
-
-    // The server's event stream does not report progress, so poll for it.
-    let follow_progress = move || {
-        let is_paused = poll.connection.with_untracked(|state| state.is_paused(Pause::Wanted));
-        let settlements = untrack(|| all(data));
-        let is_running = settlements.iter().any(|each| each.state == SettlementState::Running);
-        if is_running && !is_paused && !dom::is_hidden() {
-            poll.refresh();
-        }
-    };
-    on_change(move || app.second.get(), follow_progress);
+    on_change(move || app.second.get(), move || refresh_if_running(poll, data));
 
     // Cards are drawn once, so that their buttons keep the focus.
     let ids = Memo::new(move |_| Vec::from_iter(all(data).into_iter().map(|each| each.id)));
@@ -60,6 +50,16 @@ pub(super) fn Settlements(
     }
 }
 
+/// Polls for the progress of a running settlement, which the server's event stream does not report.
+fn refresh_if_running(poll: Poll, data: Data<SettlementList>) {
+    let is_paused = poll.connection.with_untracked(|state| state.is_paused(Pause::Wanted));
+    let settlements = untrack(|| all(data));
+    let is_running = settlements.iter().any(|each| each.state == SettlementState::Running);
+    if is_running && !is_paused && !dom::is_hidden() {
+        poll.refresh();
+    }
+}
+
 fn all(data: Data<SettlementList>) -> Vec<Settlement> {
     data.get().map(|list| list.settlements).unwrap_or_default()
 }
@@ -79,26 +79,14 @@ fn SettlementCard(
     current: Memo<Settlement>,
 ) -> impl IntoView {
     let app = confirming.app;
-    let Settlement { id, name, is_selection, reason, started_at_us, changes, .. } = initial;
+    let delete = delete_question(&initial);
+    let Settlement { id, name, reason, started_at_us, changes, .. } = initial;
     let state = Memo::new(move |_| current.get().state);
     let last_failure = RwSignal::new(None::<Failure>);
     on_change(move || state.get(), move || app.announce(current.get_untracked().summary));
     let runs = move || state.get() == SettlementState::Running;
 
     let result = format!("{}{PREFIX}/settlements/{id}/result", dom::base());
-    let delete = Question {
-        action: "Delete",
-        title: if is_selection {
-            "Delete this selection".to_owned()
-        } else {
-            format!("Delete the settlement of {name}")
-        },
-        consequence: "This deletes the stored lines and their results, so download the result \
-                      first if you need it. The keys stay as they are, and the audit log keeps \
-                      its entries.",
-        path: format!("/settlements/{id}/delete"),
-        body: RequestBody::Empty,
-    };
 
     let stop_or_continue = move |_| {
         let path = format!("/settlements/{id}/{}", if untrack(runs) { "stop" } else { "continue" });
@@ -144,5 +132,23 @@ fn SettlementCard(
                 <span hidden=runs><ConfirmButton confirming class="quiet" question=delete /></span>
             </div>
         </div>
+    }
+}
+
+fn delete_question(Settlement { id, name, is_selection, .. }: &Settlement) -> Question {
+    let title = if *is_selection {
+        "Delete this selection".to_owned()
+    } else {
+        format!("Delete the settlement of {name}")
+    };
+
+    Question {
+        action: "Delete",
+        title,
+        consequence: "This deletes the stored lines and their results, so download the result \
+                      first if you need it. The keys stay as they are, and the audit log keeps \
+                      its entries.",
+        path: format!("/settlements/{id}/delete"),
+        body: RequestBody::Empty,
     }
 }

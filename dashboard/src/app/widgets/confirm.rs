@@ -112,12 +112,12 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
 
         busy.set(true);
         leptos::task::spawn_local(async move {
-            let ended = send(question, reason).await;
+            let result = send(question, reason).await;
             // `try_set` hands the value back if the signal was dropped with its page.
             let is_page_open = busy.try_set(false).is_none();
             if is_page_open {
-                confirming.open.set(ended.is_err());
-                failure.try_set(ended.err());
+                confirming.open.set(result.is_err());
+                failure.try_set(result.err());
                 poll.refresh();
             }
         });
@@ -148,6 +148,7 @@ fn ConfirmForm(confirming: Confirming, busy: RwSignal<bool>, poll: Poll) -> impl
         </form>
     }
 }
+
 /// Asks whether the payment can still succeed. Only "No" allows reopening: a customer who has only
 /// left the bank's page can come back, and a reopened order would then be paid twice.
 #[component]
@@ -184,29 +185,27 @@ fn CanStillSucceed(
 }
 
 /// Posts the confirmed request with the operator's `reason`.
-async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::ApiResult<Ended> {
+async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::ApiResult<()> {
     match body {
-        RequestBody::Empty => fetch::post(&path, &()).await,
-        RequestBody::Reason => fetch::post(&path, &EndAccess { reason }).await,
+        RequestBody::Empty => post(&path, &()).await,
+        RequestBody::Reason => post(&path, &EndAccess { reason }).await,
         RequestBody::Duplicates { ids } => {
             fetch::post::<CheckedDuplicates>(&path, &CheckDuplicates { ids, reason }).await?;
-            Ok(Ended { _id: IgnoredAny })
+            Ok(())
         }
-        RequestBody::Proposal { id } => {
-            fetch::post(&path, &EndProposal { proposal: id, reason }).await
-        }
+        RequestBody::Proposal { id } => post(&path, &EndProposal { proposal: id, reason }).await,
         RequestBody::Reopen { identity, failed } => {
-            ended_if_done(fetch::post(&path, &failed.reopening(&identity, reason)).await?)
+            check_reopening(fetch::post(&path, &failed.reopening(&identity, reason)).await?)
         }
     }
 }
 
 /// Turns the result of a reopening into success or failure. A refusal keeps the dialog open, with
 /// its reason. "Needs approval" counts as success, because the key's page then shows the proposal.
-fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult<Ended> {
+fn check_reopening(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult<()> {
     let status = outcome.or_unknown().status();
     if status == 200 || outcome == OperationOutcome::NeedsApproval {
-        return Ok(Ended { _id: IgnoredAny });
+        return Ok(());
     }
 
     Err(Failure::Problem(Box::new(Problem {
@@ -218,6 +217,12 @@ fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult
         subcode: None,
         request: String::new(),
     })))
+}
+
+/// Posts `body`, and checks only that the response is a success.
+async fn post(path: &str, body: &impl serde::Serialize) -> fetch::ApiResult<()> {
+    fetch::post::<Ended>(path, body).await?;
+    Ok(())
 }
 
 /// A successful response. Only its `id` is required: `fetch` ignores the HTTP status, so the `id`

@@ -22,10 +22,7 @@ pub(super) fn Results(app: App) -> impl IntoView {
     let acting = app.acting;
     let results = &acting.results.get_untracked();
 
-    // Some doubts end by themselves after a wait. Any other needs an operator's decision.
-    let needs_person =
-        |result: &Operated| !result.doubts.is_empty() && doubt_ends_at_us(result).is_none();
-    let advice = results.iter().any(needs_person).then(|| view! {
+    let advice = results.iter().any(needs_operator).then(|| view! {
         <p>
             "A selection never overrides a doubt. Open each of the keys in doubt, and decide it on \
              its own page."
@@ -64,27 +61,16 @@ pub(super) fn Results(app: App) -> impl IntoView {
     }
 }
 
+/// Some doubts end by themselves after a wait. Any other needs an operator's decision.
+fn needs_operator(result: &Operated) -> bool {
+    !result.doubts.is_empty() && doubt_ends_at_us(result).is_none()
+}
+
 /// One line for a `group` of equal results.
 fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
     let first = *group.first()?;
     let (outcome, tone) = words::result(first);
-
-    let detail = if let Some(at_us) = group.iter().copied().filter_map(doubt_ends_at_us).max() {
-        let wait = move || time::wait(at_us, app.store_now());
-        view! {
-            <p>
-                "The service may still be working. "{live(wait)}
-                " Then check your provider, and try again."
-            </p>
-        }
-        .into_any()
-    } else if first.doubts.is_empty() {
-        // The details in a group can name different expiry times. Then only the CSV file has them.
-        let is_shared = group.iter().all(|result| result.detail == first.detail);
-        view! { <p>{is_shared.then(|| with_local_times(&first.detail))}</p> }.into_any()
-    } else {
-        doubts::list(&first.doubts)
-    };
+    let detail = explanation(app, first, group);
 
     let (name, names) = if group.len() == 1 {
         (link(first), None)
@@ -102,6 +88,28 @@ fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
         </li>
     };
     Some(row.into_any())
+}
+
+/// The text for a `group` that begins with `first`: how long to wait, the doubts, or the server's
+/// detail.
+fn explanation(app: App, first: &Operated, group: &[&Operated]) -> AnyView {
+    if let Some(at_us) = group.iter().copied().filter_map(doubt_ends_at_us).max() {
+        let wait = move || time::wait(at_us, app.store_now());
+        return view! {
+            <p>
+                "The service may still be working. "{live(wait)}
+                " Then check your provider, and try again."
+            </p>
+        }
+        .into_any();
+    }
+    if !first.doubts.is_empty() {
+        return doubts::list(&first.doubts);
+    }
+
+    // The details in a group can name different expiry times. Then only the CSV file has them.
+    let is_shared = group.iter().all(|result| result.detail == first.detail);
+    view! { <p>{is_shared.then(|| with_local_times(&first.detail))}</p> }.into_any()
 }
 
 fn link(result: &Operated) -> AnyView {

@@ -86,21 +86,7 @@ fn tick_box(app: App, doubt: Doubt) -> AnyView {
     let fact = fact(app, &doubt, may_run_until_us);
     let link = other_key_link(&doubt);
     let is_ticked = acting.overrides.with_untracked(|overrides| overrides.is_ticked(&doubt));
-
-    // If you are approving another operator's proposal, and its author did not override this doubt,
-    // then your override needs an approval of its own. The note says so.
-    let unseen_by = acting
-        .proposal
-        .get_untracked()
-        .filter(|proposal| proposal.despite.iter().all(|kind| doubt.kind != *kind));
-    let unseen = unseen_by.map(|proposal| {
-        let text = format!(
-            "{} did not override this doubt. If you do, another operator has to approve your \
-             change.",
-            proposal.actor
-        );
-        view! { <small>{text}</small> }
-    });
+    let unseen = approval_note(app, &doubt);
 
     let toggle = move |event| {
         acting
@@ -124,4 +110,20 @@ fn tick_box(app: App, doubt: Doubt) -> AnyView {
         </div>
     }
     .into_any()
+}
+
+/// If you are approving another operator's proposal, and its author did not override `doubt`, then
+/// your override needs an approval of its own. This note says so.
+fn approval_note(app: App, doubt: &Doubt) -> Option<AnyView> {
+    let proposal = app.acting.proposal.get_untracked()?;
+    let author_overrode = proposal.despite.iter().any(|kind| doubt.kind == *kind);
+    if author_overrode {
+        return None;
+    }
+
+    let text = format!(
+        "{} did not override this doubt. If you do, another operator has to approve your change.",
+        proposal.actor
+    );
+    Some(view! { <small>{text}</small> }.into_any())
 }

@@ -28,7 +28,8 @@ struct Change {
     reason: String,
     force: bool,
     /// For `resolve`: the status and the response to record.
-    result: (u16, Option<SuppliedResponse>),
+    status: u16,
+    response: Option<SuppliedResponse>,
     /// For `keep`.
     days: u32,
 }
@@ -116,25 +117,22 @@ async fn decide_one_key(
     key: &Selected,
 ) -> fetch::ApiResult<Option<Operated>> {
     let status = untrack(|| acting.status());
-    // Each doubt has a checkbox. This is `None` while one is not ticked, and empty if there is no
-    // doubt.
-    let kinds_if_all_ticked = || acting.overrides.with_untracked(|boxes| boxes.despite(status));
-    let show = |doubts: &[Doubt]| acting.overrides.update(|boxes| boxes.add_late(status, doubts));
 
-    if kinds_if_all_ticked().is_some_and(|kinds| !kinds.is_empty()) {
+    let overrides_a_doubt = ticked_kinds(acting, status).is_some_and(|kinds| !kinds.is_empty());
+    if overrides_a_doubt {
         // The request overrides doubts by their kind, so a tick for one payment would also cover a
         // second payment that you have not seen. Read the doubts again: a new doubt gets an empty
         // checkbox, and stops the request.
         let detail: KeyDetail = fetch::get(&format!("/keys/{}", key.identity)).await?;
-        show(detail.doubts.against(status));
+        add_checkboxes(acting, status, detail.doubts.against(status));
     }
 
-    if let Some(despite) = kinds_if_all_ticked() {
+    if let Some(despite) = ticked_kinds(acting, status) {
         let result = change.send_one(action, key, despite).await?;
         if result.doubts.is_empty() {
             return Ok(Some(result));
         }
-        show(&result.doubts);
+        add_checkboxes(acting, status, &result.doubts);
     }
 
     acting.has_met_new_doubt.set(true);
@@ -142,12 +140,22 @@ async fn decide_one_key(
     Ok(None)
 }
 
+/// The kinds of the doubts against the decision, which records `status` if it is a resolve. `None`
+/// while a doubt's checkbox is not ticked, and empty if there is no doubt.
+fn ticked_kinds(acting: Acting, status: Option<u16>) -> Option<Vec<DoubtKind>> {
+    acting.overrides.with_untracked(|overrides| overrides.despite(status))
+}
+
+fn add_checkboxes(acting: Acting, status: Option<u16>, doubts: &[Doubt]) {
+    acting.overrides.update(|overrides| overrides.add_late(status, doubts));
+}
+
 // === impl Change ===
 
 impl Change {
     fn from_form(acting: Acting) -> Self {
         // An approval records the proposed result, not what is in the fields.
-        let result = match acting.proposal.get_untracked() {
+        let (status, response) = match acting.proposal.get_untracked() {
             Some(Proposal { status: Some(status), response, .. }) => (status, response),
             _ => acting.supplied.result(),
         };
@@ -156,7 +164,8 @@ impl Change {
             task: acting.task.get_untracked(),
             reason: acting.reason.get_untracked().trim().to_owned(),
             force: acting.force.get_untracked(),
-            result,
+            status,
+            response,
             days: keep::valid_days(&acting.days.get_untracked()).unwrap_or_default(),
         }
     }
@@ -168,7 +177,8 @@ impl Change {
         match self.task {
             Task::Decide(KeyAction::Release) => Some(SelectionChange::Release { force }),
             Task::Decide(KeyAction::Resolve) => {
-                let (status, response) = self.result.clone();
+                let status = self.status;
+                let response = self.response.clone();
                 Some(SelectionChange::Resolve { force, status, response })
             }
             Task::Decide(KeyAction::Delete) => None,
@@ -187,7 +197,8 @@ impl Change {
                 fetch::post("/keys/release", &BulkRelease { keys, reason, force }).await?
             }
             Task::Decide(KeyAction::Resolve) => {
-                let (status, response) = self.result.clone();
+                let status = self.status;
+                let response = self.response.clone();
                 let body = BulkResolve { keys, reason, force, status, response };
                 fetch::post("/keys/resolve", &body).await?
             }
@@ -222,7 +233,8 @@ impl Change {
                 fetch::post(&path, &Release { seen, reason, force, despite }).await
             }
             KeyAction::Resolve => {
-                let (status, response) = self.result.clone();
+                let status = self.status;
+                let response = self.response.clone();
                 fetch::post(&path, &Resolve { seen, reason, force, status, response, despite })
                     .await
             }

@@ -41,10 +41,11 @@ impl Supplied {
 
     /// Whether the fields can be sent. Clients fail to parse an empty body that has a content type.
     pub(super) fn fits(self, action: KeyAction) -> bool {
-        let is_blank = |field: RwSignal<String>| field.with(|text| text.trim().is_empty());
-        let is_complete =
-            !self.replays.get() || is_blank(self.content_type) || !is_blank(self.body);
-        action != KeyAction::Resolve || is_complete && self.number().is_some()
+        let lacks_body = self.replays.get() && !is_blank(self.content_type) && is_blank(self.body);
+        if action != KeyAction::Resolve {
+            return true;
+        }
+        !lacks_body && self.number().is_some()
     }
 
     /// The status, and the response if there is one.
@@ -63,6 +64,10 @@ impl Supplied {
 
         (status, Some(SuppliedResponse { headers, body: self.body.get_untracked() }))
     }
+}
+
+fn is_blank(field: RwSignal<String>) -> bool {
+    field.with(|text| text.trim().is_empty())
 }
 
 /// The status to record, and the response that retries get.

@@ -113,11 +113,7 @@ impl Page {
     fn show(self, mut detail: KeyDetail) {
         self.app.sync_clock(detail.now_us);
 
-        // Replace the lease's time left, which differs in each response, with the time of its end.
-        if let Some(left) = detail.summary.lease_left_us.as_mut() {
-            *left = left.saturating_add(detail.now_us) / LEASE_STEP_US * LEASE_STEP_US;
-        }
-        detail.now_us = 0;
+        remove_current_time(&mut detail);
         if self.detail.with_untracked(|before| before.as_ref() == Some(&detail)) {
             return;
         }
@@ -143,6 +139,16 @@ impl Page {
 /// The end of a lease is rounded down to this. It is computed from two clock readings, so it varies
 /// a little between responses.
 const LEASE_STEP_US: u64 = 500_000;
+
+/// Takes out what differs in each response: sets `now_us` to 0, and replaces the lease's time left
+/// with the time of its end.
+fn remove_current_time(detail: &mut KeyDetail) {
+    if let Some(left_us) = detail.summary.lease_left_us {
+        let end_us = left_us.saturating_add(detail.now_us);
+        detail.summary.lease_left_us = Some(end_us - end_us % LEASE_STEP_US);
+    }
+    detail.now_us = 0;
+}
 
 /// The key's name, or the beginning of the identity while that is loading.
 fn name(page: Page, identity: &str) -> String {

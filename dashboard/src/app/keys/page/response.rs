@@ -3,7 +3,9 @@
 //! The response is encrypted with the client's idempotency key, so the operator has to enter that
 //! key, except for an order. Each view is in the audit log.
 
-use latchkey_api::keys::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
+use latchkey_api::keys::{
+    HeaderLine, KeyDetail, OpenResponse, OpenedResponse, StoredBody, StoredResponse,
+};
 use leptos::prelude::*;
 
 use super::Page;
@@ -23,20 +25,30 @@ enum Content {
     Failed(Failure),
 }
 
+/// What the card depends on. It is redrawn when this changes.
+#[derive(Clone, PartialEq)]
+struct Card {
+    stored: StoredResponse,
+    is_order: bool,
+    /// Rises with each attempt. So an order's next try redraws the card, which hides the opened
+    /// response of the try before.
+    fence: u64,
+}
+
+impl Card {
+    fn of(detail: &KeyDetail) -> Option<Self> {
+        let key = &detail.summary;
+        Some(Self { stored: detail.response.clone()?, is_order: key.is_order, fence: key.fence })
+    }
+}
+
 /// The response, if there is one.
 #[component]
 pub(super) fn ResponseCard(page: Page, identity: String) -> impl IntoView {
-    // The fence rises with each attempt. It is part of the memo, so that an order's next try
-    // redraws the card, which hides the opened response of the try before.
-    let stored = Memo::new(move |_| {
-        page.detail.with(|detail| {
-            let detail = detail.as_ref()?;
-            Some((detail.response.clone()?, detail.summary.is_order, detail.summary.fence))
-        })
-    });
+    let card = Memo::new(move |_| page.detail.with(|detail| Card::of(detail.as_ref()?)));
 
     live(move || {
-        let (stored, is_order, _fence) = stored.get()?;
+        let Card { stored, is_order, .. } = card.get()?;
         let origin = origin(page, &stored);
         Some(view! {
             <section id="response" class="card" aria-labelledby="response-title">

@@ -23,44 +23,14 @@ pub(super) fn Tries(page: Page) -> impl IntoView {
     let count = Memo::new(move |_| tries.with(Vec::len));
     let shows_all = RwSignal::new(false);
 
-    let table = move || {
-        let most = if shows_all.get() { usize::MAX } else { FOLDED_MAX };
-        let rows: Vec<_> =
-            tries.with(|all| orders::latest(all, most).into_iter().rev().map(row).collect());
-        view! {
-            <table>
-                <thead>
-                    <tr>
-                        <th scope="col">"Try"</th>
-                        <th scope="col">"Began"</th>
-                        <th scope="col">"Result"</th>
-                        <th scope="col">"Status"</th>
-                        <th scope="col">"Upstream key"</th>
-                    </tr>
-                </thead>
-                <tbody>{rows}</tbody>
-            </table>
-        }
-    };
-
     live(move || {
         let count = count.get();
-        let unfold = (count > FOLDED_MAX).then(|| {
-            view! {
-                <div class="buttons start">
-                    <button
-                        type="button"
-                        class="small"
-                        id="all-tries"
-                        aria-expanded=move || shows_all.get().to_string()
-                        on:click=move |_| shows_all.update(|shows| *shows = !*shows)
-                    >
-                        {format!("Show all {count} tries")}
-                    </button>
-                </div>
-            }
-        });
-        (count > 1).then(|| view! {
+        if count <= 1 {
+            return None;
+        }
+
+        let unfold = (count > FOLDED_MAX).then(|| unfold_button(count, shows_all));
+        Some(view! {
             <section class="card" id="tries" aria-labelledby="tries-title">
                 <h2 id="tries-title">"Tries of this order"</h2>
                 <p class="faint">
@@ -68,12 +38,50 @@ pub(super) fn Tries(page: Page) -> impl IntoView {
                      try."
                 </p>
                 <div class="table-scroll" role="region" aria-label="Tries" tabindex="0">
-                    {live(table)}
+                    {live(move || table(tries, shows_all))}
                 </div>
                 {unfold}
             </section>
         })
     })
+}
+
+fn table(tries: Memo<Vec<OrderTry>>, shows_all: RwSignal<bool>) -> AnyView {
+    let most = if shows_all.get() { usize::MAX } else { FOLDED_MAX };
+    let rows: Vec<_> =
+        tries.with(|all| orders::latest(all, most).into_iter().rev().map(row).collect());
+    view! {
+        <table>
+            <thead>
+                <tr>
+                    <th scope="col">"Try"</th>
+                    <th scope="col">"Began"</th>
+                    <th scope="col">"Result"</th>
+                    <th scope="col">"Status"</th>
+                    <th scope="col">"Upstream key"</th>
+                </tr>
+            </thead>
+            <tbody>{rows}</tbody>
+        </table>
+    }
+    .into_any()
+}
+
+fn unfold_button(count: usize, shows_all: RwSignal<bool>) -> AnyView {
+    view! {
+        <div class="buttons start">
+            <button
+                type="button"
+                class="small"
+                id="all-tries"
+                aria-expanded=move || shows_all.get().to_string()
+                on:click=move |_| shows_all.update(|shows| *shows = !*shows)
+            >
+                {format!("Show all {count} tries")}
+            </button>
+        </div>
+    }
+    .into_any()
 }
 
 fn row(order_try: &OrderTry) -> AnyView {

@@ -34,8 +34,7 @@ impl Recent {
         query: StatisticsQuery,
         statistics_of: fn(&mut T) -> &mut Statistics,
     ) -> ApiResult<T> {
-        let before = self.0.try_update_value(Option::take).flatten();
-        let before = before.filter(|(asked, _)| *asked == query).map(|(_, before)| before);
+        let before = self.take_if_for(&query);
 
         let new =
             StatisticsQuery { spans_from_s: before.as_ref().map(new_from_s), ..query.clone() };
@@ -47,5 +46,11 @@ impl Recent {
         // The page may be closed by now.
         self.0.try_set_value(Some((query, statistics_of(&mut now).clone())));
         Ok(now)
+    }
+
+    /// Empties the cache, and returns its statistics if they are for `query`.
+    fn take_if_for(self, query: &StatisticsQuery) -> Option<Statistics> {
+        let (cached_query, statistics) = self.0.try_update_value(Option::take).flatten()?;
+        if cached_query == *query { Some(statistics) } else { None }
     }
 }
