@@ -148,12 +148,15 @@ impl Connection {
     #[must_use]
     pub fn is_due(&self, now: u64) -> bool {
         let Some(ended) = self.ended_at else { return true };
-        self.wanted_now || self.pauses.is_empty() && now >= ended.saturating_add(self.pause_ms())
+        if self.wanted_now {
+            return true;
+        }
+        self.pauses.is_empty() && now >= ended.saturating_add(self.interval_ms())
     }
 
     /// How long to wait after the last request. Temporary failures double the wait each time, and
     /// any other failure gets the longest wait at once.
-    fn pause_ms(&self) -> u64 {
+    fn interval_ms(&self) -> u64 {
         match &self.failed {
             None if self.has_news => self.every_ms.min(SHOWN_EVERY_MS),
             None if self.is_connected => self.every_ms.saturating_mul(CONNECTED_FACTOR),

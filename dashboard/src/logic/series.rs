@@ -66,15 +66,7 @@ pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -
     let step_s = width_s * spans_per_point;
     let count = length_s.div_ceil(step_s).min(POINTS_MAX);
 
-    // Servers up to 0.5.0 stored no `results` (what each client got), so these are derived from the
-    // other sums of old spans. A span counts as old if it ends well before the first span with
-    // results. A later span without results only waits for its gateway's report.
-    let first_results_s = statistics
-        .spans
-        .iter()
-        .find(|span| !span.sums.results.is_empty())
-        .map_or(to_s, |span| span.start_s);
-
+    let first_results_s = first_results_s(statistics);
     let mut sums = vec![Sums::default(); usize::try_from(count).unwrap_or(0)];
     for span in statistics.spans.iter().filter(|span| rule.is_none_or(|rule| span.rule == rule)) {
         let Some(offset_s) = span.start_s.checked_sub(from_s) else { continue };
@@ -82,13 +74,23 @@ pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -
         let Some(point) = sums.get_mut(index) else { continue };
 
         let mut span_sums = span.sums.clone();
-        if span.start_s + width_s + REPORT_DELAY_S <= first_results_s {
+        // Servers up to 0.5.0 stored no `results` (what each client got), so derive them from the
+        // other sums. A span is that old if it ends well before the first span with results. A
+        // later span without results only waits for its gateway's report.
+        let is_from_old_server = span.start_s + width_s + REPORT_DELAY_S <= first_results_s;
+        if is_from_old_server {
             span_sums.derive_missing_results();
         }
         point.join(&span_sums);
     }
 
     Points { from_s, step_s, sums }
+}
+
+/// The start of the first span that has `results`, or else the end of the window.
+fn first_results_s(statistics: &Statistics) -> u64 {
+    let first = statistics.spans.iter().find(|span| !span.sums.results.is_empty());
+    first.map_or(statistics.to_s, |span| span.start_s)
 }
 
 /// All that happened, over all clients in `statistics`, and over all rules unless one is asked for.
@@ -127,11 +129,19 @@ pub const fn rate(number: u64, requests: u64) -> u64 {
 /// `number` as a percentage of `requests`. A small share is never shown as none.
 #[must_use]
 pub fn share(number: u64, requests: u64) -> String {
-    match rate(number, requests) {
-        _ if number > 0 && number.saturating_mul(1_000) < requests => "< 0.1 %".to_owned(),
-        thousandths @ ..100 => percent(thousandths),
-        _ => format!("{} %", number.saturating_mul(100).saturating_add(requests / 2) / requests),
+    let is_below_a_thousandth = number > 0 && number.saturating_mul(1_000) < requests;
+    if is_below_a_thousandth {
+        return "< 0.1 %".to_owned();
     }
+
+    // Below 10 %, show one decimal.
+    let thousandths = rate(number, requests);
+    if thousandths < 100 {
+        return percent(thousandths);
+    }
+
+    let hundredths = number.saturating_mul(100).saturating_add(requests / 2) / requests;
+    format!("{hundredths} %")
 }
 
 /// An SVG path with a bar for each of `numbers`, 4 units apart and up to 24 high.

@@ -89,11 +89,18 @@ pub fn replace_times(text: &str, write: impl Fn(&str) -> Option<String>) -> Stri
 
 /// The start of `text`, if it has one of [`TIME_FORMS`].
 fn time_at_start(text: &str) -> Option<&str> {
-    let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();
-    TIME_FORMS.into_iter().find_map(|form| {
-        let start = text.get(..form.len())?;
-        start.bytes().zip(form.bytes()).all(fits).then_some(start)
-    })
+    for form in TIME_FORMS {
+        if let Some(start) = text.get(..form.len())
+            && start.bytes().zip(form.bytes()).all(|(byte, wanted)| fits_form(byte, wanted))
+        {
+            return Some(start);
+        }
+    }
+    None
+}
+
+const fn fits_form(byte: u8, wanted: u8) -> bool {
+    if wanted == b'0' { byte.is_ascii_digit() } else { byte == wanted }
 }
 
 #[cfg(test)]

@@ -101,18 +101,14 @@ impl Plot {
     pub(super) fn times(self, svg: &mut String, chart: &Chart, to_local: ToLocal) {
         let length_s = chart.step_s * self.points;
         let width = self.right() - LEFT;
-        let fits = |apart_s: &u64| width * apart_s >= TIME_WIDTH * length_s;
-        let apart_s = TIMES_S.into_iter().find(fits).unwrap_or(10 * DAY_S);
+        let apart_s = label_distance_s(length_s, width);
 
         let zone = chart.zone(to_local);
         let zone_x = LEFT - 28;
         let y = BOTTOM + 18;
         let _ = write!(svg, r#"<text class="y" x="{zone_x}" y="{y}">{zone}</text>"#);
 
-        // Labels belong at round local times, and these shift if clocks change within the chart. So
-        // test candidates that are `every_s` apart. Zones differ by multiples of 15 minutes, so for
-        // labels an hour or more apart, those are the only candidates.
-        let every_s = if apart_s >= 3_600 { 900 } else { apart_s.min(60) };
+        let every_s = candidate_distance_s(apart_s);
         let first_s = chart.from_s.next_multiple_of(every_s);
         let every_s = usize::try_from(every_s).unwrap_or(60);
         for at_s in (first_s..chart.from_s + length_s).step_by(every_s) {
@@ -133,6 +129,25 @@ fn height_at(chart: &Chart, index: usize) -> u64 {
         Shape::Stacked => values.sum(),
         Shape::Lines => values.max().copied().unwrap_or(0),
     }
+}
+
+/// The shortest round time between two labels at which they fit, in a plot that is `width` pixels
+/// wide and covers `length_s`.
+fn label_distance_s(length_s: u64, width: u64) -> u64 {
+    for apart_s in TIMES_S {
+        if width * apart_s >= TIME_WIDTH * length_s {
+            return apart_s;
+        }
+    }
+    10 * DAY_S
+}
+
+/// The step between the times that are tested for a label, if labels are `apart_s` apart.
+///
+/// Labels belong at round local times, and these shift if clocks change within the chart. Zones
+/// differ by multiples of 15 minutes, so for labels an hour or more apart, that step is enough.
+fn candidate_distance_s(apart_s: u64) -> u64 {
+    if apart_s >= 3_600 { 900 } else { apart_s.min(60) }
 }
 
 /// The day at midnight of a long chart. Otherwise the time, with seconds only if labels need them.

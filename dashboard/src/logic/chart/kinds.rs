@@ -63,12 +63,7 @@ const CODE_SERIES: [u8; 5] = [7, 3, 5, 2, 4];
 /// The errors that clients got: the most frequent codes, and all others together.
 #[must_use]
 pub fn errors(points: &Points) -> Chart {
-    let total =
-        |result: &RequestResult| points.sums.iter().map(|sums| sums.count_of(*result)).sum::<u64>();
-    let codes =
-        RequestResult::ALL.into_iter().filter(|result| result.is_error() && total(result) > 0);
-    let mut codes = most_first(codes.collect(), total);
-    codes.truncate(CODE_SERIES.len());
+    let codes = most_frequent_errors(points);
 
     let mut layers = Vec::new();
     for (code, number) in codes.iter().zip(CODE_SERIES) {
@@ -88,22 +83,41 @@ pub fn errors(points: &Points) -> Chart {
     Chart { layers, ..chart(points, Shape::Stacked, Unit::Count, &[]) }
 }
 
+/// The errors that have occurred most often, at most one for each of [`CODE_SERIES`].
+fn most_frequent_errors(points: &Points) -> Vec<RequestResult> {
+    let mut occurred = Vec::new();
+    for result in RequestResult::ALL {
+        if result.is_error() && total_of(points, result) > 0 {
+            occurred.push(result);
+        }
+    }
+
+    let mut most_frequent = most_first(occurred, |result| total_of(points, *result));
+    most_frequent.truncate(CODE_SERIES.len());
+    most_frequent
+}
+
+fn total_of(points: &Points, result: RequestResult) -> u64 {
+    points.sums.iter().map(|sums| sums.count_of(result)).sum()
+}
+
 /// Requests that rules only observed.
 #[must_use]
 pub fn observed(points: &Points) -> Chart {
-    let series: [Series; 3] =
-        [
-            ("Ran twice", 7, |sums| Some(sums.observed.ran_twice())),
-            ("Would reject or block", 3, |sums| {
-                Some(sums.observed.would_reject() + sums.observed.blocked)
-            }),
-            ("Others", 1, |Sums { observed, .. }| {
-                Some(observed.requests.saturating_sub(
-                    observed.ran_twice() + observed.would_reject() + observed.blocked,
-                ))
-            }),
-        ];
+    let series: [Series; 3] = [
+        ("Ran twice", 7, |sums| Some(sums.observed.ran_twice())),
+        ("Would reject or block", 3, |sums| Some(would_stop(sums))),
+        ("Others", 1, |sums| Some(other_observed(sums))),
+    ];
     chart(points, Shape::Stacked, Unit::Count, &series)
+}
+
+fn would_stop(sums: &Sums) -> u64 {
+    sums.observed.would_reject() + sums.observed.blocked
+}
+
+fn other_observed(sums: &Sums) -> u64 {
+    sums.observed.requests.saturating_sub(sums.observed.ran_twice() + would_stop(sums))
 }
 
 /// Retries that budgets allowed and rejected.
