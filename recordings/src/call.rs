@@ -75,7 +75,9 @@ fn outermost_fields(selections: &str) -> Vec<&str> {
     let mut fields = Vec::new();
     let mut depth = 0;
     for token in selections.split_inclusive(is_delimiter) {
-        if depth == 0 && !token.starts_with(is_delimiter) && !token.ends_with(':') {
+        let is_name = !token.starts_with(is_delimiter);
+        let is_alias = token.ends_with(':');
+        if depth == 0 && is_name && !is_alias {
             fields.push(token.trim_end_matches(is_delimiter));
         }
         match token.chars().last() {
@@ -122,14 +124,20 @@ pub(crate) fn template(path: &str, secrets: &Secrets) -> PathTemplate {
 /// Whether a segment of a path is a name, and neither an id nor a secret.
 fn is_fixed_segment(segment: &str, secrets: &Secrets) -> bool {
     let decoded = decoded(segment);
-    // A segment in capitals alone is taken for an order's code, and one with a space for a buyer's
-    // text.
-    let is_name = reads_like_words(&decoded)
-        && !decoded.contains(' ')
-        && !secrets.are_in(segment)
-        && !segment.contains(['=', '&'])
-        && !segment.bytes().all(|byte| byte.is_ascii_uppercase());
-    (is_name || is_words(segment.as_bytes())) && !secrets.are_in(&decoded)
+    if secrets.are_in(&decoded) {
+        return false;
+    }
+    if is_words(segment.as_bytes()) {
+        return true;
+    }
+
+    let may_be_order_code = segment.bytes().all(|byte| byte.is_ascii_uppercase());
+    let may_be_buyers_text = decoded.contains(' ');
+    let has_parameters = segment.contains(['=', '&']);
+    if may_be_order_code || may_be_buyers_text || has_parameters {
+        return false;
+    }
+    reads_like_words(&decoded) && !secrets.are_in(segment)
 }
 
 /// Hides a buyer's details in `path`: `/rates/York` gives `/rates/{id}` if `York` is among the

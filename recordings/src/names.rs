@@ -63,12 +63,12 @@ type Comparison = fn(&[&Request]) -> Vec<String>;
 /// The ways to divide a group, in order. Values are compared three times, because an RPC call can
 /// name a service, a model and its method in three parts.
 const COMPARISONS: [Comparison; 6] = [
-    |group| own_parts(group, "header:"),
-    |group| own_values(group, Round::First),
-    |group| own_values(group, Round::Later),
-    |group| own_values(group, Round::Later),
-    |group| own_parts(group, "body:"),
-    |group| own_parts(group, ""),
+    |group| label_by_presence(group, "header:"),
+    |group| label_by_value(group, Round::First),
+    |group| label_by_value(group, Round::Later),
+    |group| label_by_value(group, Round::Later),
+    |group| label_by_presence(group, "body:"),
+    |group| label_by_presence(group, ""),
 ];
 
 /// Which of the comparisons of values is running.
@@ -165,7 +165,9 @@ impl Request {
         let mut query = Vec::new();
         for (part, value) in &self.parts {
             let parameter = spelled_out(part, value).unwrap_or_else(|| part.clone());
-            query.extend(parameter.strip_prefix("query:").map(str::to_owned));
+            if let Some(parameter) = parameter.strip_prefix("query:") {
+                query.push(parameter.to_owned());
+            }
         }
         query.sort_by_key(|parameter| !parameter.contains('='));
         query.truncate(SHOWN_NAMES_MAX);
@@ -177,14 +179,19 @@ impl Request {
 }
 
 /// The names of each request's parts that begin with `prefix`, and that not all requests have.
-fn own_parts(group: &[&Request], prefix: &str) -> Vec<String> {
-    let values = grouped(group.iter().flat_map(|request| &request.parts));
-    let is_own = |part: &&String| part.starts_with(prefix) && values[*part].len() < group.len();
+fn label_by_presence(group: &[&Request], prefix: &str) -> Vec<String> {
+    let values_by_part = grouped(group.iter().flat_map(|request| &request.parts));
 
     let mut labels = Vec::new();
     for request in group {
-        let own = request.parts.keys().filter(is_own).filter(|part| !is_argument(part));
-        let names: Vec<_> = own.take(SHOWN_NAMES_MAX).map(String::as_str).collect();
+        let mut names = Vec::new();
+        for part in request.parts.keys() {
+            let is_in_all_requests = values_by_part[part].len() == group.len();
+            if part.starts_with(prefix) && !is_in_all_requests && !is_argument(part) {
+                names.push(part.as_str());
+            }
+        }
+        names.truncate(SHOWN_NAMES_MAX);
         labels.push(names.join(", "));
     }
     labels
@@ -210,28 +217,22 @@ fn spelled_out(part: &str, value: &str) -> Option<String> {
 
 /// Labels each request with its value of the one part that most likely chooses the action. All
 /// labels are empty if no part qualifies.
-fn own_values(group: &[&Request], round: Round) -> Vec<String> {
+fn label_by_value(group: &[&Request], round: Round) -> Vec<String> {
     let has_failure = group.iter().any(|request| request.has_failed);
 
     let mut candidates = Vec::new();
     for (part, values) in grouped(group.iter().flat_map(|request| &request.parts)) {
-        let distinct = Vec::from_iter(BTreeSet::from_iter(values.iter().copied()));
-        let words = distinct.iter().filter(|value| reads_like_words(value)).count();
-        let is_id = part.starts_with("path:");
-        // A part can choose the action if most of its values are words, if its values come back
-        // like the steps of a checkout, or if it has a name such as `action` and a few repeating
-        // values.
-        let are_words = words > 1 && 2 * words > distinct.len() && !is_id;
-        let are_steps =
-            alternate(&values) && (distinct.len() <= STEPS_MAX || (has_failure && !is_id));
-        let selects = is_selector(part) && (2..values.len()).contains(&distinct.len());
         // Arguments would split the list into too many names. So one counts only if most requests
         // have it, and only in the first round or in a group with a failure, which may be a
         // decline.
-        let may_be_argument =
-            (round == Round::First || has_failure) && 2 * values.len() > group.len();
+        let is_in_most_requests = 2 * values.len() > group.len();
+        let accepts_argument = is_in_most_requests && (round == Round::First || has_failure);
+        if is_argument(part) && !accepts_argument {
+            continue;
+        }
 
-        if (are_words || are_steps || selects) && (may_be_argument || !is_argument(part)) {
+        let distinct = Vec::from_iter(BTreeSet::from_iter(values.iter().copied()));
+        if may_choose_action(part, &values, &distinct, has_failure) {
             candidates.push(Candidate {
                 is_no_argument: !is_argument(part),
                 is_selector: is_selector(part),
@@ -245,6 +246,30 @@ fn own_values(group: &[&Request], round: Round) -> Vec<String> {
 
     let Some(best) = candidates.into_iter().max() else { return vec![String::new(); group.len()] };
     group.iter().map(|request| best.label(request).unwrap_or_default()).collect()
+}
+
+/// `values` has the part's value in each request, in order, and `distinct` has each value once.
+fn may_choose_action(
+    part: &str,
+    values: &[&String],
+    distinct: &[&String],
+    has_failure: bool,
+) -> bool {
+    let is_id = part.starts_with("path:");
+
+    let words = distinct.iter().filter(|value| reads_like_words(value)).count();
+    let are_mostly_words = words > 1 && 2 * words > distinct.len();
+    if are_mostly_words && !is_id {
+        return true;
+    }
+
+    let may_be_steps = distinct.len() <= STEPS_MAX || (has_failure && !is_id);
+    if may_be_steps && alternate(values) {
+        return true;
+    }
+
+    let has_repeated_value = distinct.len() < values.len();
+    is_selector(part) && distinct.len() > 1 && has_repeated_value
 }
 
 /// A part that may choose the action. The greatest is the likeliest, so the fields' order matters.

@@ -26,6 +26,9 @@ const FEATURES_MAX: usize = 64;
 /// How many names and values of a URL's query are read.
 const QUERY_PIECES_MAX: usize = 32;
 
+/// The feature of a part whose value does not count.
+const PRESENCE_ONLY: &str = "";
+
 /// The parts of a response that say how its request has ended.
 #[derive(Default)]
 pub(crate) struct ResponseKind {
@@ -63,13 +66,16 @@ impl ResponseKind {
     pub(crate) fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a str> {
         let names: BTreeSet<_> =
             self.features.keys().chain(other.features.keys()).map(String::as_str).collect();
-        let is_known = |name: &&str| (self.has_body && other.has_body) || !name.starts_with("body");
-        names
-            .into_iter()
-            .rev()
-            .filter(is_known)
-            .filter(|name| self.features.get(*name) != other.features.get(*name))
-            .collect()
+        let has_both_bodies = self.has_body && other.has_body;
+
+        let mut differences = Vec::new();
+        for name in names.into_iter().rev() {
+            let is_comparable = has_both_bodies || !name.starts_with("body");
+            if is_comparable && self.features.get(name) != other.features.get(name) {
+                differences.push(name);
+            }
+        }
+        differences
     }
 }
 
@@ -80,20 +86,20 @@ fn reports_failure(part: &str, value: &str, feature: &str) -> bool {
     is_set && (is_error || has_any(feature, FAILURE_WORDS))
 }
 
-/// What is compared of a part: its value, an empty text if only its presence counts, or `None` if
-/// the part is ignored.
+/// What is compared of a part: its value, or [`PRESENCE_ONLY`]. `None` if the part is ignored.
 fn feature(part: &str, value: &str, call: &Call, typed: &Typed) -> Option<String> {
     let is_outermost = !part.contains('.');
     // In capitals, a word can be an order's code.
     let is_word = is_identifier(value) && value.starts_with(char::is_lowercase);
     match part {
         "status" => Some(value.to_owned()),
-        "header:location" => Some(page_of(value, call)),
+        "header:location" => Some(url_words(value, call)),
         _ if !part.starts_with("body:") => None,
-        _ if has_any(last_name(part), "redirect") => Some(page_of(value, call)),
+        _ if has_any(last_name(part), "redirect") => Some(url_words(value, call)),
         _ if is_result(part, value) => Some(value.to_owned()),
         _ if is_outermost && is_word && !typed.is_in(value) => Some(value.to_owned()),
-        _ => (is_outermost || has_any(part, FAILURE_WORDS)).then(String::new),
+        _ if is_outermost || has_any(part, FAILURE_WORDS) => Some(PRESENCE_ONLY.to_owned()),
+        _ => None,
     }
 }
 
@@ -121,10 +127,17 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
 
 /// The words of a URL, joined, without what differs between two orders. A word in capitals alone
 /// can be an order's code, so it stays only if it names a failure.
-fn page_of(address: &str, call: &Call) -> String {
+fn url_words(address: &str, call: &Call) -> String {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let template = template(path, &call.secrets).path;
     let pieces = template.split('/').chain(query.split(['&', '=']).take(QUERY_PIECES_MAX));
-    let words = pieces.filter(|piece| reads_like_words(piece));
-    words.filter(|word| *word != word.to_uppercase() || has_any(word, FAILURE_WORDS)).collect()
+
+    let mut words = String::new();
+    for word in pieces.filter(|piece| reads_like_words(piece)) {
+        let is_in_capitals = word == word.to_uppercase();
+        if !is_in_capitals || has_any(word, FAILURE_WORDS) {
+            words.push_str(word);
+        }
+    }
+    words
 }

@@ -83,6 +83,12 @@ struct RawPair<'a> {
     file_name: Scalar<'a>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Direction {
+    Request,
+    Response,
+}
+
 /// Parses the entry at position `number` of the file. `None` if no gateway would have seen the
 /// request, as with a `data:` URL or a page from the browser's cache.
 pub(super) fn read(
@@ -111,12 +117,12 @@ pub(super) fn read(
         scheme,
         host,
         target,
-        request: entry.request.head("cookie"),
+        request: entry.request.head(Direction::Request),
         status: raw_response.final_status(),
         is_status_assumed: false,
         is_from_worker: raw_response.via_worker.text() == "true"
             || entry.fetch_type.text() == "Service Worker",
-        response: raw_response.head("set-cookie"),
+        response: raw_response.head(Direction::Response),
     };
     if let Some(status) = raw_response.assumed_status(&exchange.response) {
         exchange.status = Some(status);
@@ -191,12 +197,25 @@ impl RawMessage<'_> {
         has_text.then_some(200)
     }
 
-    /// The message's headers, without a body. `cookie_header` is `cookie` for a request, and
-    /// `set-cookie` for a response.
+    /// The message's headers, without a body.
     ///
     /// HAR's members `cookies`, `redirectURL` and `mimeType` repeat headers, and fill in for
     /// missing ones.
-    fn head(&self, cookie_header: &str) -> Message {
+    fn head(&self, direction: Direction) -> Message {
+        let mut message = self.recorded_headers();
+        self.normalize_cookies(&mut message, direction);
+        message.add_missing("location", self.redirect_url.text());
+
+        let media_type = self.content.as_ref().map(|body| body.mime_type.text());
+        if let Some(media_type) = media_type
+            && media_type.contains('/')
+        {
+            message.add_missing("content-type", media_type);
+        }
+        message
+    }
+
+    fn recorded_headers(&self) -> Message {
         let mut message = Message::default();
         for header in &self.headers.0 {
             let name = header.name.text().to_ascii_lowercase();
@@ -212,42 +231,48 @@ impl RawMessage<'_> {
                 );
             }
         }
+        message
+    }
 
+    /// Gives a request one `cookie` header, and a response one `set-cookie` for each cookie.
+    fn normalize_cookies(&self, message: &mut Message, direction: Direction) {
+        let cookie_header = match direction {
+            Direction::Request => "cookie",
+            Direction::Response => "set-cookie",
+        };
         let lines = message.headers.extract_if(.., |(name, _)| name == cookie_header);
         let mut cookies: Vec<_> = lines.map(|(_, line)| line).collect();
-        // Use the member `cookies` if the headers have none, or too few. Safari joins all
-        // `Set-Cookie` lines with commas, and they cannot be split again, because dates have commas
-        // too.
-        if cookies.is_empty()
-            || (cookie_header == "set-cookie" && cookies.len() < self.cookies.0.len())
-        {
+
+        // Safari joins all `Set-Cookie` lines with commas, and they cannot be split again, because
+        // dates have commas too.
+        let are_joined = direction == Direction::Response && cookies.len() < self.cookies.0.len();
+        if cookies.is_empty() || are_joined {
             let line = |pair: &RawPair<'_>| format!("{}={}", pair.name.text(), pair.value.text());
             cookies = self.cookies.0.iter().map(line).collect();
         }
-        if cookie_header == "cookie" {
-            message.add_missing("cookie", cookies.join("; "));
+
+        if direction == Direction::Request {
+            message.add_missing(cookie_header, cookies.join("; "));
         } else {
             message.headers.extend(cookies.into_iter().map(|line| (cookie_header.into(), line)));
         }
+    }
 
-        message.add_missing("location", self.redirect_url.text());
-        let media_type = self.content.as_ref().map(|body| body.mime_type.text());
-        let media_type = media_type.filter(|text| text.contains('/'));
-        message.add_missing("content-type", media_type.unwrap_or_default());
-        message
+    /// Whether the real message had a body, whatever the recording has kept of it.
+    fn expects_body(&self, raw: &RawBody<'_>, head: &Message) -> bool {
+        if let Some(length) = head.header("content-length") {
+            return length != "0";
+        }
+
+        let size = raw.size.number().max(self.body_size.number());
+        size > 0 || ["json", "form"].iter().any(|kind| head.content_type().contains(kind))
     }
 
     /// Sets the body of `message`, and removes the headers that no longer describe it.
     fn add_body(&self, message: &mut Message) {
         let empty = RawBody::default();
         let raw = self.content.as_ref().unwrap_or(&empty);
-        let expects_body = match message.header("content-length") {
-            Some(length) => length != "0",
-            None => {
-                raw.size.number().max(self.body_size.number()) > 0
-                    || ["json", "form"].iter().any(|kind| message.content_type().contains(kind))
-            }
-        };
+        let expects_body = self.expects_body(raw, message);
 
         let is_base64 = raw.encoding.text().eq_ignore_ascii_case("base64");
         // `None` means that there was a body, which the recording lacks: its text is unreadable, or
@@ -257,7 +282,8 @@ impl RawMessage<'_> {
             Some(text) if !text.is_empty() => Some(text),
             _ if !raw.params.0.is_empty() => Some(form(&raw.params.0, message)),
             None if raw.text.is_present() => None,
-            Some(_) | None => (!expects_body).then(Vec::new),
+            _ if expects_body => None,
+            _ => Some(Vec::new()),
         };
 
         // Exporters decompress a body, and keep its header.

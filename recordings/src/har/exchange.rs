@@ -52,20 +52,29 @@ impl Exchange {
 
     /// Whether the browser itself has sent the request, for a page's file or as a preflight.
     pub(crate) fn is_asset(&self) -> bool {
+        self.method == "OPTIONS" || (self.method == "GET" && self.is_for_file())
+    }
+
+    /// Whether the request is for a picture, a style sheet, a script or the like.
+    fn is_for_file(&self) -> bool {
         let content_type = self.response.content_type();
         let (path, query) = self.path_and_query();
         let purpose = self.request.header("sec-fetch-dest");
 
-        // A call can end in `.js`, or return JavaScript, as with JSONP.
-        // `Sec-Fetch-Dest: empty` marks a script's own call, as with `fetch`.
-        let is_script = (path.strip_suffix(".js").is_some() && !content_type.contains("json"))
-            || (content_type.contains("javascript") && query.is_empty());
-        let is_file = matches!(purpose, Some("image" | "style" | "font"))
-            || [".css", ".map", ".ico", ".woff2"].iter().any(|end| path.ends_with(end))
-            || ASSETS.iter().any(|kind| content_type.contains(kind))
-            || (is_script && purpose != Some("empty") && !query.contains("callback="));
+        let has_file_purpose = matches!(purpose, Some("image" | "style" | "font"));
+        let has_file_name =
+            [".css", ".map", ".ico", ".woff2"].iter().any(|end| path.ends_with(end));
+        let has_file_type = ASSETS.iter().any(|kind| content_type.contains(kind));
+        if has_file_purpose || has_file_name || has_file_type {
+            return true;
+        }
 
-        self.method == "OPTIONS" || (self.method == "GET" && is_file)
+        // An API call can end in `.js` too, or return JavaScript, as with JSONP.
+        // `Sec-Fetch-Dest: empty` marks a script's own call, as with `fetch`.
+        let is_api_call = purpose == Some("empty") || query.contains("callback=");
+        let has_script_name = path.strip_suffix(".js").is_some() && !content_type.contains("json");
+        let has_script_type = content_type.contains("javascript") && query.is_empty();
+        !is_api_call && (has_script_name || has_script_type)
     }
 
     /// Whether the request seems to do more than fetch a page, and so may be a payment. A `GET`

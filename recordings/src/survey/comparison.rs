@@ -5,7 +5,7 @@
 //! the browser's recording. `latchkey check --requests` prints the results, to help write a rule.
 
 use std::cmp::Reverse;
-use std::iter::repeat;
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -26,18 +26,14 @@ pub(super) struct SameParts {
 /// Finds the parts that have one value in several requests, such as an order's number in entries 3
 /// and 5. Those shared by the most requests, in their first group, come first.
 pub(super) fn same_parts(samples: &[Sample]) -> Vec<SameParts> {
-    // For each part, find the groups of entries in which it has one value.
-    let values =
-        samples.iter().flat_map(|sample| sample.request_hashes.iter().zip(repeat(sample.entry)));
-    let repeated = grouped(values).into_iter().filter(|(_, entries)| entries.len() > 1);
-    let mut by_part = grouped(repeated.map(|((name, _), entries)| (name.clone(), entries)));
-    for groups in by_part.values_mut() {
+    let mut parts_by_groups = BTreeMap::<Vec<Vec<usize>>, Vec<String>>::new();
+    for (part, mut groups) in groups_by_part(samples) {
         groups.sort();
+        parts_by_groups.entry(groups).or_default().push(part.to_owned());
     }
 
-    // List the parts with the same groups together.
     let mut all = Vec::new();
-    for (entries, mut parts) in grouped(by_part.into_iter().map(|(name, groups)| (groups, name))) {
+    for (entries, mut parts) in parts_by_groups {
         // Cookies come first, and fields of the body last, with the nested ones at the very end.
         parts.sort_by_key(|name| {
             (!name.starts_with("cookie:"), name.starts_with("body:"), name.contains('.'))
@@ -48,45 +44,39 @@ pub(super) fn same_parts(samples: &[Sample]) -> Vec<SameParts> {
     all
 }
 
+/// For each part of the requests, the groups of two or more entries in which it has one value.
+fn groups_by_part(samples: &[Sample]) -> BTreeMap<&str, Vec<Vec<usize>>> {
+    let mut entries_by_value = BTreeMap::<(&str, u64), Vec<usize>>::new();
+    for sample in samples {
+        for (part, hash) in &sample.request_hashes {
+            entries_by_value.entry((part.as_str(), *hash)).or_default().push(sample.entry);
+        }
+    }
+
+    let mut groups = BTreeMap::<&str, Vec<Vec<usize>>>::new();
+    for ((part, _), entries) in entries_by_value {
+        if entries.len() > 1 {
+            groups.entry(part).or_default().push(entries);
+        }
+    }
+    groups
+}
+
 /// Gives each sample a condition, for a rule's `outcomes`, with the parts in which the responses
 /// differ. Returns no samples if all responses are alike.
-///
-/// In `Sample::response`, a value that must not be printed is `{"present": …}`, with a hash or
-/// null.
 pub(super) fn differing(mut samples: Vec<Sample>) -> Vec<Sample> {
     let mut do_differ = false;
     for (name, values) in grouped(samples.iter().flat_map(|sample| sample.response.clone())) {
-        let is_field = name.starts_with("body:");
-        // If the recording lacks a response's body, a field of it is unknown, and not absent.
-        let is_known = |sample: &Sample| !(sample.lacks_body && is_field);
-        let known = samples.iter().filter(|sample| is_known(sample)).count();
-        let is_always_present = values.len() == known;
-        let is_constant = values.iter().all(|value| *value == values[0]);
-        if is_always_present && is_constant {
+        let part = ResponsePart::new(name, values, &samples);
+        if part.is_always_present && part.is_constant {
             continue;
         }
-        do_differ = true;
 
-        // A value that is the same wherever it appears, as in each receipt, can be the buyer's town
-        // or state. So show only that it is present.
-        let is_private = is_constant && !is_about_outcome(&name, &values[0]);
+        do_differ = true;
         for sample in &mut samples {
-            let condition = match sample.response.get(&name) {
-                None if !is_known(sample) => continue,
-                None => json!({"present": false}),
-                // A value with `present` is hidden. All responses have this part, so a rule with
-                // the condition `{"present": true}` would fit the others too. Number the values
-                // instead.
-                Some(value) if is_always_present && value.get("present").is_some() => {
-                    let number = values.iter().take_while(|other| *other != value).count() + 1;
-                    json!(format!("{HIDDEN} #{number}"))
-                }
-                Some(value) if is_private || value.get("present").is_some() => {
-                    json!({"present": true})
-                }
-                Some(value) => value.clone(),
-            };
-            sample.condition.insert(name.clone(), condition);
+            if let Some(condition) = part.condition_for(sample) {
+                sample.condition.insert(part.name.clone(), condition);
+            }
         }
     }
     if !do_differ {
@@ -98,6 +88,52 @@ pub(super) fn differing(mut samples: Vec<Sample>) -> Vec<Sample> {
         samples[index].also_fits = others.map(|other| other.entry).collect();
     }
     samples
+}
+
+/// One part of the responses, across all samples.
+struct ResponsePart {
+    name: String,
+    /// From each response that has the part. There is at least one.
+    values: Vec<Value>,
+    is_always_present: bool,
+    is_constant: bool,
+}
+
+impl ResponsePart {
+    fn new(name: String, values: Vec<Value>, samples: &[Sample]) -> Self {
+        let recorded = samples.iter().filter(|sample| is_recorded(&name, sample)).count();
+        let is_always_present = values.len() == recorded;
+        let is_constant = values.iter().all(|value| *value == values[0]);
+        Self { name, values, is_always_present, is_constant }
+    }
+
+    /// What the condition of `sample` says about this part. `None` if the recording cannot tell.
+    fn condition_for(&self, sample: &Sample) -> Option<Value> {
+        let Some(value) = sample.response.get(&self.name) else {
+            return is_recorded(&self.name, sample).then(|| json!({"present": false}));
+        };
+
+        // A sample has `{"present": …}` in place of a value that must not be printed.
+        let is_hidden = value.get("present").is_some();
+        if is_hidden && self.is_always_present {
+            // `{"present": true}` would fit the other responses too. Number the values instead.
+            let number = self.values.iter().take_while(|other| *other != value).count() + 1;
+            return Some(json!(format!("{HIDDEN} #{number}")));
+        }
+
+        // A value that is the same wherever it appears, as in each receipt, can be the buyer's town
+        // or state. So show only that it is present.
+        let is_private = self.is_constant && !is_about_outcome(&self.name, &self.values[0]);
+        if is_hidden || is_private {
+            return Some(json!({"present": true}));
+        }
+        Some(value.clone())
+    }
+}
+
+/// If the recording lacks a response's body, a field of it is unknown, and not absent.
+fn is_recorded(part: &str, sample: &Sample) -> bool {
+    !(sample.lacks_body && part.starts_with("body:"))
 }
 
 /// Whether a part says how its request has ended, and so is no detail of the buyer.

@@ -28,13 +28,13 @@ pub(super) fn on(
         return Some(json!(value == "true"));
     }
     if part == "header:location" {
-        return address(on_own_host(value, &exchange.host), secrets, typed);
+        return url_condition(on_own_host(value, &exchange.host), secrets, typed);
     }
     if is_secret_part(part) {
         return None;
     }
     if value.starts_with('/') || value.contains("://") {
-        return address(value, secrets, typed);
+        return url_condition(value, secrets, typed);
     }
     if secrets.are_in(value) || printable(value) != value {
         return None;
@@ -49,12 +49,8 @@ pub(super) fn on(
         return Some(json!({"contains": failure_word}));
     }
 
-    // Show a word only if it is unlikely to describe the buyer. So be stricter with nested fields,
-    // where a receipt has such details, and with a GET, which can read the buyer's profile.
-    let is_word = is_public(part, value) || (!part.contains('.') && reads_like_words(value));
-    let is_shown = matches!(value, "" | "0" | "00")
-        || is_result
-        || (exchange.method != "GET" && is_word && !typed.is_in(value));
+    let is_empty_or_zero = matches!(value, "" | "0" | "00");
+    let is_shown = is_empty_or_zero || is_result || is_public_word(part, value, exchange, typed);
     if !is_shown {
         return None;
     }
@@ -66,6 +62,18 @@ pub(super) fn on(
     }
 }
 
+/// Whether `value` is a word that is unlikely to describe the buyer.
+fn is_public_word(part: &str, value: &str, exchange: &Exchange, typed: &Typed) -> bool {
+    // A GET can read the buyer's profile.
+    if exchange.method == "GET" || typed.is_in(value) {
+        return false;
+    }
+
+    // Be stricter with nested fields, where a receipt has the buyer's details.
+    let is_nested = part.contains('.');
+    is_public(part, value) || (!is_nested && reads_like_words(value))
+}
+
 /// The text of a part that the conditions of other responses are tried on.
 pub(super) fn compared_text(part: &str, value: &str, exchange: &Exchange) -> String {
     let text = if part == "header:location" { on_own_host(value, &exchange.host) } else { value };
@@ -74,13 +82,18 @@ pub(super) fn compared_text(part: &str, value: &str, exchange: &Exchange) -> Str
 
 /// Shortens a URL at the request's own `host` to its path, as a condition on `Location` writes it.
 fn on_own_host<'a>(address: &'a str, host: &str) -> &'a str {
-    let path = address.split_once("//").and_then(|(_, rest)| rest.strip_prefix(host));
-    path.filter(|path| path.starts_with('/')).unwrap_or(address)
+    if let Some((_, after_scheme)) = address.split_once("//")
+        && let Some(path) = after_scheme.strip_prefix(host)
+        && path.starts_with('/')
+    {
+        return path;
+    }
+    address
 }
 
 /// The condition for a URL or a path: all of it, or a prefix that ends before its first id or
 /// private parameter. `None` if no prefix is safe to show.
-fn address(address: &str, secrets: &Secrets, typed: &Typed) -> Option<Value> {
+fn url_condition(address: &str, secrets: &Secrets, typed: &Typed) -> Option<Value> {
     let (page, query) = address.split_once('?').unwrap_or((address, ""));
     // The third slash ends the origin, as in `https://shop.example/`.
     let origin_end = match page.match_indices('/').nth(2) {
@@ -90,7 +103,8 @@ fn address(address: &str, secrets: &Secrets, typed: &Typed) -> Option<Value> {
     let (origin, path) = page.split_at(origin_end);
 
     let template = without_typed(&template(path, secrets).path, typed);
-    let mut shown = format!("{origin}{}", template.split('{').next()?);
+    let before_first_id = template.split('{').next()?;
+    let mut shown = format!("{origin}{before_first_id}");
     if shown == page {
         let pairs = query.split('&').take_while(|pair| is_plain_parameter(pair, typed));
         for (index, pair) in pairs.enumerate() {

@@ -21,15 +21,37 @@ const PARTS_MAX: usize = 8;
 /// A part of a response, and what it must be.
 type Mark<'a> = (&'a str, &'a Value);
 
+/// What a mark demands of its part, from the clearest to the least clear.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Demand {
+    Value,
+    Presence,
+    Absence,
+}
+
+impl Demand {
+    fn of(wanted: &Value) -> Self {
+        match wanted.get("present") {
+            None => Self::Value,
+            Some(Value::Bool(false)) => Self::Absence,
+            Some(_) => Self::Presence,
+        }
+    }
+}
+
 /// One text for each of the `responses`.
 pub(super) fn offers(responses: &[Sample]) -> Vec<String> {
-    let all: Vec<_> = responses.iter().map(|response| marks(response, responses)).collect();
+    let all_marks: Vec<_> = responses.iter().map(|response| marks(response, responses)).collect();
 
     let mut offers = Vec::new();
-    for (response, own) in responses.iter().zip(&all) {
-        let others = responses.iter().zip(&all).filter(|(_, marks)| kind(marks) != kind(own));
-        let others: Vec<_> = others.map(|(other, _)| other).collect();
-        offers.push(offer(response, own, &others));
+    for (response, own_marks) in responses.iter().zip(&all_marks) {
+        let mut of_other_kinds = Vec::new();
+        for (other, other_marks) in responses.iter().zip(&all_marks) {
+            if kind(other_marks) != kind(own_marks) {
+                of_other_kinds.push(other);
+            }
+        }
+        offers.push(offer(response, own_marks, &of_other_kinds));
     }
     offers
 }
@@ -47,8 +69,7 @@ fn offer(response: &Sample, marks: &[Mark<'_>], others: &[&Sample]) -> String {
 
     for length in kind(marks).len()..=marks.len().min(PARTS_MAX) {
         let marks = &marks[..length];
-        let fits = |other: &&Sample| marks.iter().all(|(part, wanted)| other.fits(part, wanted));
-        if !others.iter().any(fits) {
+        if !others.iter().any(|other| fits_all(other, marks)) {
             return condition(marks);
         }
     }
@@ -61,15 +82,18 @@ fn offer(response: &Sample, marks: &[Mark<'_>], others: &[&Sample]) -> String {
     )
 }
 
+fn fits_all(response: &Sample, marks: &[Mark<'_>]) -> bool {
+    marks.iter().all(|(part, wanted)| response.fits(part, wanted))
+}
+
 /// The status, and as few parts as tell `response` from the others, with the clearest first.
 fn marks<'a>(response: &'a Sample, responses: &[Sample]) -> Vec<Mark<'a>> {
     let mut parts = Vec::from_iter(response.condition.iter().filter(|(name, _)| *name != "status"));
     parts.sort_by_key(|&(name, value)| {
-        let is_absent = value.get("present").map(|is_present| is_present == false);
+        let is_hidden = value.to_string().contains(HIDDEN);
         let is_result = is_result(name, value.to_string().trim_matches('"'));
-        // Hidden values go last. Before that: values, then mere presence, then absence. Among
-        // equals, results and short names come first.
-        (value.to_string().contains(HIDDEN), is_absent, !is_result, name.len())
+        // Hidden values go last. Among equal demands, results and short names come first.
+        (is_hidden, Demand::of(value), !is_result, name.len())
     });
 
     // Add each mark that sets `response` apart from one of the responses that are still `alike`.

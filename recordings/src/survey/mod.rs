@@ -138,14 +138,14 @@ impl Action {
     /// seems to have the declined payment.
     fn into_calls(mut self, host: &str, failed: &BTreeSet<usize>) -> Vec<SurveyedCall> {
         // If no response reads like a failure, guess the last sample but one: a decline is followed
-        // by the good card. Entries count from 1, so 0 stands for no decline.
+        // by the good card.
         let last_failure = self.samples.iter().rfind(|sample| failed.contains(&sample.entry));
         let decline = last_failure.or_else(|| self.samples.iter().nth_back(1));
-        let decline_entry = decline.map_or(0, |sample| sample.entry);
+        let decline_entry = decline.map(|sample| sample.entry);
 
         let mut calls = Vec::new();
         for (request, entries) in grouped(self.requests.into_iter()) {
-            let has_decline = entries.contains(&decline_entry);
+            let has_decline = decline_entry.is_some_and(|entry| entries.contains(&entry));
             let samples = if has_decline { take(&mut self.samples) } else { Vec::new() };
             calls.push(SurveyedCall {
                 host: host.to_owned(),

@@ -55,29 +55,20 @@ impl Survey {
             let mut shared_path = None;
             for call in calls {
                 let is_compared = compared.iter().any(|other| other.entries == call.entries);
-                // `rest` is the query or the label after the path. On a shared line, a call with
-                // the same path as the one before shows only that.
-                let path_end = call.request.find(['?', '(']).unwrap_or(0);
-                let (path, rest) = call.request.split_at(path_end);
-
-                text += &if is_compared || layout == Layout::LinePerCall {
-                    format!(
-                        "\n{}: entry {}",
-                        call.request,
-                        list(&call.entries, HEADING_ENTRIES_WIDTH)
-                    )
-                } else {
-                    match shared_path {
-                        Some(before) if before == path => format!("; {rest}"),
-                        Some(_) => format!("; {}", call.request),
-                        None => format!("\n{}", call.request),
-                    }
-                };
-
                 if is_compared {
+                    text += &call.heading();
                     text += &call.comparison();
                     shared_path = None;
+                } else if layout == Layout::LinePerCall {
+                    text += &call.heading();
                 } else {
+                    let path_end = call.request.find(['?', '(']).unwrap_or(0);
+                    let (path, query_or_label) = call.request.split_at(path_end);
+                    text += &match shared_path {
+                        Some(before) if before == path => format!("; {query_or_label}"),
+                        Some(_) => format!("; {}", call.request),
+                        None => format!("\n{}", call.request),
+                    };
                     shared_path = Some(path);
                 }
             }
@@ -109,6 +100,10 @@ impl Survey {
 }
 
 impl SurveyedCall {
+    fn heading(&self) -> String {
+        format!("\n{}: entry {}", self.request, list(&self.entries, HEADING_ENTRIES_WIDTH))
+    }
+
     /// The lines below a call: the parts that its requests share, and a condition for each kind of
     /// response, with the rarest kind first.
     fn comparison(&self) -> String {
@@ -124,11 +119,12 @@ impl SurveyedCall {
         }
 
         let entries = self.responses.iter().map(|response| response.entry);
-        let kinds = marks::offers(&self.responses).into_iter().zip(entries);
-        let mut kinds = Vec::from_iter(grouped(kinds));
+        let conditions = marks::offers(&self.responses);
+        let mut kinds = Vec::from_iter(grouped(conditions.into_iter().zip(entries)));
         kinds.sort_by_key(|(_, entries)| (entries.len(), entries[0]));
-        for (marks, entries) in kinds.iter().take(SHOWN_MAX) {
-            text += &format!("\n  response {}: {marks}", list(entries, COMPARISON_ENTRIES_WIDTH));
+        for (condition, entries) in kinds.iter().take(SHOWN_MAX) {
+            text +=
+                &format!("\n  response {}: {condition}", list(entries, COMPARISON_ENTRIES_WIDTH));
         }
         text
     }

@@ -77,14 +77,9 @@ impl Findings {
     /// Reports requests that narrowly miss the rule, and that seem to be payments.
     fn unguarded_payments(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
         let mut paying = BTreeSet::from_iter(guarded.iter().map(|step| &step.facts.action));
-        // If the guarded calls show no decline, the rule may guard a step before the payment. Then
-        // a call counts as paying if it both fails and succeeds, and comes after the rule's last
-        // request.
+        // If the guarded calls show no decline, the rule may guard a step before the payment.
         if !responses_differ(guarded) {
-            let is_other = |step: &&Step| step.rule.as_ref() != Some(&rule.name);
-            let declining = calls_that_fail_and_succeed(steps.iter().skip_while(is_other));
-            let last_calls = steps.iter().rev().take_while(is_other).map(|step| &step.facts.action);
-            paying.extend(last_calls.filter(|action| declining.contains(action)));
+            paying.extend(later_paying_calls(rule, steps));
         }
 
         let is_nothing_guarded = !steps.iter().any(Step::is_guarded);
@@ -109,42 +104,12 @@ impl Findings {
         let Some(part) = rule.one_at_a_time() else { return };
         let Some(first) = guarded.first() else { return };
 
-        let mut renewed_by_pages = Vec::new();
-        let mut renewed_by_calls = Vec::new();
-        let mut values = BTreeSet::new();
-        // How many different sessions may have appeared so far. A sign-in changes the session once.
-        let mut values_max = 2;
         // Other parts, such as a field of the body, may have unrelated values in other requests.
         let is_on_each_page = matches!(part, Part::Cookie(_) | Part::Header(_));
         let what = format!("has its session in `{part}`, which keeps changing during a purchase");
-
-        for step in steps.iter().filter(|step| step.host == first.host) {
-            let Some(session) = step.facts.sessions.get(&rule.name) else { continue };
-            if step.facts.is_page {
-                renewed_by_pages.push(session.is_renewed);
-            }
-            if step.facts.is_action {
-                renewed_by_calls.push(session.is_renewed);
-            }
-            values.insert(&session.label);
-
-            if step.rule != first.rule {
-                continue;
-            }
-            if is_on_each_page && values.len() > values_max {
-                self.add(SessionChanges, step, &what, None);
-                return;
-            }
-            if step.counts_as_paid() {
-                // Allow a few changes between two purchases, as after a sign-out and a sign-in.
-                values_max = values.len() + 3;
-            }
-        }
-
-        // The other sign is that no page keeps the session. With fewer than two pages, all calls
-        // must renew it too. Two calls are no proof, because they may be a sign-in and a payment.
-        let calls_prove_it = renewed_by_calls.len() > 2 && !renewed_by_calls.contains(&false);
-        if !renewed_by_pages.contains(&false) && (renewed_by_pages.len() > 1 || calls_prove_it) {
+        if is_on_each_page && let Some(step) = step_with_too_many_sessions(rule, first, steps) {
+            self.add(SessionChanges, step, &what, None);
+        } else if is_session_always_renewed(rule, &first.host, steps) {
             self.add(SessionChanges, first, &what, None);
         }
     }
@@ -156,7 +121,7 @@ impl Findings {
             return;
         }
 
-        let mut firsts = BTreeMap::new();
+        let mut first_successes = BTreeMap::new();
         let declining_calls = calls_that_fail_and_succeed(guarded.iter().copied());
         for step in guarded {
             let is_success = step.result == ClientResult::Executed
@@ -177,20 +142,23 @@ impl Findings {
             // Compare each success with the first one of the same call. With a cooldown, compare
             // all calls: they share it, so an earlier call that counts as paid would stop the
             // payment.
-            let action = &step.facts.action;
-            let group = if rule.cooldown_s == 0 { Some(action) } else { None };
-            let first = *firsts.entry(group).or_insert(step);
+            let group = if rule.cooldown_s == 0 { Some(&step.facts.action) } else { None };
+            let first = *first_successes.entry(group).or_insert(step);
+            self.compare_successes(first, step);
+        }
+    }
 
-            let differences = first.facts.response.differences(&step.facts.response);
-            let what = format!("counts as paid like entry {}, but", first.entry);
-            if first.facts.action != *action {
-                let instead = Some("Let the rule guard only calls that pay.");
-                self.add(SuccessesDiffer, step, &format!("{what} is another call"), instead);
-            } else if !differences.is_empty() {
-                let what =
-                    format!("{what} their responses differ in {}", list(&differences, LIST_WIDTH));
-                self.add(SuccessesDiffer, step, &what, None);
-            }
+    /// Warns if two steps that both count as paid are different calls, or got different responses.
+    fn compare_successes(&mut self, first: &Step, step: &Step) {
+        let differences = first.facts.response.differences(&step.facts.response);
+        let what = format!("counts as paid like entry {}, but", first.entry);
+        if first.facts.action != step.facts.action {
+            let instead = Some("Let the rule guard only calls that pay.");
+            self.add(SuccessesDiffer, step, &format!("{what} is another call"), instead);
+        } else if !differences.is_empty() {
+            let what =
+                format!("{what} their responses differ in {}", list(&differences, LIST_WIDTH));
+            self.add(SuccessesDiffer, step, &what, None);
         }
     }
 
@@ -264,6 +232,67 @@ impl Findings {
             self.add(RouteUncertain, step, "may get another route in Envoy, or none", None);
         }
     }
+}
+
+/// The actions that come after the rule's last request, and that seem to pay: since the rule's
+/// first request, they have both failed and succeeded.
+fn later_paying_calls<'a>(rule: &Rule, steps: &'a [Step]) -> Vec<&'a String> {
+    let is_outside_rule = |step: &&Step| step.rule.as_ref() != Some(&rule.name);
+    let since_first_request = steps.iter().skip_while(is_outside_rule);
+    let after_last_request = steps.iter().rev().take_while(is_outside_rule);
+
+    let declining = calls_that_fail_and_succeed(since_first_request);
+    let actions = after_last_request.map(|step| &step.facts.action);
+    actions.filter(|action| declining.contains(action)).collect()
+}
+
+/// The step at which the rule's session has had too many values for one purchase. `first` is the
+/// first step that the rule has guarded.
+fn step_with_too_many_sessions<'a>(
+    rule: &Rule,
+    first: &Step,
+    steps: &'a [Step],
+) -> Option<&'a Step> {
+    let mut values = BTreeSet::new();
+    // How many different sessions may have appeared so far. A sign-in changes the session once.
+    let mut values_max = 2;
+
+    for step in steps.iter().filter(|step| step.host == first.host) {
+        let Some(session) = step.facts.sessions.get(&rule.name) else { continue };
+        values.insert(&session.label);
+
+        if step.rule != first.rule {
+            continue;
+        }
+        if values.len() > values_max {
+            return Some(step);
+        }
+        if step.counts_as_paid() {
+            // Allow a few changes between two purchases, as after a sign-out and a sign-in.
+            values_max = values.len() + 3;
+        }
+    }
+    None
+}
+
+/// Whether each page of `host` replaces the rule's session.
+fn is_session_always_renewed(rule: &Rule, host: &str, steps: &[Step]) -> bool {
+    let mut renewed_by_pages = Vec::new();
+    let mut renewed_by_calls = Vec::new();
+    for step in steps.iter().filter(|step| step.host == host) {
+        let Some(session) = step.facts.sessions.get(&rule.name) else { continue };
+        if step.facts.is_page {
+            renewed_by_pages.push(session.is_renewed);
+        }
+        if step.facts.is_action {
+            renewed_by_calls.push(session.is_renewed);
+        }
+    }
+
+    // With fewer than two pages, all calls must renew it too. Two calls are no proof, because they
+    // may be a sign-in and a payment.
+    let calls_prove_it = renewed_by_calls.len() > 2 && !renewed_by_calls.contains(&false);
+    !renewed_by_pages.contains(&false) && (renewed_by_pages.len() > 1 || calls_prove_it)
 }
 
 /// Whether the responses are of more than one kind.
