@@ -13,29 +13,42 @@ use crate::Result;
 /// Writes `index.html`, the other files, and their list `assets.rs` to `out`.
 pub(crate) fn write(module: &Path, sources: &Path, out: &Path) -> Result<()> {
     let text = |name| fs::read_to_string(sources.join(name));
-    let mut index = text("index.html")?;
-    let mut assets = String::new();
-    let mut add = |placeholder: &str, pattern: &str, bytes: &[u8]| -> Result<String> {
-        let name = pattern.replace('*', &hash(bytes));
-        // Compressed once, so that requests without a token cost next to nothing.
-        let file = out.join(pattern.replace("-*", "") + ".gz");
-        std::io::copy(&mut GzEncoder::new(bytes, Compression::best()), &mut File::create(&file)?)?;
-        assets += &format!("({name:?}, include_bytes!({file:?})),");
-        index = index.replace(placeholder, &name);
-        Ok(name)
-    };
+    let mut site = Site { out, index: text("index.html")?, assets: String::new() };
 
     let (glue, module) = bind(fs::read(module)?)?;
-    let module = add("{{module}}", "latchkey-*.wasm", &module)?;
-    let glue = add("{{glue}}", "latchkey-*.js", glue.as_bytes())?;
+    let module = site.add("{{module}}", "latchkey-*.wasm", &module)?;
+    let glue = site.add("{{glue}}", "latchkey-*.js", glue.as_bytes())?;
     let boot = text("boot.js")?.replace("{{glue}}", &glue).replace("{{module}}", &module);
-    add("{{boot}}", "boot-*.js", boot.as_bytes())?;
-    add("{{theme}}", "theme-*.js", text("theme.js")?.as_bytes())?;
-    add("{{style}}", "style-*.css", style(&sources.join("style"))?.as_bytes())?;
-    add("{{icon}}", "icon-*.svg", text("icon.svg")?.as_bytes())?;
+    site.add("{{boot}}", "boot-*.js", boot.as_bytes())?;
+    site.add("{{theme}}", "theme-*.js", text("theme.js")?.as_bytes())?;
+    site.add("{{style}}", "style-*.css", style(&sources.join("style"))?.as_bytes())?;
+    site.add("{{icon}}", "icon-*.svg", text("icon.svg")?.as_bytes())?;
 
-    fs::write(out.join("index.html"), index)?;
-    Ok(fs::write(out.join("assets.rs"), format!("[{assets}]"))?)
+    fs::write(out.join("index.html"), site.index)?;
+    Ok(fs::write(out.join("assets.rs"), format!("[{}]", site.assets))?)
+}
+
+/// The dashboard's files, while they are written to `out`.
+struct Site<'a> {
+    out: &'a Path,
+    /// The text of `index.html`.
+    index: String,
+    /// Rust code with each file's name and bytes.
+    assets: String,
+}
+
+impl Site<'_> {
+    /// Writes a file, and replaces `placeholder` in the index with its name. Returns that name,
+    /// which is `pattern` with a hash in place of the `*`.
+    fn add(&mut self, placeholder: &str, pattern: &str, bytes: &[u8]) -> Result<String> {
+        let name = pattern.replace('*', &hash(bytes));
+        // Compressed once, so that requests without a token cost next to nothing.
+        let file = self.out.join(pattern.replace("-*", "") + ".gz");
+        std::io::copy(&mut GzEncoder::new(bytes, Compression::best()), &mut File::create(&file)?)?;
+        self.assets += &format!("({name:?}, include_bytes!({file:?})),");
+        self.index = self.index.replace(placeholder, &name);
+        Ok(name)
+    }
 }
 
 /// With this in a file's name, browsers can keep the file forever.

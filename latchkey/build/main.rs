@@ -49,20 +49,24 @@ fn embed() -> Result<()> {
     let flags = flags.split('\x1f').filter(|flag| flag.starts_with("--remap-path-prefix="));
     let flags: Vec<_> = flags.map(str::to_owned).collect();
 
-    let build = |module: &wasm::Module| -> Result<PathBuf> {
-        let built = module.command(&workspace, target, &flags)?.arg("--quiet").output()?;
-        if !built.status.success() {
-            return Err(format!(
-                "cannot build {}:\n{}",
-                module.name,
-                String::from_utf8_lossy(&built.stderr)
-            )
-            .into());
-        }
-        Ok(module.file(target))
-    };
-
-    let linked = fs::read(build(&wasm::FILTER)?)?;
+    let linked = fs::read(build(&wasm::FILTER, &workspace, target, &flags)?)?;
     fs::write(out.join("filter.wasm"), filter::for_envoy(&linked)?)?;
-    dashboard::write(&build(&wasm::DASHBOARD)?, &workspace.join("dashboard/static"), &out)
+
+    let module = build(&wasm::DASHBOARD, &workspace, target, &flags)?;
+    dashboard::write(&module, &workspace.join("dashboard/static"), &out)
+}
+
+/// Returns the path of the built module.
+fn build(
+    module: &wasm::Module,
+    workspace: &Path,
+    target: &Path,
+    flags: &[String],
+) -> Result<PathBuf> {
+    let built = module.command(workspace, target, flags)?.arg("--quiet").output()?;
+    if !built.status.success() {
+        let errors = String::from_utf8_lossy(&built.stderr);
+        return Err(format!("cannot build {}:\n{errors}", module.name).into());
+    }
+    Ok(module.file(target))
 }
