@@ -147,7 +147,7 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     }
     let has_platform = arguments.platform.is_some();
     let file = arguments.control_plane.output.clone();
-    let output = print(arguments).unwrap_or_else(|error| unusable(&error.to_string()));
+    let output = generate(arguments).unwrap_or_else(|error| unusable(&error.to_string()));
     if has_platform { platform::write(output, file.as_deref()) } else { output }
 }
 
@@ -181,67 +181,78 @@ fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
     }
 }
 
-/// Generates the manifests of `--for`, or else a new Envoy file. For the latter, it also writes the
-/// filter and the secrets next to the output, if it knows that folder.
-fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
-    let rules = &rules(&arguments)?;
-    let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
+/// Generates the manifests of `--for`, or else a new Envoy file.
+fn generate(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
+    let rules = rules(&arguments)?;
     // Both flags have a default, except with --into, which does not get here.
-    let (Some((state, more_servers)), Some(filter)) = (state.split_first(), filter) else {
+    let (Some(state), Some(filter)) = (arguments.state.first().cloned(), arguments.filter.clone())
+    else {
         return Err("pass --state and --filter".into());
     };
-    let state = state.clone();
 
-    if arguments.platform.is_some() && !more_servers.is_empty() {
+    match arguments.platform {
+        Some(platform) => generate_manifests(arguments, platform, &rules, state, filter),
+        None => generate_envoy_file(arguments, &rules, state, filter),
+    }
+}
+
+fn generate_manifests(
+    arguments: EnvoyConfigArguments,
+    platform: Platform,
+    rules: &Document,
+    state: Endpoint,
+    filter: String,
+) -> Result<Output, Box<dyn Error>> {
+    if arguments.state.len() > 1 {
         return Err("with --for, pass one --state: the Service in front of all servers".into());
     }
-    if let Some(platform) = arguments.platform {
-        let platform::PlatformArguments { envoy, stage, route, .. } = arguments.control_plane;
-        let values = Manifests {
-            platform,
-            dump: envoy.as_deref().map(Document::read_envoy).transpose()?,
-            stage,
-            target: arguments.target,
-            routes: route,
-            xds_listener: arguments.xds_listener,
-            xds_routes: arguments.xds_routes,
-            client_header_set_by: arguments.client_header_set_by,
-            state,
-            state_tls,
-            filter,
-        };
-        return Ok(manifests(&values, Some(rules)));
-    }
 
-    let upstream_tls = upstream.tls(arguments.upstream_ca.as_deref())?;
-    let upstream = upstream.endpoint;
-
-    let folder = arguments.files.or_else(files::folder_of_output);
-    // If the folder has another build under the filter's name, use a name with our version.
-    let replacement = folder
-        .as_ref()
-        .and_then(|folder| pairing::replacement(folder, &filter, rules, pairing::Pairing::New));
-    let filter = replacement.as_ref().map_or(filter, |new| new.filter.clone());
-    // We only write a filter under one of the names that Latchkey's releases use.
-    let is_ours = pairing::is_own_name(&filter) || pairing::is_name_of_a_release(&filter);
-    let written_filter = (replacement.is_some() || is_ours).then(|| filter.clone());
-
-    let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
-        Vec::new()
-    } else if has_only_senders(rules) {
-        // Senders of webhooks have no API key, so do not create one.
-        api_keys::given()?
-    } else {
-        api_keys::find(listen, folder.as_deref())?
+    let platform::PlatformArguments { envoy, stage, route, .. } = arguments.control_plane;
+    let values = Manifests {
+        platform,
+        dump: envoy.as_deref().map(Document::read_envoy).transpose()?,
+        stage,
+        target: arguments.target,
+        routes: route,
+        xds_listener: arguments.xds_listener,
+        xds_routes: arguments.xds_routes,
+        client_header_set_by: arguments.client_header_set_by,
+        state,
+        state_tls: arguments.state_tls,
+        filter,
     };
-    let has_keys = !api_keys.is_empty();
+    Ok(manifests(&values, Some(rules)))
+}
 
-    let values = Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys };
+/// Also writes the filter and the secrets next to the output, if it knows that folder. `state` is
+/// the first server of `--state`.
+fn generate_envoy_file(
+    arguments: EnvoyConfigArguments,
+    rules: &Document,
+    state: Endpoint,
+    filter: String,
+) -> Result<Output, Box<dyn Error>> {
+    let upstream_tls = arguments.upstream.tls(arguments.upstream_ca.as_deref())?;
+    let folder = arguments.files.clone().or_else(files::folder_of_output);
+    let filter = FilterFile::choose(filter, folder.as_deref(), rules);
+    let api_keys = choose_api_keys(&arguments, rules, folder.as_deref())?;
+
+    let values = Values {
+        listen: arguments.listen,
+        upstream: arguments.upstream.endpoint,
+        upstream_tls,
+        state,
+        state_tls: arguments.state_tls,
+        filter: filter.name.clone(),
+        api_keys,
+    };
     let mut output = new_envoy_file(&values, rules, !arguments.no_authentication)?;
+    let more_servers = &arguments.state[1..];
     if !more_servers.is_empty() {
         output.stdout = with_servers(output.stdout, &values, rules, more_servers)?;
     }
-    if has_keys {
+
+    if !values.api_keys.is_empty() {
         if let Some(file) = files::file_of_output() {
             hide_from_git(&file);
         }
@@ -249,28 +260,78 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     }
 
     if let Some(folder) = folder {
-        if let Some(replacement) = replacement {
-            output.stderr += &as_lines(&[replacement.note]);
-        }
-        let names = secret_variables(rules)?;
-        match files::write(&folder, written_filter.as_deref(), &names) {
-            Ok(notes) => output.stderr += &as_lines(&notes),
-            Err(why) => {
-                output.code = EXIT_UNUSABLE;
-                output.stderr += &as_lines(&[why]);
-            }
-        }
-    } else if let Some(filter) = written_filter
-        && pairing::is_taken(filter.as_ref())
-    {
+        write_files(&folder, &filter, rules, &mut output)?;
+    } else if filter.is_ours && pairing::is_taken(Path::new(&filter.name)) {
         // A pipe does not say where its output ends up.
         let note = format!(
-            "{filter} here is not this version's filter. To write the new filter, add --files \
-             DIRECTORY"
+            "{} here is not this version's filter. To write the new filter, add --files DIRECTORY",
+            filter.name
         );
         output.stderr += &as_lines(&[note]);
     }
     Ok(output)
+}
+
+/// The WebAssembly file that a new configuration loads.
+struct FilterFile {
+    name: String,
+    /// We only write a filter under one of the names that Latchkey's releases use.
+    is_ours: bool,
+    /// Tells the user why `name` differs from `--filter`, if it does.
+    note: Option<String>,
+}
+
+impl FilterFile {
+    /// If `folder` has another build under the name `wanted`, takes a name with our version.
+    fn choose(wanted: String, folder: Option<&Path>, rules: &Document) -> Self {
+        if let Some(folder) = folder
+            && let Some(new) = pairing::replacement(folder, &wanted, rules, pairing::Pairing::New)
+        {
+            return Self { name: new.filter, is_ours: true, note: Some(new.note) };
+        }
+
+        let is_ours = pairing::is_own_name(&wanted) || pairing::is_name_of_a_release(&wanted);
+        Self { name: wanted, is_ours, note: None }
+    }
+}
+
+/// Each client with its API key.
+fn choose_api_keys(
+    arguments: &EnvoyConfigArguments,
+    rules: &Document,
+    folder: Option<&Path>,
+) -> Result<Vec<(String, String)>, String> {
+    if arguments.no_authentication || !prints_api_keys(rules) {
+        Ok(Vec::new())
+    } else if has_only_senders(rules) {
+        // Senders of webhooks have no API key, so do not create one.
+        api_keys::given()
+    } else {
+        api_keys::find(arguments.listen, folder)
+    }
+}
+
+/// Writes the filter and the secrets to `folder`, and reports the result in `output`.
+fn write_files(
+    folder: &Path,
+    filter: &FilterFile,
+    rules: &Document,
+    output: &mut Output,
+) -> Result<(), InputError> {
+    if let Some(note) = &filter.note {
+        output.stderr += &as_lines(&[note]);
+    }
+
+    let variables = secret_variables(rules)?;
+    let filter_to_write = filter.is_ours.then_some(filter.name.as_str());
+    match files::write(folder, filter_to_write, &variables) {
+        Ok(notes) => output.stderr += &as_lines(&notes),
+        Err(why) => {
+            output.code = EXIT_UNUSABLE;
+            output.stderr += &as_lines(&[why]);
+        }
+    }
+    Ok(())
 }
 
 fn unusable(why: &str) -> Output {

@@ -59,18 +59,7 @@ pub(super) fn replacement(
     pairing: Pairing,
 ) -> Option<Replacement> {
     let file = folder.join(filter);
-    let problem = if pairing == Pairing::New && is_own_name(filter) {
-        if !is_taken(&file) {
-            return None;
-        }
-        "is not this version's filter".to_owned()
-    } else {
-        let found = read(&file)?;
-        if found == FILTER {
-            return None;
-        }
-        why_too_old(&found, rules, pairing)?
-    };
+    let problem = why_unfit(&file, filter, rules, pairing)?;
 
     let [by_version, by_content] =
         versioned_names().map(|name| Path::new(filter).with_file_name(name));
@@ -83,6 +72,19 @@ pub(super) fn replacement(
         file.display()
     );
     Some(Replacement { filter, note })
+}
+
+/// Why `file`, which the configuration calls `filter`, cannot stay, as the end of a sentence.
+fn why_unfit(file: &Path, filter: &str, rules: &Document, pairing: Pairing) -> Option<String> {
+    if pairing == Pairing::New && is_own_name(filter) {
+        return is_taken(file).then(|| "is not this version's filter".to_owned());
+    }
+
+    let found = read(file)?;
+    if found == FILTER {
+        return None;
+    }
+    why_too_old(&found, rules, pairing)
 }
 
 /// Why the WebAssembly bytes in `filter` are too old for the `rules`, as the end of a sentence.
@@ -145,12 +147,10 @@ pub(super) fn is_own_name(filter: &str) -> bool {
 /// Whether a release writes its filter under the name `filter`. A script that passes this name to
 /// `--filter` expects the file from later versions too.
 pub(super) fn is_name_of_a_release(filter: &str) -> bool {
-    let version =
-        filter.strip_prefix("latchkey_plugin-").and_then(|rest| rest.strip_suffix(".wasm"));
-    version.is_some_and(|version| {
-        // Exactly three numbers, as in `0.7.0`.
-        version.split('.').map(|number| number.parse::<u32>().is_ok()).eq([true; 3])
-    })
+    let Some(rest) = filter.strip_prefix("latchkey_plugin-") else { return false };
+    let Some(version) = rest.strip_suffix(".wasm") else { return false };
+    let numbers: Vec<_> = version.split('.').collect();
+    numbers.len() == 3 && numbers.iter().all(|number| number.parse::<u32>().is_ok())
 }
 
 /// How to give an existing configuration this version's filter.

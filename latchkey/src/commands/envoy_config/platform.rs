@@ -62,8 +62,12 @@ pub(super) fn write(mut printed: Output, file: Option<&Path>) -> Output {
 
 /// Replaces `file` with one rename. A symbolic link stays, and so does a pipe or a device.
 fn write_whole(file: &Path, text: &str) -> io::Result<()> {
-    // Write directly to what is no regular file, and through a link whose target is missing.
-    if fs::metadata(file).map_or(file.is_symlink(), |metadata| !metadata.is_file()) {
+    let writes_directly = match fs::metadata(file) {
+        Ok(metadata) => !metadata.is_file(),
+        // A link whose target is missing.
+        Err(_) => file.is_symlink(),
+    };
+    if writes_directly {
         return fs::write(file, text);
     }
 

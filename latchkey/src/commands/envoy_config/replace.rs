@@ -16,10 +16,7 @@ pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> 
     let file = if file.is_symlink() { fs::canonicalize(file)? } else { file.to_owned() };
     let metadata = fs::metadata(&file)?;
     let copy = create_next_to(&file, "bak", old, &metadata)?;
-    let replaced = create_next_to(&file, "new", new, &metadata).and_then(|next| {
-        rename_over(&next, &file, old).inspect_err(|_| drop(fs::remove_file(&next)))
-    });
-    replaced.inspect_err(|_| drop(fs::remove_file(&copy)))?;
+    write_and_rename(&file, old, new, &metadata).inspect_err(|_| discard(&copy))?;
     Ok(copy)
 }
 
@@ -29,16 +26,30 @@ pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> 
 /// its cluster and its secret. It ignores a write in place until it restarts.
 pub(super) fn overwrite(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
     let copy = create_next_to(file, "bak", old, &fs::metadata(file)?)?;
-    let write = |text: &str| {
-        // Without truncating first, the old text still fits on a full disk.
-        let mut opened = OpenOptions::new().write(true).open(file)?;
-        opened.write_all(text.as_bytes())?;
-        opened.set_len(text.len() as u64)?;
-        opened.sync_all()
-    };
-    ensure_unchanged(file, old).inspect_err(|_| drop(fs::remove_file(&copy)))?;
-    write(new).inspect_err(|_| drop(write(old)))?;
+    ensure_unchanged(file, old).inspect_err(|_| discard(&copy))?;
+    if let Err(error) = write_in_place(file, new) {
+        let _best_effort = write_in_place(file, old);
+        return Err(error);
+    }
     Ok(copy)
+}
+
+fn write_in_place(file: &Path, text: &str) -> io::Result<()> {
+    // Without truncating first, the old text still fits on a full disk.
+    let mut opened = OpenOptions::new().write(true).open(file)?;
+    opened.write_all(text.as_bytes())?;
+    opened.set_len(text.len() as u64)?;
+    opened.sync_all()
+}
+
+fn write_and_rename(file: &Path, old: &str, new: &str, metadata: &Metadata) -> io::Result<()> {
+    let next = create_next_to(file, "new", new, metadata)?;
+    rename_over(&next, file, old).inspect_err(|_| discard(&next))
+}
+
+/// Cleans up after an error, which matters more than a failure here.
+fn discard(file: &Path) {
+    let _best_effort = fs::remove_file(file);
 }
 
 fn rename_over(next: &Path, file: &Path, old: &str) -> io::Result<()> {
@@ -61,7 +72,7 @@ fn create_next_to(file: &Path, ending: &str, text: &str, like: &Metadata) -> io:
         // The text can contain private keys, so nobody else may open the file yet.
         match OpenOptions::new().write(true).create_new(true).mode(0o600).open(&name) {
             Ok(created) => {
-                fill(created, text, like).inspect_err(|_| drop(fs::remove_file(&name)))?;
+                fill(created, text, like).inspect_err(|_| discard(Path::new(&name)))?;
                 return Ok(name.into());
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
