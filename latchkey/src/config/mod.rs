@@ -335,10 +335,11 @@ fn admin(
 ) -> Result<Option<AdminConfig>, ConfigError> {
     let listen = settings.get(table::ADMIN_LISTEN).parse(value::address_or_off)?;
     let mut hosts = settings.get(table::ADMIN_HOSTS).parse(value::names)?;
-    hosts.extend(listen.map(|listen| match listen {
-        SocketAddr::V4(address) => address.ip().to_string(),
-        SocketAddr::V6(address) => format!("[{}]", address.ip()),
-    }));
+    match listen {
+        Some(SocketAddr::V4(address)) => hosts.push(address.ip().to_string()),
+        Some(SocketAddr::V6(address)) => hosts.push(format!("[{}]", address.ip())),
+        None => {}
+    }
 
     let settings = AdminSettings {
         secrets,
@@ -360,7 +361,7 @@ fn admin(
 
 fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets, ConfigError> {
     let file = settings.get(table::SECRET_FILE);
-    match unless_in_file("LATCHKEY_SECRET", &file, settings, variables)? {
+    match secret_from_variable("LATCHKEY_SECRET", &file, settings, variables)? {
         Some(text) => Ok(GatewaySecrets::Text(text.clone())),
         None if file.is_set() => {
             file.parse(value::readable_file).map(SecretFile::open).map(GatewaySecrets::File)
@@ -371,7 +372,7 @@ fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets,
 
 fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigError> {
     let file = settings.get(table::TOKEN_FILE);
-    match unless_in_file("LATCHKEY_TOKEN", &file, settings, variables)? {
+    match secret_from_variable("LATCHKEY_TOKEN", &file, settings, variables)? {
         Some(text) => parse_tokens(text)
             .map_err(|error| ConfigError(format!("token (from LATCHKEY_TOKEN): {error}"))),
         None if file.is_set() => file.parse(|path| read_tokens(Path::new(path))),
@@ -384,7 +385,7 @@ fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigEr
 ///
 /// Having both the variable and the file is an error only if the file lacks the variable's value,
 /// because a terminal that also starts Envoy has the variable anyway.
-fn unless_in_file<'a>(
+fn secret_from_variable<'a>(
     name: &str,
     file: &Setting,
     settings: &'a Settings,

@@ -56,28 +56,17 @@ impl Prepared {
 
     pub(crate) fn read(settings: &Path) -> Result<Option<Self>, ConfigError> {
         let file = Self::file_for(settings);
-        // A broken link, or a file in a closed folder, is unreadable and not absent.
-        let error_kind = file.symlink_metadata().err().map(|error| error.kind());
-        let is_absent = matches!(error_kind, Some(ErrorKind::NotFound | ErrorKind::NotADirectory));
-        // `sudo -u` keeps a working directory that its user may not enter. No server of that user
-        // has its files there.
-        let is_foreign_folder = file.is_relative() && !Path::new("./.").exists();
-        if is_absent || is_foreign_folder {
+        if is_absent(&file) {
             return Ok(None);
         }
 
         let bytes = std::fs::read(&file).map_err(|error| unreadable(&file, &error))?;
         let text = String::from_utf8_lossy(&bytes).into_owned();
 
-        let value = |name| environment::value(&text, name);
-        let id =
-            value("ID").filter(|id| id.len() == 16).and_then(|id| u64::from_str_radix(id, 16).ok());
-        let saved = value("URL").and_then(|url| url.parse::<StoreUrl>().ok());
-        // After a rollback, 0.7.0 may have added a newer `STORE`.
-        let saved = saved.filter(|url| Some(url.to_string().as_str()) == value("STORE"));
-        let has_options = saved.is_some();
-        let url = saved.or_else(|| StoreUrl::at(value("STORE")?));
-        let (Some(url), Some(id)) = (url, id) else {
+        let full_url = url_with_options(&text);
+        let has_options = full_url.is_some();
+        let url = full_url.or_else(|| StoreUrl::at(environment::value(&text, "STORE")?));
+        let (Some(url), Some(id)) = (url, saved_id(&text)) else {
             return Err(ConfigError(format!(
                 "{} is damaged, so the store cannot be recognised. Restore that file, or delete it \
                  and run `latchkey init` with the store that has your keys.",
@@ -85,7 +74,7 @@ impl Prepared {
             )));
         };
 
-        let has_token = value("HAS_TOKEN").is_some();
+        let has_token = environment::value(&text, "HAS_TOKEN").is_some();
         let data_dir = file.with_file_name(".");
         let settings = settings.to_owned();
         Ok(Some(Self { settings, url, id, has_token, has_options, text, data_dir }))
@@ -168,6 +157,34 @@ impl Prepared {
         let assignments = environment::assignments(&self.text);
         assignments.filter(move |(other, _)| *other == name).map(|(_, value)| value)
     }
+}
+
+/// A broken link, or a file in a closed folder, is unreadable and not absent.
+fn is_absent(file: &Path) -> bool {
+    let error_kind = file.symlink_metadata().err().map(|error| error.kind());
+    let is_missing = matches!(error_kind, Some(ErrorKind::NotFound | ErrorKind::NotADirectory));
+    // `sudo -u` keeps a working directory that its user may not enter. No server of that user has
+    // its files there.
+    let is_foreign_folder = file.is_relative() && !Path::new("./.").exists();
+    is_missing || is_foreign_folder
+}
+
+/// The `ID` in the `text` of `server.store`, if it is valid.
+fn saved_id(text: &str) -> Option<u64> {
+    let digits = environment::value(text, "ID")?;
+    if digits.len() != 16 {
+        return None;
+    }
+    u64::from_str_radix(digits, 16).ok()
+}
+
+/// The `URL` in the `text` of `server.store`, if it is valid and current. After a rollback, 0.7.0
+/// may have added a newer `STORE`.
+fn url_with_options(text: &str) -> Option<StoreUrl> {
+    let url: StoreUrl = environment::value(text, "URL")?.parse().ok()?;
+    let store = environment::value(text, "STORE")?;
+    let is_current = url.to_string().as_str() == store;
+    is_current.then_some(url)
 }
 
 pub(crate) fn secrets_file(settings: &Path) -> PathBuf {

@@ -48,8 +48,12 @@ impl Flags {
     /// The flags of a command that only has to find the store.
     pub(crate) fn of_store(store: Option<String>, data_dir: Option<String>) -> Self {
         let mut flags = BTreeMap::new();
-        flags.extend(store.map(|store| (table::STORE.name, store)));
-        flags.extend(data_dir.map(|data_dir| (table::DATA_DIR.name, data_dir)));
+        if let Some(store) = store {
+            flags.insert(table::STORE.name, store);
+        }
+        if let Some(data_dir) = data_dir {
+            flags.insert(table::DATA_DIR.name, data_dir);
+        }
         Self(flags)
     }
 }
@@ -156,38 +160,45 @@ impl Settings {
         flags: &Flags,
         variables: &Variables,
     ) -> Result<Self, ConfigError> {
-        let file = prepared::settings_file(file, flags, variables)?;
-        let mut settings = file.as_deref().map(read_file).transpose()?.unwrap_or_default();
-
-        let mut prepared = None;
-        let mut from_init = Variables::new();
-        if let Some(file) = &file
-            && let Some(mut found) = Prepared::read(file)?
-        {
-            from_init = prepared::secrets(file, variables)?;
-            if let Some(text) = from_init.remove("LATCHKEY_STORE") {
-                let name = table::STORE.name;
-                let origin = Origin::File(prepared::secrets_file(file).display().to_string());
-                settings.entry(name).or_insert(Setting { name, text, origin });
-            }
-
-            if let Some(store) = settings.get(table::STORE.name)
-                && let Ok(url) = store.text.parse()
-            {
-                found.complete(url);
-            }
-            prepared = Some(found);
+        let mut settings =
+            Self { set: BTreeMap::new(), prepared: None, from_init: Variables::new() };
+        if let Some(file) = prepared::settings_file(file, flags, variables)? {
+            settings.set = read_file(&file)?;
+            settings.add_files_of_init(&file, variables)?;
         }
 
         for Row { name, .. } in all_rows() {
             if let Some(text) = flags.0.get(name) {
-                settings.insert(name, Setting { name, text: text.clone(), origin: Origin::Flag });
-            } else if let Some(text) = variables.get(&variable(name)) {
                 settings
-                    .insert(name, Setting { name, text: text.clone(), origin: Origin::Variable });
+                    .set
+                    .insert(name, Setting { name, text: text.clone(), origin: Origin::Flag });
+            } else if let Some(text) = variables.get(&variable(name)) {
+                let origin = Origin::Variable;
+                settings.set.insert(name, Setting { name, text: text.clone(), origin });
             }
         }
-        Ok(Self { set: settings, prepared, from_init })
+        Ok(settings)
+    }
+
+    /// Adds the store and the secrets that `latchkey init` has saved next to the settings `file`.
+    fn add_files_of_init(&mut self, file: &Path, variables: &Variables) -> Result<(), ConfigError> {
+        let Some(mut found) = Prepared::read(file)? else { return Ok(()) };
+
+        self.from_init = prepared::secrets(file, variables)?;
+        // A store's URL with a password is among the secrets.
+        if let Some(text) = self.from_init.remove("LATCHKEY_STORE") {
+            let name = table::STORE.name;
+            let origin = Origin::File(prepared::secrets_file(file).display().to_string());
+            self.set.entry(name).or_insert(Setting { name, text, origin });
+        }
+
+        if let Some(store) = self.set.get(table::STORE.name)
+            && let Ok(url) = store.text.parse()
+        {
+            found.complete(url);
+        }
+        self.prepared = Some(found);
+        Ok(())
     }
 
     pub(super) fn get(&self, Row { name, default, .. }: Row) -> Setting {

@@ -30,7 +30,9 @@ pub(super) async fn examine(
     settings: &Settings,
     variables: &Variables,
 ) -> Result<bool, Failure> {
-    target.url.file().map(files::ensure_writable).transpose()?;
+    if let Some(file) = target.url.file() {
+        files::ensure_writable(file)?;
+    }
 
     let data_dir =
         variables.get("LATCHKEY_DATA_DIR").or(settings.written.get(table::DATA_DIR.name));
@@ -48,54 +50,78 @@ pub(super) async fn examine(
 
     let is_prepared_store =
         prepared.is_some() && found.stamp.is_some() && verdict != Verdict::Another;
-    let settings_name_no_store = prepared.is_none() && settings.store().is_none();
+    let switch = Switch { target, settings, found: &found, is_in_use, is_prepared_store, expected };
     for old in former_stores(settings, data_dir, variables)? {
-        let address = old.address();
-        if address == target.url.address() {
-            continue;
+        if let Some(why) = switch.obstacle_at(&old).await {
+            return Err(refusal(&why));
         }
-
-        // An old copy of `old`, as from a trial, has no data of its own: a move fills it again.
-        let is_old_copy = contents_of(&old).await.is_ok_and(|former| former.found.includes(&found));
-        let advice = |old: &StoreUrl| advice(old, target, settings, is_in_use && !is_old_copy);
-
-        // If the target is the prepared store, keys of another installation at `old` do not count.
-        let ours = if is_prepared_store { expected.as_ref() } else { None };
-        let moves_followed = 0;
-        let why = match Former::at(&old, &target.url, ours, moves_followed).await {
-            // The target has all that `old` has.
-            Former::Included => continue,
-            // `old` has moved to `next`, which has no keys or cannot be read.
-            Former::Gone(next) => {
-                warn_of_gone(&next);
-                continue;
-            }
-            Former::NoKeys if settings_name_no_store => continue,
-            Former::NoKeys | Former::Unreadable if is_prepared_store => {
-                warn_of_gone(&address);
-                continue;
-            }
-            Former::NoKeys | Former::Unreadable => format!(
-                "This machine has used another store, {address}. If you need nothing of it, {}. {}",
-                how_to_leave(&old, settings),
-                advice(&old)
-            ),
-            Former::HasKeys(url) => format!(
-                "{} has keys or a server, and its retries would run again on another store. {}",
-                url.address(),
-                advice(&url)
-            ),
-            Former::Moved(new) => {
-                format!(
-                    "Your keys have moved from {address} to {new}. Pass that store. If it is lost, restore a backup first"
-                )
-            }
-        };
-        return Err(refusal(&why));
     }
 
     check_against_prepared(target, &found, verdict, prepared, expected)?;
     Ok(is_in_use)
+}
+
+/// The planned switch to the target.
+struct Switch<'a> {
+    target: &'a Target,
+    settings: &'a Settings,
+    /// What is in the target.
+    found: &'a Found,
+    /// Whether the target has keys or tokens.
+    is_in_use: bool,
+    /// Whether the target is the prepared store, or a copy of it.
+    is_prepared_store: bool,
+    /// The id and the last known write of the prepared store.
+    expected: Option<Expected>,
+}
+
+impl Switch<'_> {
+    /// Why the former store `old` forbids the switch, with advice. `None` if it does not.
+    async fn obstacle_at(&self, old: &StoreUrl) -> Option<String> {
+        let Self { target, settings, .. } = *self;
+        let address = old.address();
+        if address == target.url.address() {
+            return None;
+        }
+
+        // An old copy of `old`, as from a trial, has no data of its own: a move fills it again.
+        let is_old_copy =
+            contents_of(old).await.is_ok_and(|former| former.found.includes(self.found));
+        let has_own_data = self.is_in_use && !is_old_copy;
+        let settings_name_no_store = settings.prepared.is_none() && settings.store().is_none();
+
+        // If the target is the prepared store, keys of another installation at `old` do not count.
+        let ours = if self.is_prepared_store { self.expected.as_ref() } else { None };
+        let moves_followed = 0;
+        match Former::at(old, &target.url, ours, moves_followed).await {
+            // The target has all that `old` has.
+            Former::Included => None,
+            // `old` has moved to `next`, which has no keys or cannot be read.
+            Former::Gone(next) => {
+                warn_of_gone(&next);
+                None
+            }
+            Former::NoKeys if settings_name_no_store => None,
+            Former::NoKeys | Former::Unreadable if self.is_prepared_store => {
+                warn_of_gone(&address);
+                None
+            }
+            Former::NoKeys | Former::Unreadable => Some(format!(
+                "This machine has used another store, {address}. If you need nothing of it, {}. {}",
+                how_to_leave(old, settings),
+                advice(old, target, settings, has_own_data)
+            )),
+            Former::HasKeys(url) => Some(format!(
+                "{} has keys or a server, and its retries would run again on another store. {}",
+                url.address(),
+                advice(&url, target, settings, has_own_data)
+            )),
+            Former::Moved(new) => Some(format!(
+                "Your keys have moved from {address} to {new}. Pass that store. If it is lost, \
+                 restore a backup first"
+            )),
+        }
+    }
 }
 
 /// Fails if the `prepared` store is not at the target, unless a fresh start has replaced it.
@@ -110,11 +136,10 @@ fn check_against_prepared(
     // A fresh start is a store that began after the last write that this machine has seen. A
     // machine whose server has never run has seen none, so any other store counts as wrong.
     let seen = expected.and_then(|expected| expected.seen);
-    let is_fresh_start = found
-        .stamp
-        .as_ref()
-        .zip(seen)
-        .is_some_and(|(stamp, seen)| stamp.as_seen().began_after(&seen));
+    let is_fresh_start = match (&found.stamp, seen) {
+        (Some(stamp), Some(seen)) => stamp.as_seen().began_after(&seen),
+        _ => false,
+    };
     let is_lost = found.stamp.is_none() || (verdict == Verdict::Another && !is_fresh_start);
 
     match (prepared, verdict) {
@@ -162,13 +187,16 @@ fn former_stores(
         }
     };
 
-    let is_named = |prepared: &Prepared| named.as_ref().is_some_and(|url| prepared.is_at(url));
-    let prepared = settings.prepared.clone().filter(|prepared| !is_named(prepared));
-    Ok(named
-        .map(StoreUrl::absolute)
-        .into_iter()
-        .chain(prepared.map(|prepared| prepared.url))
-        .collect())
+    let mut stores = Vec::new();
+    if let Some(url) = &named {
+        stores.push(url.clone().absolute());
+    }
+    if let Some(prepared) = &settings.prepared
+        && named.is_none_or(|url| !prepared.is_at(&url))
+    {
+        stores.push(prepared.url.clone());
+    }
+    Ok(stores)
 }
 
 fn warn_of_gone(address: &str) {

@@ -95,36 +95,12 @@ impl Former {
         let is_served = is_served(&*store).await?;
         let old = find(&*store).await?;
         let new = contents_of(target).await?.found;
-        let is_included = new.includes(&old);
         let verdict = judge(&old, ours);
-
         if let Verdict::Moved(address) = verdict {
-            if moves >= MOVES_MAX {
-                return Ok(Self::Moved(address));
-            }
-            let next = match StoreUrl::at(&address) {
-                Some(next) if next.address() == target.address() => target.clone(),
-                Some(next) => next,
-                None => return Ok(Self::Moved(address)),
-            };
-
-            // A mark has no password, so `next` may be unreadable. The target may still be a second
-            // address of that store, or its restored backup, if both are files or both are not.
-            let may_be_next = is_included && next.file().is_some() == target.file().is_some();
-            let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
-            return Ok(match Box::pin(Self::at(&next, target, ours, moves + 1)).await {
-                Self::NoKeys | Self::Unreadable if may_be_next => Self::Gone(address),
-                Self::Unreadable if reports_loss => Self::Unreadable,
-                Self::Unreadable => Self::Moved(address),
-                former @ (Self::Included
-                | Self::HasKeys(_)
-                | Self::NoKeys
-                | Self::Moved(_)
-                | Self::Gone(_)) => former,
-            });
+            return Ok(Self::follow_move(address, &old, &new, target, ours, moves).await);
         }
 
-        if is_included {
+        if new.includes(&old) {
             if !is_served && moves == 0 {
                 print_aside(&format!(
                     "{url} stays usable. If that is a separate store, and a server starts on it, \
@@ -143,5 +119,43 @@ impl Former {
             return Ok(Self::HasKeys(url.clone()));
         }
         Ok(Self::NoKeys)
+    }
+
+    /// Looks at the `address` to which a store has moved. `in_old` is what that store had, and
+    /// `in_target` is what the target has.
+    async fn follow_move(
+        address: String,
+        in_old: &Found,
+        in_target: &Found,
+        target: &StoreUrl,
+        ours: Option<&Expected>,
+        moves: usize,
+    ) -> Self {
+        if moves >= MOVES_MAX {
+            return Self::Moved(address);
+        }
+        let next = match StoreUrl::at(&address) {
+            Some(next) if next.address() == target.address() => target.clone(),
+            Some(next) => next,
+            None => return Self::Moved(address),
+        };
+
+        // A mark has no password, so `next` may be unreadable. The target may still be a second
+        // address of that store, or its restored backup, if both are files or both are not.
+        let is_same_kind = next.file().is_some() == target.file().is_some();
+        let target_may_be_next = in_target.includes(in_old) && is_same_kind;
+        let target_reports_loss =
+            in_target.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
+
+        match Box::pin(Self::at(&next, target, ours, moves + 1)).await {
+            Self::NoKeys | Self::Unreadable if target_may_be_next => Self::Gone(address),
+            Self::Unreadable if target_reports_loss => Self::Unreadable,
+            Self::Unreadable => Self::Moved(address),
+            former @ (Self::Included
+            | Self::HasKeys(_)
+            | Self::NoKeys
+            | Self::Moved(_)
+            | Self::Gone(_)) => former,
+        }
     }
 }
