@@ -78,29 +78,19 @@ fn find<'a>(
     name: &str,
 ) -> Result<Vec<(&'a Topic, &'a Entry)>, Failure> {
     let wanted = normalized(name);
-    let select = |fits: &dyn Fn(&str) -> bool| -> Vec<_> {
-        all.iter().copied().filter(|(_, entry)| fits(&normalized(&entry.name))).collect()
-    };
-
-    let exact = select(&|known| known == wanted);
-    // `timeout_ms` finds `execute.timeout_ms` and `state.timeout_ms`.
-    let by_ending = select(&|known| known.ends_with(&format!(".{wanted}")));
-    if let Some(found) = [exact, by_ending].into_iter().find(|found| !found.is_empty()) {
-        return Ok(found);
+    let exact = select(all, |known| known == wanted);
+    if !exact.is_empty() {
+        return Ok(exact);
     }
 
-    let similarity = |known: &str| strsim::normalized_damerau_levenshtein(known, &wanted);
-    let mut similar = select(&|known| {
-        similarity(known) >= SIMILARITY_MIN
-            || (wanted.len() > SHORT_NAME_LENGTH && known.contains(&wanted))
-    });
-    similar.sort_by(|(_, one), (_, other)| {
-        similarity(&normalized(&other.name)).total_cmp(&similarity(&normalized(&one.name)))
-    });
-    let mut names: Vec<_> =
-        similar.iter().take(SUGGESTIONS_MAX).map(|(_, entry)| entry.name.as_str()).collect();
-    names.dedup();
+    // `timeout_ms` finds `execute.timeout_ms` and `state.timeout_ms`.
+    let ending = format!(".{wanted}");
+    let by_ending = select(all, |known| known.ends_with(&ending));
+    if !by_ending.is_empty() {
+        return Ok(by_ending);
+    }
 
+    let names = similar_names(all, &wanted);
     let suggestion = if names.is_empty() {
         String::new()
     } else {
@@ -110,6 +100,32 @@ fn find<'a>(
         "Unknown name `{}`.{suggestion} `latchkey explain` lists all names.",
         text::shown(name)
     )))
+}
+
+/// The entries whose normalized name `fits`.
+fn select<'a>(
+    all: &[(&'a Topic, &'a Entry)],
+    fits: impl Fn(&str) -> bool,
+) -> Vec<(&'a Topic, &'a Entry)> {
+    all.iter().copied().filter(|(_, entry)| fits(&normalized(&entry.name))).collect()
+}
+
+/// The names to suggest for the normalized name `wanted`, with the most similar first.
+fn similar_names<'a>(all: &[(&'a Topic, &'a Entry)], wanted: &str) -> Vec<&'a str> {
+    let mut similar = Vec::new();
+    for &(_, entry) in all {
+        let known = normalized(&entry.name);
+        let similarity = strsim::normalized_damerau_levenshtein(&known, wanted);
+        let is_part = wanted.len() > SHORT_NAME_LENGTH && known.contains(wanted);
+        if similarity >= SIMILARITY_MIN || is_part {
+            similar.push((similarity, entry.name.as_str()));
+        }
+    }
+
+    similar.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+    let mut names: Vec<_> = similar.iter().take(SUGGESTIONS_MAX).map(|(_, name)| *name).collect();
+    names.dedup();
+    names
 }
 
 /// People paste a name as they see it: as `error[name]`, a flag, a variable, an error's `type`,

@@ -14,14 +14,19 @@ const ALERTS: [&str; 2] = [
 const FIELDS: &str = include_str!("../../../docs/filter.md");
 
 pub(super) fn alerts() -> Vec<Entry> {
-    let files = ALERTS.map(|text| serde_saphyr::from_str::<Value>(text).unwrap_or_default());
-    let rules = files
-        .iter()
-        .filter_map(|file| file["groups"].as_array())
-        .flatten()
-        .filter_map(|group| group["rules"].as_array())
-        .flatten();
-    rules.filter_map(alert).collect()
+    let mut entries = Vec::new();
+    for text in ALERTS {
+        let file = serde_saphyr::from_str::<Value>(text).unwrap_or_default();
+        for group in items(&file["groups"]) {
+            entries.extend(items(&group["rules"]).iter().filter_map(alert));
+        }
+    }
+    entries
+}
+
+/// Empty unless `list` is an array.
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
 /// Reads a Prometheus rule whose description ends with `Why: … What to do: …`. `None` for any other

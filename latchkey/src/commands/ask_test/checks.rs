@@ -52,7 +52,7 @@ pub(super) struct Checks<'a> {
 }
 
 /// What became of an attempt that `not_done` should have stopped. The texts say what has happened.
-enum Closed {
+enum AfterClose {
     Ran(String),
     Refused,
     /// It had no effect, but its response could also have come from a proxy or a crash.
@@ -117,7 +117,7 @@ impl<'a> Checks<'a> {
         // A wrong address or secret shows at once, without the wait for a final answer.
         let mut reply = self.service.ask(&attempt, Signature::Right).await;
         if matches!(reply.statement, Statement::StillWorking) {
-            reply = self.final_answer(&attempt).await;
+            reply = self.ask_until_final(&attempt).await;
         }
 
         let got = format!("The question got {reply}.");
@@ -202,7 +202,7 @@ impl<'a> Checks<'a> {
         paid: &SampleAttempt,
         payment: &Payment,
     ) -> Result<(), Stop> {
-        let search = self.search(&paid.next()).await;
+        let search = self.ask_until_done(&paid.next()).await;
         if !matches!(search.last.statement, Statement::NotDone) {
             return self.judge_search(&search, payment);
         }
@@ -219,7 +219,7 @@ impl<'a> Checks<'a> {
         payment: &Payment,
     ) -> Result<(), Stop> {
         self.shortest_payment = self.shortest_payment.min(payment.took);
-        let search = self.search(attempt).await;
+        let search = self.ask_until_done(attempt).await;
         self.judge_search(&search, payment)
     }
 
@@ -304,25 +304,25 @@ impl<'a> Checks<'a> {
         print_aside("Asking, and then sending that attempt\n");
         let attempt = SampleAttempt::first();
         let same = self.close_and_send(&[&attempt], &attempt).await?;
-        self.judge(Check::ClosedAttempt, &same);
+        self.report_closed(Check::ClosedAttempt, &same);
 
         print_aside("Asking, and then sending an earlier attempt\n");
         let attempt = SampleAttempt::first();
         let earlier = self.close_and_send(&[&attempt.next()], &attempt).await?;
-        self.judge(Check::EarlierAttempt, &earlier);
+        self.report_closed(Check::EarlierAttempt, &earlier);
 
-        let (of_same, of_earlier) = match (&same, &earlier) {
-            (Closed::Ran(_), Closed::Ran(_)) => (Some(Mistake::NotClosed), None),
-            (Closed::Ran(_), Closed::Refused | Closed::RefusedUnclearly(_)) => {
-                (Some(Mistake::OnlyLowerFences), None)
+        match (&same, &earlier) {
+            (AfterClose::Ran(_), AfterClose::Ran(_)) => {
+                self.findings.set_mistake(Check::ClosedAttempt, Mistake::NotClosed);
             }
-            (Closed::Refused | Closed::RefusedUnclearly(_), Closed::Ran(_)) => {
-                (None, Some(Mistake::OnlyEqualFence))
+            (AfterClose::Ran(_), AfterClose::Refused | AfterClose::RefusedUnclearly(_)) => {
+                self.findings.set_mistake(Check::ClosedAttempt, Mistake::OnlyLowerFences);
             }
-            _ => (None, None),
-        };
-        self.findings.set_mistake(Check::ClosedAttempt, of_same);
-        self.findings.set_mistake(Check::EarlierAttempt, of_earlier);
+            (AfterClose::Refused | AfterClose::RefusedUnclearly(_), AfterClose::Ran(_)) => {
+                self.findings.set_mistake(Check::EarlierAttempt, Mistake::OnlyEqualFence);
+            }
+            _ => {}
+        }
         Ok(())
     }
 
@@ -336,20 +336,20 @@ impl<'a> Checks<'a> {
         let earlier = SampleAttempt::first();
         let attempt = earlier.next();
         let closed = self.close_and_send(&[&attempt, &earlier], &attempt).await?;
-        self.judge(Check::LateQuestion, &closed);
-        if matches!(closed, Closed::Ran(_)) {
-            self.findings.set_mistake(Check::LateQuestion, Some(Mistake::FenceLowered));
+        self.report_closed(Check::LateQuestion, &closed);
+        if matches!(closed, AfterClose::Ran(_)) {
+            self.findings.set_mistake(Check::LateQuestion, Mistake::FenceLowered);
         }
         Ok(())
     }
 
-    fn judge(&mut self, check: Check, closed: &Closed) {
+    fn report_closed(&mut self, check: Check, closed: &AfterClose) {
         match closed {
-            Closed::Ran(detail) | Closed::Contradicted(detail) => {
+            AfterClose::Ran(detail) | AfterClose::Contradicted(detail) => {
                 self.findings.fail(check, None, detail.clone());
             }
-            Closed::Refused => self.findings.pass(check, String::new()),
-            Closed::RefusedUnclearly(detail) | Closed::NotProven(detail) => {
+            AfterClose::Refused => self.findings.pass(check, String::new()),
+            AfterClose::RefusedUnclearly(detail) | AfterClose::NotProven(detail) => {
                 self.findings.not_proven(check, detail.clone());
             }
         }
@@ -361,60 +361,62 @@ impl<'a> Checks<'a> {
         &mut self,
         asked: &[&SampleAttempt],
         sent: &SampleAttempt,
-    ) -> Result<Closed, Stop> {
+    ) -> Result<AfterClose, Stop> {
         for attempt in asked {
-            let reply = self.final_answer(attempt).await;
+            let reply = self.ask_until_final(attempt).await;
             if !matches!(reply.statement, Statement::NotDone) {
-                return Ok(Closed::NotProven(format!("The question about a new key got {reply}.")));
+                return Ok(AfterClose::NotProven(format!(
+                    "The question about a new key got {reply}."
+                )));
             }
         }
 
         let payment = self.service.pay(sent).await;
-        self.follow_closed(asked.first().unwrap_or(&sent), &payment).await
+        self.examine_closed(asked.first().unwrap_or(&sent), &payment).await
     }
 
     /// Finds out whether `payment` has had an effect, although the question about `asked` got
     /// `not_done`.
-    async fn follow_closed(
+    async fn examine_closed(
         &mut self,
         asked: &SampleAttempt,
         payment: &Payment,
-    ) -> Result<Closed, Stop> {
+    ) -> Result<AfterClose, Stop> {
         let got = format!("The question got `not_done`, and the attempt got {payment}.");
         let ran = format!("{got} The service then said `done`. A retry would have paid twice.");
         if payment.effect == Effect::Paid {
-            let search = self.search(&asked.next()).await;
+            let search = self.ask_until_done(&asked.next()).await;
             if matches!(search.last.statement, Statement::Done(_)) {
-                return Ok(Closed::Ran(ran));
+                return Ok(AfterClose::Ran(ran));
             }
-            return Ok(Closed::Contradicted(format!(
+            return Ok(AfterClose::Contradicted(format!(
                 "{got} The service does not say `done` about it. Either it has paid and lost the \
                  key, or it refuses with the status of a success. {HOW_TO_REFUSE}{}",
                 self.placeholder_advice()
             )));
         }
 
-        let reply = self.final_answer(asked).await;
+        let reply = self.ask_until_final(asked).await;
         match &reply.statement {
             Statement::Done(result) if kind_of(result).may_be_receipt() => {
                 self.service.note_effect(payment, Effect::Paid);
-                return Ok(Closed::Ran(ran));
+                return Ok(AfterClose::Ran(ran));
             }
             Statement::Done(_) | Statement::NotDone => {}
             Statement::StillWorking | Statement::NoAnswer => {
-                return Ok(Closed::NotProven(format!("{got} The next question got {reply}.")));
+                return Ok(AfterClose::NotProven(format!("{got} The next question got {reply}.")));
             }
         }
 
         if !self.retry(&asked.next()).await? {
             let detail = format!("{got} But the next attempt did not succeed either.");
-            return Ok(Closed::NotProven(detail));
+            return Ok(AfterClose::NotProven(detail));
         }
         if payment.effect == Effect::Refused {
-            return Ok(Closed::Refused);
+            return Ok(AfterClose::Refused);
         }
         let why = "A proxy, a rate limit or a crash can cause that too.";
-        Ok(Closed::RefusedUnclearly(format!("{got} {why} {HOW_TO_REFUSE}")))
+        Ok(AfterClose::RefusedUnclearly(format!("{got} {why} {HOW_TO_REFUSE}")))
     }
 
     /// Sends the attempt after a closed one. Returns whether it has paid.
@@ -481,26 +483,17 @@ impl<'a> Checks<'a> {
     }
 
     async fn race(&mut self, delay: Duration) -> Result<Race, Stop> {
-        let service = self.service;
         let attempt = SampleAttempt::first();
-        let mut paying = std::pin::pin!(service.pay(&attempt));
-        // `Some` if the payment ends within `delay`. No question is sent then.
-        let early = if delay.is_zero() { None } else { timeout(delay, &mut paying).await.ok() };
-        let (payment, statement) = if let Some(payment) = early {
-            (payment, Statement::NoAnswer)
-        } else {
-            let (payment, reply) = tokio::join!(paying, service.ask(&attempt, Signature::Right));
-            (payment, reply.statement)
-        };
+        let (payment, statement) = self.ask_during_payment(&attempt, delay).await;
 
         if matches!(statement, Statement::NotDone) {
-            let closed = self.follow_closed(&attempt, &payment).await?;
+            let closed = self.examine_closed(&attempt, &payment).await?;
             return Ok(self.judge_race(closed));
         }
 
         if payment.effect != Effect::Paid {
             if matches!(&statement, Statement::Done(result) if kind_of(result).may_be_receipt()) {
-                service.note_effect(&payment, Effect::Paid);
+                self.service.note_effect(&payment, Effect::Paid);
             }
             let detail = format!("A payment got {payment}, although no answer was `not_done`.");
             self.findings.not_proven(Check::Race, detail);
@@ -514,28 +507,48 @@ impl<'a> Checks<'a> {
         Ok(if matches!(statement, Statement::NoAnswer) { Race::Missed } else { Race::Safe })
     }
 
-    fn judge_race(&mut self, closed: Closed) -> Race {
+    /// Pays, and asks after `delay`. If the payment has ended by then, no question is sent, which
+    /// counts as `NoAnswer`.
+    async fn ask_during_payment(
+        &self,
+        attempt: &SampleAttempt,
+        delay: Duration,
+    ) -> (Payment, Statement) {
+        let mut paying = std::pin::pin!(self.service.pay(attempt));
+        if !delay.is_zero()
+            && let Ok(payment) = timeout(delay, &mut paying).await
+        {
+            return (payment, Statement::NoAnswer);
+        }
+
+        let (payment, reply) = tokio::join!(paying, self.service.ask(attempt, Signature::Right));
+        (payment, reply.statement)
+    }
+
+    fn judge_race(&mut self, closed: AfterClose) -> Race {
         // Each of these failures loses this race too, so the race names no second mistake.
         let causes = [Check::AfterSuccess, Check::ClosedAttempt];
         let is_explained = causes.into_iter().any(|check| self.findings.has_failed(check));
         match closed {
-            Closed::Refused => return Race::Safe,
-            Closed::Ran(detail) if is_explained => {
+            AfterClose::Refused => return Race::Safe,
+            AfterClose::Ran(detail) if is_explained => {
                 let detail = format!("{detail} Mend the failure above first.");
                 self.findings.fail(Check::Race, None, detail);
             }
-            Closed::Ran(detail) => {
+            AfterClose::Ran(detail) => {
                 self.findings.fail(Check::Race, Some(Mistake::RunningPaymentNotStopped), detail);
             }
-            Closed::Contradicted(_) | Closed::RefusedUnclearly(_) | Closed::NotProven(_) => {
-                self.judge(Check::Race, &closed);
+            AfterClose::Contradicted(_)
+            | AfterClose::RefusedUnclearly(_)
+            | AfterClose::NotProven(_) => {
+                self.report_closed(Check::Race, &closed);
             }
         }
         Race::Ended
     }
 
     /// Asks until the answer is `done` or `not_done`.
-    async fn final_answer(&self, attempt: &SampleAttempt) -> Reply {
+    async fn ask_until_final(&self, attempt: &SampleAttempt) -> Reply {
         let mut waiting = Waiting::new(self.wait);
         loop {
             let reply = self.service.ask(attempt, Signature::Right).await;
@@ -547,7 +560,7 @@ impl<'a> Checks<'a> {
     }
 
     /// Asks until the answer is `done`.
-    async fn search(&self, attempt: &SampleAttempt) -> Search {
+    async fn ask_until_done(&self, attempt: &SampleAttempt) -> Search {
         let mut waiting = Waiting::new(self.wait);
         let mut asked = attempt.clone();
         let mut was_denied = false;

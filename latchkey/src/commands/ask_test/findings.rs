@@ -163,9 +163,9 @@ impl Findings {
     }
 
     /// Names the mistake behind a failure, once another check has shown it.
-    pub(super) fn set_mistake(&mut self, check: Check, mistake: Option<Mistake>) {
+    pub(super) fn set_mistake(&mut self, check: Check, mistake: Mistake) {
         if let Some(finding) = self.0.get_mut(&check) {
-            finding.mistake = mistake;
+            finding.mistake = Some(mistake);
         }
     }
 

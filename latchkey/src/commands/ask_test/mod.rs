@@ -145,7 +145,9 @@ fn webhook_settings(arguments: &AskTestArguments) -> Result<WebhookSettings, Fai
         (table::WEBHOOK_SECRET_FILE, &arguments.webhook_secret_file),
         (table::ASK_CA_FILE, &arguments.ask_ca_file),
     ] {
-        flags.0.extend(value.clone().map(|value| (row.name, value)));
+        if let Some(value) = value {
+            flags.0.insert(row.name, value.clone());
+        }
     }
 
     let webhooks = resolve_webhooks(arguments.config.as_deref(), &flags, &process_variables())?;

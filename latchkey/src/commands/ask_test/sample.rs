@@ -241,9 +241,12 @@ impl Sample {
                 with_derived_key(&self.rule, &operation.key, &[])
             }
             UpstreamKey::Client => {
-                let own = self.rule.key.headers.iter().take(1);
-                let own = own.map(|name| (name.clone(), operation.client_key.clone()));
-                own.chain([(ours::OPERATION.to_owned(), operation.key.clone())]).collect()
+                let mut headers = Vec::new();
+                if let Some(name) = self.rule.key.headers.first() {
+                    headers.push((name.clone(), operation.client_key.clone()));
+                }
+                headers.push((ours::OPERATION.to_owned(), operation.key.clone()));
+                headers
             }
         }
     }
@@ -280,14 +283,20 @@ fn read_headers(flags: &[String]) -> Result<Vec<HeaderLine>, Failure> {
 
 /// What the first `{{name}}` has between its braces.
 fn placeholder_in(text: &str) -> Option<&str> {
+    for after_braces in text.split("{{").skip(1) {
+        if let Some((name, _)) = after_braces.split_once("}}")
+            && is_placeholder_name(name)
+        {
+            return Some(name);
+        }
+    }
+    None
+}
+
+fn is_placeholder_name(name: &str) -> bool {
     const NAME_BYTES_MAX: usize = 32;
-    let names =
-        text.split("{{").skip(1).filter_map(|rest| rest.split_once("}}")).map(|(name, _)| name);
-    let is_letter =
-        |character: char| character.is_ascii_alphanumeric() || " _-".contains(character);
-    names
-        .filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len()))
-        .find(|name| name.chars().all(is_letter))
+    (1..=NAME_BYTES_MAX).contains(&name.len())
+        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || " _-".contains(letter))
 }
 
 fn path_of(url: &str) -> String {

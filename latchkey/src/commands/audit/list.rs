@@ -130,45 +130,43 @@ fn action_with_flags(entry: &AuditEntry) -> String {
     format!("{action}{force}{days}{despite}")
 }
 
-/// The result, in one word. An *intent* is the entry that is written before a change. A later entry
-/// without an outcome means "unknown" for a change of a key, and for an action that this version
-/// does not know (`None`). Other actions have no outcome to report.
+/// The result, in one word. An *intent* is the entry that is written before a change.
 fn outcome(entry: &AuditEntry) -> &'static str {
-    match (entry.phase, entry.outcome, entry.action.known()) {
-        (Phase::Intent, _, _) => "(intent)",
-        (Phase::Outcome, Some(outcome), _) => outcome.text(outcome_word),
-        (
-            Phase::Outcome,
-            None,
-            None
-            | Some(
-                Action::Release | Action::Resolve | Action::Forget | Action::Keep | Action::Reopen,
-            ),
-        ) => "unknown",
-        (Phase::Outcome, None, Some(Action::Expire)) => "undecided",
-        (
-            Phase::Outcome,
-            None,
-            Some(
-                Action::SeeBody
-                | Action::CreateToken
-                | Action::RevokeToken
-                | Action::SignIn
-                | Action::SignOut
-                | Action::AcknowledgeLoss
-                | Action::AcceptAudit
-                | Action::Restore
-                | Action::Settle
-                | Action::RaiseBudget
-                | Action::ShareReport
-                | Action::EndSession
-                | Action::ConfirmTokens
-                | Action::WithdrawProposal
-                | Action::DeclineProposal
-                | Action::CheckDuplicate
-                | Action::ChangeSelection
-                | Action::RevokeReportLink,
-            ),
-        ) => "done",
+    match (entry.phase, entry.outcome) {
+        (Phase::Intent, _) => "(intent)",
+        (Phase::Outcome, Some(outcome)) => outcome.text(outcome_word),
+        (Phase::Outcome, None) => match entry.action.known() {
+            Some(action) => implied_outcome(action),
+            // A newer version has written the entry.
+            None => "unknown",
+        },
+    }
+}
+
+/// The result of an action whose entry has no outcome. Only changes of keys should have one.
+const fn implied_outcome(action: Action) -> &'static str {
+    match action {
+        Action::Release | Action::Resolve | Action::Forget | Action::Keep | Action::Reopen => {
+            "unknown"
+        }
+        Action::Expire => "undecided",
+        Action::SeeBody
+        | Action::CreateToken
+        | Action::RevokeToken
+        | Action::SignIn
+        | Action::SignOut
+        | Action::AcknowledgeLoss
+        | Action::AcceptAudit
+        | Action::Restore
+        | Action::Settle
+        | Action::RaiseBudget
+        | Action::ShareReport
+        | Action::EndSession
+        | Action::ConfirmTokens
+        | Action::WithdrawProposal
+        | Action::DeclineProposal
+        | Action::CheckDuplicate
+        | Action::ChangeSelection
+        | Action::RevokeReportLink => "done",
     }
 }

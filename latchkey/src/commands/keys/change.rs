@@ -92,16 +92,16 @@ impl Wanted {
         }
 
         let doubts = find::detail(client, &key.identity, None)?.body.doubts;
-        let mut standing = doubts.against(self.status).to_vec();
-        standing.retain(|doubt| !doubt.is_overridden(&self.despite, self.force));
+        let mut remaining = doubts.against(self.status).to_vec();
+        remaining.retain(|doubt| !doubt.is_overridden(&self.despite, self.force));
         if self.response.is_some() {
             // Only the server knows whether this response means a success. So count only the doubts
             // that speak against both a success and a failure.
-            standing
+            remaining
                 .retain(|doubt| doubts.success.contains(doubt) && doubts.failure.contains(doubt));
         }
 
-        let names: Vec<_> = kinds(&standing).into_iter().map(DoubtKind::name).collect();
+        let names: Vec<_> = kinds(&remaining).into_iter().map(DoubtKind::name).collect();
         if names.is_empty() {
             return Ok(None);
         }
@@ -147,13 +147,13 @@ impl Wanted {
     }
 }
 
-/// Changes the keys, up to [`BULK_MAX`] with each call. `result` ends the preview: it describes
-/// what a resolve records, and is empty for other actions.
+/// Shows the keys, asks for confirmation, and changes them. `preview_end` describes what a resolve
+/// records, and is empty for other actions.
 pub(super) fn change_keys(
     which: &Which,
     change: &ChangeArguments,
     wanted: &Wanted,
-    result: &str,
+    preview_end: &str,
 ) -> Result<(), Failure> {
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
@@ -179,14 +179,27 @@ pub(super) fn change_keys(
         print_aside(&table(&keys, now_us, is_wide).lines());
     }
     wanted.refuse_early(&client, &keys, change)?;
-    print_aside(&format!("{}{result}\n", plan(&keys, wanted.action, wanted.force)));
+    print_aside(&format!("{}{preview_end}\n", plan(&keys, wanted.action, wanted.force)));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
 
+    let results = send_in_chunks(&client, wanted, &keys, &reason, change)?;
+    report(&results, change.server.json);
+    ensure_done(wanted.action, &results)
+}
+
+/// Sends up to [`BULK_MAX`] keys with each call. If a call fails, prints the results so far.
+fn send_in_chunks(
+    client: &Client,
+    wanted: &Wanted,
+    keys: &[KeySummary],
+    reason: &str,
+    change: &ChangeArguments,
+) -> Result<Vec<Operated>, Failure> {
     let mut results = Vec::new();
     for chunk in keys.chunks(BULK_MAX) {
         let selected = chunk.iter().map(Selected::of).collect();
-        match wanted.send(&client, selected, reason.clone()) {
+        match wanted.send(client, selected, reason.to_owned()) {
             Ok(response) => results.extend(response.results),
             Err(failure) => {
                 if !results.is_empty() {
@@ -199,9 +212,7 @@ pub(super) fn change_keys(
             print_aside(&format!("{} of {} keys\n", results.len(), keys.len()));
         }
     }
-
-    report(&results, change.server.json);
-    ensure_done(wanted.action, &results)
+    Ok(results)
 }
 
 /// Fails for a viewer, who should not read a preview and confirm it first.
@@ -287,22 +298,28 @@ pub(super) fn report(results: &[Operated], as_json: bool) {
 /// Fails unless all keys are as you wanted them.
 pub(super) fn ensure_done(action: KeyAction, results: &[Operated]) -> Result<(), Failure> {
     let all = results.len();
-    let count = |fits: fn(&OperationOutcome) -> bool| {
-        results.iter().filter(|result| fits(&result.outcome.or_unknown())).count()
-    };
+    let mut unknown = 0;
+    let mut failed = 0;
+    for result in results {
+        let outcome = result.outcome.or_unknown();
+        // The key had a result already, so the one that you entered was not recorded.
+        let is_ignored =
+            action == KeyAction::Resolve && outcome == OperationOutcome::AlreadyCompleted;
+        // Each outcome has the HTTP status that the admin API gives it.
+        let is_success = outcome.status() == 200;
 
-    let unknown = count(|outcome| *outcome == OperationOutcome::Unknown);
+        if outcome == OperationOutcome::Unknown {
+            unknown += 1;
+        } else if !is_success || is_ignored {
+            failed += 1;
+        }
+    }
+
     if unknown > 0 {
         let why = format!("We don't know whether {unknown} of {all} keys were changed.");
         return Err(Failure::Unknown(format!("{why} {AFTER_UNKNOWN}")));
     }
 
-    // Each outcome has the HTTP status that the admin API gives it.
-    let mut failed = count(|outcome| outcome.status() != 200);
-    if action == KeyAction::Resolve {
-        // The result that you entered was not recorded.
-        failed += count(|outcome| *outcome == OperationOutcome::AlreadyCompleted);
-    }
     if failed == 0 {
         return Ok(());
     }

@@ -40,6 +40,6 @@ pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
     let which =
         Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
     let force = false;
-    let result_text = "";
-    change_keys(&which, change, &Wanted::new(KeyAction::Delete, force, overrides), result_text)
+    let preview_end = "";
+    change_keys(&which, change, &Wanted::new(KeyAction::Delete, force, overrides), preview_end)
 }

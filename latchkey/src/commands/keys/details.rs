@@ -140,72 +140,16 @@ pub(super) fn proposal_id(proposal: &Proposal) -> String {
     }
 }
 
+/// The key's fields, a line each.
 fn facts(detail: &KeyDetail) -> String {
     let key = &detail.summary;
     let now = detail.now_us;
-    let ago = |at_us: u64| format!("{} ({} ago)", text::time(at_us), text::age(at_us, now));
-
-    let expires = detail.summary.expires_at_us;
-    let left = text::span(expires.saturating_sub(now));
-    let too_long = key.stuck && key.state == KeyState::InProgress;
-    let too_long = if too_long { " for too long" } else { "" };
-    let name = match &*key.key {
-        "" if key.is_order => "none, or not stored any more".to_owned(),
-        "" => "not stored any more".to_owned(),
-        name => name.to_owned(),
-    };
-    let status = key.last_status.map(|status| status.to_string()).unwrap_or_default();
-    let rejected = match detail.last_rejected_at_us {
-        Some(at_us) if detail.rejected_retries > 0 => {
-            format!("{}, the last at {}", detail.rejected_retries, ago(at_us))
-        }
-        Some(_) | None => String::new(),
-    };
-    // After a timeout, a gateway *listens*: it still waits for the service's late answer.
-    let listening = key.listening_until_us.map(|until| {
-        let left = text::span(until.saturating_sub(now));
-        format!("{} (in {left}): the service may still be working", text::time(until))
-    });
     let headline = match key.headline_meaning() {
         Some(meaning) => format!("{}: {meaning}", key.headline_label()),
         None => key.headline_label().to_owned(),
     };
 
-    let mut rows = vec![
-        ("key", name),
-        ("label", key.label.clone()),
-        ("state", format!("{}{too_long}: {}", key.state_label_without_proposal(), meaning(key))),
-        ("why", key.why().unwrap_or_else(|| why_rejected(detail).to_owned())),
-        ("request", key.request.clone()),
-        ("request id", key.request_id.clone()),
-        ("upstream key", key.upstream_key.clone()),
-        ("client", key.client.clone()),
-        ("rule", key.rule.clone()),
-        ("gateway", key.gateway.clone()),
-        ("last status", status),
-        ("attempts", format!("{} of {}", key.sent, key.attempts_max)),
-        ("rejected retries", rejected),
-        (
-            "rejected other requests",
-            if detail.mismatches > 0 {
-                format!("{}, which did not run", detail.mismatches)
-            } else {
-                String::new()
-            },
-        ),
-        ("first used", ago(key.created_at_us)),
-        ("changed", ago(key.changed_at_us)),
-        ("expires", format!("{} (in {left})", text::time(expires))),
-        ("lease left", key.lease_left_us.map(text::span).unwrap_or_default()),
-        ("listening until", listening.unwrap_or_default()),
-        ("if unknown", detail.on_ambiguous.clone()),
-        ("namespace", key.namespace.clone()),
-        ("identity", key.identity.clone()),
-        ("fingerprint", format!("{}…", detail.fingerprint_prefix)),
-        ("fence", key.fence.to_string()),
-        ("revision", key.revision.to_string()),
-    ];
-
+    let mut rows = fixed_rows(detail);
     if is_for_people() {
         rows.retain(|(name, value)| !value.is_empty() && !["state", "if unknown"].contains(name));
         rows.splice(..0, [("headline", headline), ("next step", next_step(key).sentence)]);
@@ -225,6 +169,83 @@ fn facts(detail: &KeyDetail) -> String {
         rows.push(("frees itself", format!("in {}", text::span(at_us.saturating_sub(now)))));
     }
     fields(&rows)
+}
+
+/// The rows that a script always gets, in this order. A value can be empty.
+fn fixed_rows(detail: &KeyDetail) -> Vec<(&'static str, String)> {
+    let key = &detail.summary;
+    let now = detail.now_us;
+    let listening = key.listening_until_us.map(|until| {
+        // After a timeout, a gateway *listens*: it still waits for the service's late answer.
+        format!("{}: the service may still be working", future_time(until, now))
+    });
+
+    vec![
+        ("key", key_name(key)),
+        ("label", key.label.clone()),
+        ("state", state_with_meaning(key)),
+        ("why", key.why().unwrap_or_else(|| why_rejected(detail).to_owned())),
+        ("request", key.request.clone()),
+        ("request id", key.request_id.clone()),
+        ("upstream key", key.upstream_key.clone()),
+        ("client", key.client.clone()),
+        ("rule", key.rule.clone()),
+        ("gateway", key.gateway.clone()),
+        ("last status", key.last_status.map(|status| status.to_string()).unwrap_or_default()),
+        ("attempts", format!("{} of {}", key.sent, key.attempts_max)),
+        ("rejected retries", rejected_retries(detail)),
+        ("rejected other requests", rejected_others(detail)),
+        ("first used", past_time(key.created_at_us, now)),
+        ("changed", past_time(key.changed_at_us, now)),
+        ("expires", future_time(key.expires_at_us, now)),
+        ("lease left", key.lease_left_us.map(text::span).unwrap_or_default()),
+        ("listening until", listening.unwrap_or_default()),
+        ("if unknown", detail.on_ambiguous.clone()),
+        ("namespace", key.namespace.clone()),
+        ("identity", key.identity.clone()),
+        ("fingerprint", format!("{}…", detail.fingerprint_prefix)),
+        ("fence", key.fence.to_string()),
+        ("revision", key.revision.to_string()),
+    ]
+}
+
+fn key_name(key: &KeySummary) -> String {
+    match &*key.key {
+        "" if key.is_order => "none, or not stored any more".to_owned(),
+        "" => "not stored any more".to_owned(),
+        name => name.to_owned(),
+    }
+}
+
+fn state_with_meaning(key: &KeySummary) -> String {
+    let is_overdue = key.stuck && key.state == KeyState::InProgress;
+    let too_long = if is_overdue { " for too long" } else { "" };
+    format!("{}{too_long}: {}", key.state_label_without_proposal(), meaning(key))
+}
+
+fn rejected_retries(detail: &KeyDetail) -> String {
+    match detail.last_rejected_at_us {
+        Some(at_us) if detail.rejected_retries > 0 => {
+            format!("{}, the last at {}", detail.rejected_retries, past_time(at_us, detail.now_us))
+        }
+        Some(_) | None => String::new(),
+    }
+}
+
+/// How many different requests have tried to use the same key.
+fn rejected_others(detail: &KeyDetail) -> String {
+    if detail.mismatches == 0 {
+        return String::new();
+    }
+    format!("{}, which did not run", detail.mismatches)
+}
+
+fn past_time(at_us: u64, now_us: u64) -> String {
+    format!("{} ({} ago)", text::time(at_us), text::age(at_us, now_us))
+}
+
+fn future_time(at_us: u64, now_us: u64) -> String {
+    format!("{} (in {})", text::time(at_us), text::span(at_us.saturating_sub(now_us)))
 }
 
 /// Why retries got an error, for a key that has no cause to show. Empty if none did.

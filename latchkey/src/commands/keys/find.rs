@@ -104,7 +104,7 @@ pub(super) fn detail_by(
     let identity = if is_identity(name) {
         name.to_owned()
     } else {
-        let (key, _now_us) = one(client, name, of_client, lookup)?;
+        let (key, _now_us) = find_one(client, name, of_client, lookup)?;
         key.identity
     };
 
@@ -117,16 +117,16 @@ pub(super) fn detail_by(
 
 /// The one key that `name` names, and the store's time. Fails if there is none, or if several
 /// match.
-fn one(
+fn find_one(
     client: &Client,
     name: &str,
     of_client: Option<&str>,
     lookup: Lookup,
 ) -> Result<(KeySummary, u64), Failure> {
-    let whole = lookup == Lookup::Whole;
+    let needs_whole_name = lookup == Lookup::Whole;
     let text = terminal::name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
-    let found = search(client, &query, lookup == Lookup::Patient)?;
+    let found = search(client, &query, lookup)?;
 
     match found.keys.as_slice() {
         [] if found.more => Err(Failure::NotDone(format!(
@@ -139,14 +139,14 @@ fn one(
             text::shown(name)
         ))),
         [] => Err(not_found(name)),
-        [key] if key.is_earlier_try && whole => Err(Failure::NotDone(format!(
+        [key] if key.is_earlier_try && needs_whole_name => Err(Failure::NotDone(format!(
             "This name belongs to an earlier try of the order {}, and only the current try can be \
              changed. Nothing was changed. Look at the order with `latchkey keys show {}`, and use \
              that identity to change it.",
             text::shown(key.name()),
             key.identity,
         ))),
-        [key] if found.exact || !whole => Ok((key.clone(), found.now_us)),
+        [key] if found.exact || !needs_whole_name => Ok((key.clone(), found.now_us)),
         _ => Err(refuse_ambiguous(&found)),
     }
 }
@@ -173,10 +173,10 @@ fn refuse_ambiguous(found: &FoundKeys) -> Failure {
     Failure::Usage(why)
 }
 
-/// Asks the server. With `may_wait`, it repeats an empty search for up to [`SHARED_WITHIN`].
-fn search(client: &Client, query: &FindKeys, may_wait: bool) -> Result<FoundKeys, Failure> {
+/// Asks the server. A `Patient` lookup repeats an empty search for up to [`SHARED_WITHIN`].
+fn search(client: &Client, query: &FindKeys, lookup: Lookup) -> Result<FoundKeys, Failure> {
     let mut found: FoundKeys = client.post("/keys/find", query)?;
-    if may_wait && found.keys.is_empty() && found.client.is_none() {
+    if lookup == Lookup::Patient && found.keys.is_empty() && found.client.is_none() {
         print_aside(&format!(
             "Not found yet. Waiting up to {SHARED_WITHIN:?} for the latest requests of all \
              servers.\n"
@@ -216,7 +216,7 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<Selection, Fail
             let detail = detail(client, name, None)?.body;
             (detail.summary, detail.now_us)
         } else {
-            one(client, name, filters.client.as_deref(), Lookup::Whole)?
+            find_one(client, name, filters.client.as_deref(), Lookup::Whole)?
         };
         selection.now_us = now_us;
         if selection.keys.iter().all(|known| known.identity != key.identity) {

@@ -33,14 +33,22 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     }
 
     let has_labels = keys.iter().any(|key| !key.label.is_empty());
-    head.extend(has_labels.then_some("LABEL"));
+    if has_labels {
+        head.push("LABEL");
+    }
     let has_warnings = keys.iter().any(|key| key.expiry_warning(now_us).is_some());
-    head.extend(has_warnings.then_some("WARNING"));
+    if has_warnings {
+        head.push("WARNING");
+    }
     let has_proposals = keys.iter().any(|key| key.proposed_by.is_some());
-    head.extend(has_proposals.then_some("PROPOSED BY"));
+    if has_proposals {
+        head.push("PROPOSED BY");
+    }
     // Scripts read the last column, so a pipe keeps the columns of 0.5.0.
     let has_headlines = is_for_people();
-    head.extend(has_headlines.then_some("NEXT STEP"));
+    if has_headlines {
+        head.push("NEXT STEP");
+    }
 
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
@@ -75,10 +83,18 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
             ]);
         }
 
-        cells.extend(has_labels.then(|| name(&key.label)));
-        cells.extend(has_warnings.then(|| key.expiry_warning(now_us).unwrap_or_default()));
-        cells.extend(has_proposals.then(|| name(key.proposed_by.as_deref().unwrap_or_default())));
-        cells.extend(has_headlines.then(|| next_step(key).label.to_owned()));
+        if has_labels {
+            cells.push(name(&key.label));
+        }
+        if has_warnings {
+            cells.push(key.expiry_warning(now_us).unwrap_or_default());
+        }
+        if has_proposals {
+            cells.push(name(key.proposed_by.as_deref().unwrap_or_default()));
+        }
+        if has_headlines {
+            cells.push(next_step(key).label.to_owned());
+        }
         table.add(cells);
     }
     table

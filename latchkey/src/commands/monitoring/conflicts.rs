@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use latchkey_api::results::{ErrorRow, error_rows, remedy};
 use latchkey_api::statistics::{
-    By, ConflictList, ConflictQuery, Statistics, StatisticsQuery, Whole, conflicting,
+    By, ConflictList, ConflictQuery, KeyConflicts, Statistics, StatisticsQuery, Whole, conflicting,
 };
 use serde_json::json;
 
@@ -70,16 +70,8 @@ pub(crate) fn run(
         by_client(&clients).print("No rejected requests.\n");
     }
 
-    let mut table =
-        Table::new(&["IDENTITY", "LABEL", "TWICE", "RUNNING", "REUSED", "RULE", "CLIENT", "LAST"]);
-    for key in keys.iter().take(KEYS_MAX).cloned() {
-        let numbers =
-            [key.duplicates, key.conflicts, key.mismatches].map(|number| number.to_string());
-        let rest = [key.rule, key.client, text::time(key.last_at_us)];
-        table.add([short(&key.identity), key.label].into_iter().chain(numbers).chain(rest));
-    }
     if !keys.is_empty() {
-        print(&format!("\n{}", table.lines()));
+        print(&format!("\n{}", by_key(&keys).lines()));
     }
     if keys.len() > KEYS_MAX {
         let rest = if is_cut { "the others that the server has kept" } else { "all" };
@@ -97,6 +89,24 @@ pub(crate) fn run(
         print(&format!("\nConflicts, whether they waited or got 409\n{}", table.lines()));
     }
     Ok(())
+}
+
+fn by_key(keys: &[KeyConflicts]) -> Table {
+    let mut table =
+        Table::new(&["IDENTITY", "LABEL", "TWICE", "RUNNING", "REUSED", "RULE", "CLIENT", "LAST"]);
+    for key in keys.iter().take(KEYS_MAX) {
+        table.add([
+            short(&key.identity),
+            key.label.clone(),
+            key.duplicates.to_string(),
+            key.conflicts.to_string(),
+            key.mismatches.to_string(),
+            key.rule.clone(),
+            key.client.clone(),
+            text::time(key.last_at_us),
+        ]);
+    }
+    table
 }
 
 /// The table of errors, and the remedy for each of its codes.

@@ -74,9 +74,9 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
 fn print_statistics(statistics: &Statistics, by: By, minutes: u64) {
     let unnamed = if by == By::Total { ALL } else { NO_RULE };
     let table = if is_for_people() {
-        outcomes(&statistics.wholes, unnamed)
+        outcome_table(&statistics.wholes, unnamed)
     } else {
-        sums(&statistics.wholes, unnamed)
+        sum_table(&statistics.wholes, unnamed)
     };
     table.print(&format!("No requests in the last {minutes} minutes.\n"));
 
@@ -110,7 +110,9 @@ fn print_observed(wholes: &[Whole]) {
     ];
     // Only rules with `once_per` know orders. For other rules, a 0 would promise too much.
     let has_orders = wholes.iter().any(|whole| whole.sums.observed.orders_paid_twice > 0);
-    heads.extend(has_orders.then_some("ORDERS PAID TWICE"));
+    if has_orders {
+        heads.push("ORDERS PAID TWICE");
+    }
 
     let mut table = Table::new(&heads);
     let observing: Vec<_> =
@@ -125,12 +127,12 @@ fn print_observed(wholes: &[Whole]) {
             observed.blocked,
             observed.resent,
         ];
-        let numbers = numbers.into_iter().chain(has_orders.then_some(observed.orders_paid_twice));
-        table.add(
-            [rule.clone(), client.clone()]
-                .into_iter()
-                .chain(numbers.map(|number| number.to_string())),
-        );
+        let mut cells = vec![rule.clone(), client.clone()];
+        cells.extend(numbers.map(|number| number.to_string()));
+        if has_orders {
+            cells.push(observed.orders_paid_twice.to_string());
+        }
+        table.add(cells);
     }
     if !observing.is_empty() {
         print(&format!("\nObserve mode\n{}", table.lines()));
@@ -152,25 +154,25 @@ fn print_observed(wholes: &[Whole]) {
 }
 
 /// What clients got, a line for each rule or client.
-fn outcomes(wholes: &[Whole], unnamed: &str) -> Table {
+fn outcome_table(wholes: &[Whole], unnamed: &str) -> Table {
     let mut table = outcome_heads(&["RULE", "CLIENT", "REQUESTS"], &["FOUND RUNNING"]);
-    for Whole { rule, client, sums, .. } in
-        wholes.iter().filter(|whole| whole.sums.outcomes().total() > 0)
-    {
-        let numbers = [sums.outcomes().total()].into_iter().chain(sums.outcomes().numbers());
+    for Whole { rule, client, sums, .. } in wholes {
+        let outcomes = sums.outcomes();
+        if outcomes.total() == 0 {
+            continue;
+        }
+
         let rule = if rule.is_empty() { unnamed } else { rule };
-        table.add(
-            [rule.to_owned(), client.clone()]
-                .into_iter()
-                .chain(numbers.map(|number| number.to_string()))
-                .chain([found_running(sums)]),
-        );
+        let mut cells = vec![rule.to_owned(), client.clone(), outcomes.total().to_string()];
+        cells.extend(outcomes.numbers().iter().map(ToString::to_string));
+        cells.push(found_running(sums));
+        table.add(cells);
     }
     table
 }
 
 /// The server's own sums, for pipes. Scripts find columns by their headings.
-fn sums(wholes: &[Whole], unnamed: &str) -> Table {
+fn sum_table(wholes: &[Whole], unnamed: &str) -> Table {
     let mut table = Table::new(&[
         "RULE",
         "CLIENT",
@@ -190,13 +192,15 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "FOUND RUNNING",
     ]);
 
-    // Servers up to 0.6.0 counted failures under no rule. Leave out a row without a rule that has
-    // nothing else.
-    let is_shown = |whole: &&Whole| {
-        !whole.rule.is_empty()
-            || whole.requests + whole.sums.unkeyed + whole.sums.state_failures > 0
-    };
-    for whole in wholes.iter().filter(is_shown) {
+    for whole in wholes {
+        // Servers up to 0.6.0 counted failures under no rule. Leave out a row without a rule that
+        // has nothing else.
+        if whole.rule.is_empty()
+            && whole.requests + whole.sums.unkeyed + whole.sums.state_failures == 0
+        {
+            continue;
+        }
+
         let Sums { first_executions, re_executions, mismatches, failures, .. } = whole.sums;
         table.add([
             if whole.rule.is_empty() { unnamed.to_owned() } else { whole.rule.clone() },
@@ -212,8 +216,8 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
             failures.to_string(),
             whole.sums.unkeyed.to_string(),
             whole.sums.state_failures.to_string(),
-            bound(whole, whole.claim_p50_ms),
-            bound(whole, whole.claim_p99_ms),
+            claim_latency(whole, whole.claim_p50_ms),
+            claim_latency(whole, whole.claim_p99_ms),
             whole.sums.failed().to_string(),
             found_running(&whole.sums),
         ]);
@@ -231,7 +235,7 @@ fn share(number: u64, rate: f64) -> String {
 }
 
 /// An upper bound of the store's latency for claims. `ms` is `None` without claims, or above 1 s.
-fn bound(whole: &Whole, ms: Option<u64>) -> String {
+fn claim_latency(whole: &Whole, ms: Option<u64>) -> String {
     let has_no_claims = whole.sums.claim_ms.iter().all(|number| *number == 0);
     match ms {
         Some(ms) => format!("{ms} ms"),

@@ -81,24 +81,12 @@ fn start(
         ));
     }
 
-    let table_path = if *dry_run { output.as_ref() } else { None };
-    let with_csv = table_path.is_some();
+    let with_csv = *dry_run && output.is_some();
     let asked = PreviewSettlement { file, choices: choices(arguments)?, with_csv };
     let mut preview: SettlementPreview = client.post("/settlements/preview", &asked)?;
     preview.notes.extend(preview::age_warning(path, &asked.choices));
-
-    if let Some(table_path) = table_path {
-        let csv = preview.csv.take().ok_or_else(|| {
-            Failure::NotDone("The server is too old to return the table. Upgrade it.".to_owned())
-        })?;
-        std::fs::write(table_path, csv).map_err(|why| unwritable(table_path, &why))?;
-    }
     if *dry_run {
-        if change.server.json {
-            print_json(&serde_json::to_string(&preview).unwrap_or_default());
-        } else {
-            print(&shown(&preview));
-        }
+        report_dry_run(preview, arguments)?;
         return Ok(None);
     }
 
@@ -134,6 +122,26 @@ fn start(
     let id = text::shown(&started.id);
     print_aside(&format!("Started on the server. To stop it: latchkey keys settle --stop {id}\n"));
     Ok(Some(started))
+}
+
+/// Prints the preview, and writes its table to `--output`.
+fn report_dry_run(
+    mut preview: SettlementPreview,
+    arguments: &SettleArguments,
+) -> Result<(), Failure> {
+    if let Some(output) = &arguments.output {
+        let csv = preview.csv.take().ok_or_else(|| {
+            Failure::NotDone("The server is too old to return the table. Upgrade it.".to_owned())
+        })?;
+        std::fs::write(output, csv).map_err(|why| unwritable(output, &why))?;
+    }
+
+    if arguments.change.server.json {
+        print_json(&serde_json::to_string(&preview).unwrap_or_default());
+    } else {
+        print(&shown(&preview));
+    }
+    Ok(())
 }
 
 fn is_same_file(one: &Path, other: &Path) -> bool {

@@ -118,14 +118,13 @@ impl Client {
 
     fn download(&self, path: &str, query: &impl Serialize) -> Result<Body, Failure> {
         let response = self.send_get(path, query)?;
-        // `read` turns the response into the server's error. If it finds none, this is not our API.
-        if response.status() != 200 {
-            return Err(self
-                .read::<Value>(response)
-                .err()
-                .unwrap_or_else(|| self.not_admin_api("")));
+        if response.status() == 200 {
+            return Ok(response.into_body());
         }
-        Ok(response.into_body())
+
+        // `read` turns the response into the server's error. If it finds none, this is not our API.
+        self.read::<Value>(response)?;
+        Err(self.not_admin_api(""))
     }
 
     /// Sends `body` to `path`.

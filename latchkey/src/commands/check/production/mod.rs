@@ -63,7 +63,7 @@ struct Line {
 }
 
 pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output, InputError> {
-    let ProductionArguments { accept, server, ca_file, token_file, .. } = &arguments.production;
+    let ProductionArguments { server, ca_file, token_file, .. } = &arguments.production;
     let envoy = arguments.envoy.as_deref().unwrap_or(Path::new(USUAL_FILE));
     if arguments.envoy.is_none() && !envoy.exists() {
         return Err(InputError::whole(
@@ -80,32 +80,48 @@ pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output
     };
 
     let check = |filters: &[Filter<'_>], findings: &Findings| {
-        let facts = Facts::gather(filters, &server);
-        let line = |item: &Item| Line::of(*item, judge(*item, &facts, findings), accept, envoy);
-        let lines: Vec<_> = Item::value_variants().iter().map(line).collect();
-        // Results are ordered from the worst, so this counts failures and unknown items.
-        let open = lines.iter().filter(|line| line.result <= ItemResult::Unknown).count();
-        let stdout = if arguments.json {
-            format!("{:#}\n", json!({"passed": open == 0, "items": lines, "note": note(&facts)}))
-        } else {
-            report(&lines, &facts, open)
-        };
-        Output { stdout, stderr: String::new(), code: (open > 0).into() }
+        check_items(&Facts::gather(filters, &server), findings, arguments, envoy)
     };
     with_checked_filters(envoy, &arguments.resources, arguments.against.as_deref(), network, check)
+}
+
+fn check_items(
+    facts: &Facts<'_>,
+    findings: &Findings,
+    arguments: &CheckArguments,
+    envoy: &Path,
+) -> Output {
+    let mut lines = Vec::new();
+    for &item in Item::value_variants() {
+        let judgement = judge(item, facts, findings);
+        lines.push(Line::of(item, judgement, &arguments.production.accept, envoy));
+    }
+
+    // Results are ordered from the worst, so this counts failures and unknown items.
+    let open = lines.iter().filter(|line| line.result <= ItemResult::Unknown).count();
+    let stdout = if arguments.json {
+        format!("{:#}\n", json!({"passed": open == 0, "items": lines, "note": note(facts)}))
+    } else {
+        report(&lines, facts, open)
+    };
+    Output { stdout, stderr: String::new(), code: (open > 0).into() }
 }
 
 /// What to say above the list: the first failed call to the server, or else the findings of
 /// `latchkey status` if an operator must act.
 fn note(facts: &Facts<'_>) -> Option<String> {
-    match facts.setup.as_ref().and(facts.hour.as_ref()).and(facts.status.as_ref()) {
-        Ok(status) => status.must_act.then(|| {
-            let texts: Vec<_> =
-                status.findings.iter().map(|line| text::shown(&line.text)).collect();
-            format!("Besides this list, `latchkey status` needs you now:\n  {}", texts.join("\n  "))
-        }),
-        Err(failure) => Some(format!("The server could not be asked: {failure}")),
+    let status = match (&facts.setup, &facts.hour, &facts.status) {
+        (Ok(_), Ok(_), Ok(status)) => status,
+        (Err(failure), _, _) | (_, Err(failure), _) | (_, _, Err(failure)) => {
+            return Some(format!("The server could not be asked: {failure}"));
+        }
+    };
+    if !status.must_act {
+        return None;
     }
+
+    let texts: Vec<_> = status.findings.iter().map(|line| text::shown(&line.text)).collect();
+    Some(format!("Besides this list, `latchkey status` needs you now:\n  {}", texts.join("\n  ")))
 }
 
 /// Judges one item, by its own test and by the `findings` of `latchkey check`. The worst flaw
@@ -144,7 +160,9 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
     if flaws.is_empty() {
         return own;
     }
-    flaws.extend(own.err());
+    if let Err(flaw) = own {
+        flaws.push(flaw);
+    }
     flaws.sort_by_key(|flaw| flaw.result);
     let what = flaws.iter().map(|flaw| flaw.what.as_str()).collect::<Vec<_>>().join(" ");
     Err(Flaw { what, ..flaws.remove(0) })
@@ -189,8 +207,9 @@ fn report(lines: &[Line], facts: &Facts<'_>, open: usize) -> String {
         };
         let what = if *result == ItemResult::Pass { "" } else { what };
         report += &format!("{word:8}  {:16}  {}\n", id.id(), text::shown(what));
-        if *result != ItemResult::Question || *id == Item::Shedding {
-            report.extend(remedy.iter().map(|line| format!("{:28}{}\n", "", text::shown(line))));
+        let shows_remedy = *result != ItemResult::Question || *id == Item::Shedding;
+        if shows_remedy && let Some(remedy) = remedy {
+            report += &format!("{:28}{}\n", "", text::shown(remedy));
         }
     }
 

@@ -151,13 +151,15 @@ pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
     for (filter, hash) in facts.filters()?.iter().zip(&hashes) {
         let began_us =
             live.iter().filter(|seen| seen.hash == *hash).map(|seen| seen.started_at_us).max();
-        fails_if(began_us.is_none(), "No gateway has used this configuration in the last minute.")?;
+        let Some(began_us) = began_us else {
+            return Err(Fail.because("No gateway has used this configuration in the last minute."));
+        };
 
         let mut others = live.iter().filter(|seen| {
             seen.namespace == filter.config().namespace && !hashes.contains(&seen.hash)
         });
         fails_if(
-            others.any(|other| Some(other.seen_at_us) > began_us),
+            others.any(|other| other.seen_at_us > began_us),
             "A gateway has run another configuration in the last minute.",
         )?;
     }
