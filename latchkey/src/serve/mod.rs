@@ -331,15 +331,6 @@ impl Server {
         });
 
         // The other listeners also serve while the state endpoint stops.
-        let mut serve_until_end = |listener: Listener, routes: Router| {
-            // Dropping the sender would stop the listener, so the task keeps it.
-            let (never_sent, never_stop) = watch::channel(false);
-            let serving = async move {
-                listener.serve(routes, never_stop).await;
-                drop(never_sent);
-            };
-            self.tasks.spawn_on(serving, admin_runtime);
-        };
         if let Some(listener) = metrics {
             let metrics = Metrics::new(
                 self.endpoint.clone(),
@@ -351,12 +342,12 @@ impl Server {
             )
             .with_admin(self.admin.clone())
             .noting_scrapes_in(self.setup);
-            serve_until_end(listener, metrics_routes(metrics));
+            self.tasks.spawn_on(serve_forever(listener, metrics_routes(metrics)), admin_runtime);
         }
         if let Some(listener) = admin
             && let Some(plane) = self.admin
         {
-            serve_until_end(listener, compressed(plane.router()));
+            self.tasks.spawn_on(serve_forever(listener, compressed(plane.router())), admin_runtime);
         }
 
         tokio::select! {
@@ -378,14 +369,7 @@ impl Server {
             () = signals.next() => false,
         };
 
-        // Save what is only in memory. If the store is down, the statistics and reports of the last
-        // seconds are lost.
-        let is_last_flush = true;
-        let _ = tokio::time::timeout(FLUSH_INTERVAL, self.endpoint.flush(is_last_flush)).await;
-        if let Some(file) = &self.stamp_file {
-            // If the store is down, the file keeps the stamp that it has.
-            let _ = tokio::time::timeout(LAST_STAMP_TIMEOUT, file.close(&self.driver)).await;
-        }
+        save_memory(&self.endpoint, &self.driver, self.stamp_file.as_deref()).await;
 
         if drained {
             info!("stopped");
@@ -395,6 +379,25 @@ impl Server {
         }
         self.tasks.shutdown().await;
         Ok(())
+    }
+}
+
+/// Serves until its task is aborted.
+async fn serve_forever(listener: Listener, routes: Router) {
+    // Dropping the sender would stop the listener, so keep it.
+    let (never_sent, never_stop) = watch::channel(false);
+    listener.serve(routes, never_stop).await;
+    drop(never_sent);
+}
+
+/// Saves what is only in memory, before the server exits.
+async fn save_memory(endpoint: &Endpoint, driver: &Driver, stamp_file: Option<&StampFile>) {
+    // If the store is down, the statistics and reports of the last seconds are lost.
+    let is_last_flush = true;
+    let _ = tokio::time::timeout(FLUSH_INTERVAL, endpoint.flush(is_last_flush)).await;
+    if let Some(file) = stamp_file {
+        // If the store is down, the file keeps the stamp that it has.
+        let _ = tokio::time::timeout(LAST_STAMP_TIMEOUT, file.close(driver)).await;
     }
 }
 

@@ -25,11 +25,9 @@ pub(super) struct Example {
 }
 
 impl Example {
-    /// For the first rule that has orders, sessions or a condition. `paths` are the values of
-    /// `--path`.
+    /// `paths` are the values of `--path`.
     pub(super) fn new(config: &Config, paths: &[String]) -> Self {
-        let rule = config.rules.iter().find(|rule| rule.once_per.is_some() || rule.key.is_session);
-        let rule = rule.or(config.rules.first().filter(|rule| rule.matches.when.is_some()));
+        let rule = special_rule(config);
         let matches = rule.map_or(Match::NONE, |rule| &rule.matches);
 
         let path = paths.first().map(String::as_str).or(rule.and_then(path_of));
@@ -80,14 +78,7 @@ impl Example {
             headers.push(format!("host: {host}"));
         }
 
-        // The key replaces each `{name}` that is left.
-        // After the split, every second piece is a name, and `step_by` skips it.
-        let mut path = path.split(['{', '}']).step_by(2).collect::<Vec<_>>().join(key);
-        if path.contains(|sign: char| !sign.is_ascii_alphanumeric() && !"/-_.".contains(sign)) {
-            path = quoted(&path);
-        }
-
-        let mut command = format!("curl -i http://{address}{path}");
+        let mut command = format!("curl -i http://{address}{}", filled_path(&path, key));
         if !parameters.is_empty() {
             command += &quoted(&format!("?{}", parameters.join("&")));
         }
@@ -116,6 +107,26 @@ impl Example {
         }
         values
     }
+}
+
+/// The first rule with orders or sessions, or else the very first rule if it has a condition.
+fn special_rule(config: &Config) -> Option<&Rule> {
+    for rule in &config.rules {
+        if rule.once_per.is_some() || rule.key.is_session {
+            return Some(rule);
+        }
+    }
+    config.rules.first().filter(|rule| rule.matches.when.is_some())
+}
+
+/// Replaces each `{name}` in `path` with `value`, and quotes the path if a shell needs that.
+fn filled_path(path: &str, value: &str) -> String {
+    // After the split, every second piece is a name.
+    let fixed_pieces: Vec<_> = path.split(['{', '}']).step_by(2).collect();
+    let path = fixed_pieces.join(value);
+
+    let is_plain = path.chars().all(|sign| sign.is_ascii_alphanumeric() || "/-_.".contains(sign));
+    if is_plain { path } else { quoted(&path) }
 }
 
 /// A path that `rule` guards. `None` if the sample's path fits, or if no path can be derived.

@@ -44,19 +44,17 @@ pub(super) struct Gateway {
     pub(super) example: Example,
 }
 
-impl Gateway {
-    /// Writes the files to `folder`, and starts the sample service if there is no other.
-    pub(super) async fn prepare(
-        arguments: &UpArguments,
-        rules: Document,
-        upstream_tls: Option<UpstreamTls>,
-        folder: PathBuf,
-    ) -> Result<Self> {
-        let names = secret_variables(&rules)?;
-        let config = Config::from_json(rules.text.as_bytes())?;
-        questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
-        let example = Example::new(&config, &arguments.path);
+struct Addresses {
+    listen: SocketAddr,
+    dashboard: SocketAddr,
+    state: SocketAddr,
+    envoy_admin: SocketAddr,
+    upstream: SocketAddr,
+}
 
+impl Addresses {
+    /// Finds free ports, and starts the sample service if there is no other.
+    async fn choose(arguments: &UpArguments, example: &Example) -> Result<Self> {
         // The sample service must not get one of these ports, so hold them until it has started.
         let reserved_ports = [
             chosen("--listen", arguments.listen, DEFAULT_GATEWAY_PORT)?,
@@ -85,6 +83,25 @@ impl Gateway {
                  that knows another's key and request gets its response",
             );
         }
+        Ok(Self { listen, dashboard, state, envoy_admin, upstream })
+    }
+}
+
+impl Gateway {
+    /// Writes the files to `folder`, and starts the sample service if there is no other.
+    pub(super) async fn prepare(
+        arguments: &UpArguments,
+        rules: Document,
+        upstream_tls: Option<UpstreamTls>,
+        folder: PathBuf,
+    ) -> Result<Self> {
+        let names = secret_variables(&rules)?;
+        let config = Config::from_json(rules.text.as_bytes())?;
+        questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
+        let example = Example::new(&config, &arguments.path);
+
+        let Addresses { listen, dashboard, state, envoy_admin, upstream } =
+            Addresses::choose(arguments, &example).await?;
 
         let mut api_keys = Vec::new();
         let mut api_key = None;
@@ -112,16 +129,9 @@ impl Gateway {
 
         let upstream = url.unwrap_or_else(|| upstream.to_string());
         let example_rules = built_in_rules(arguments, "local")?;
-        let write = || {
-            std::fs::write(folder.join(FILTER_FILE), FILTER)?;
-            std::fs::write(folder.join(ENVOY_FILE), &envoy.text)?;
-            std::fs::write(folder.join("example-rules.json"), &example_rules.text)?;
-            if arguments.upstream.is_some() {
-                remember(&folder.join("upstream"), &upstream)?;
-            }
-            environment::keep(&folder.join(environment::FILE), &names)
-        };
-        let secrets = write().with_context(|| format!("cannot write to {}", folder.display()))?;
+        let own_service = arguments.upstream.is_some().then_some(upstream.as_str());
+        let secrets = write_files(&folder, &envoy.text, &example_rules, own_service, &names)
+            .with_context(|| format!("cannot write to {}", folder.display()))?;
 
         print_findings(arguments, &envoy.findings);
         let is_strict = false;
@@ -144,6 +154,23 @@ impl Gateway {
             example,
         })
     }
+}
+
+/// Returns the values of the `secret_names`. `own_service` is `None` for the sample service.
+fn write_files(
+    folder: &Path,
+    envoy_text: &str,
+    example_rules: &Document,
+    own_service: Option<&str>,
+    secret_names: &[String],
+) -> std::io::Result<Vec<String>> {
+    std::fs::write(folder.join(FILTER_FILE), FILTER)?;
+    std::fs::write(folder.join(ENVOY_FILE), envoy_text)?;
+    std::fs::write(folder.join("example-rules.json"), &example_rules.text)?;
+    if let Some(upstream) = own_service {
+        remember(&folder.join("upstream"), upstream)?;
+    }
+    environment::keep(&folder.join(environment::FILE), secret_names)
 }
 
 fn endpoint(address: SocketAddr) -> Endpoint {

@@ -39,7 +39,9 @@ pub(super) async fn start(arguments: &UpArguments, gateway: &Gateway) -> Result<
 
     // The last variable is the filter's token.
     let mut secrets: Vec<_> = gateway.variables.iter().map(|(_, value)| value.as_str()).collect();
-    command.envs(secrets.pop().map(|token| ("LATCHKEY_TOKEN", token)));
+    if let Some(token) = secrets.pop() {
+        command.env("LATCHKEY_TOKEN", token);
+    }
     command.env("LATCHKEY_SECRET", secrets.join(" ")).stdout(Stdio::piped());
 
     let mut server = Child::start("server", &mut command, shorten)?;
