@@ -28,10 +28,6 @@ impl<'a> Case<'a> {
     /// The filters between Latchkey and the router that run for some of the rule's requests.
     pub(crate) fn after(&self, rule: &Rule) -> impl Iterator<Item = &'a Filter<'a>> {
         let routes = self.routes(rule);
-        let runs = move |filter: &Filter<'_>| match routes.as_slice() {
-            [] => !filter.needs_route(),
-            routes => routes.iter().any(|route| route.runs(filter)),
-        };
 
         let after = self.guard.after();
         // Filters that only act on gRPC do not count, except for a bridge under a rule for gRPC.
@@ -40,29 +36,22 @@ impl<'a> Case<'a> {
             .iter()
             .filter(|filter| !filter.is_router() && !filter.is_carrier())
             .filter(move |filter| !filter.is_for_grpc() || (is_grpc && filter.is_grpc_bridge()))
-            .filter(move |filter| runs(filter))
+            .filter(move |filter| runs_on_any(filter, &routes))
     }
 
     /// Whether the rule seems to guard calls of gRPC methods: by its paths, by those of its routes,
     /// or because it guards everything of a service that speaks HTTP/2.
     pub(crate) fn is_for_grpc(&self, rule: &Rule) -> bool {
-        let paths = rule.matches.paths.iter().filter_map(|path| match path {
-            PathMatch::Prefix(path) | PathMatch::Exact(path) => Some(path.as_str()),
-            PathMatch::Regex(_) => None,
-        });
-        let is_grpc_route = |route: &Route<'_>| {
-            let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];
-            fields.iter().filter_map(|field| route.node.text(field)).any(names_grpc_service)
-        };
-        let is_grpc_regex = |path: &PathMatch| match path {
-            PathMatch::Regex(regex) => names_grpc_service(&regex.pattern().replace('\\', "")),
-            PathMatch::Prefix(_) | PathMatch::Exact(_) => false,
-        };
+        let paths = &rule.matches.paths;
+        if paths.iter().any(is_grpc_path) || self.routes(rule).iter().any(is_grpc_route) {
+            return true;
+        }
 
-        paths.clone().any(names_grpc_service)
-            || rule.matches.paths.iter().any(is_grpc_regex)
-            || self.routes(rule).iter().any(is_grpc_route)
-            || (paths.clone().any(|path| path == "/") && self.leads_to_http2(rule))
+        let has_root_path = paths.iter().any(|path| match path {
+            PathMatch::Prefix(path) | PathMatch::Exact(path) => path == "/",
+            PathMatch::Regex(_) => false,
+        });
+        has_root_path && self.leads_to_http2(rule)
     }
 
     /// Whether a route of the rule leads to a cluster that speaks HTTP/2, as gRPC needs.
@@ -110,6 +99,26 @@ impl<'a> Case<'a> {
     pub(crate) fn place_in(&self, manager: &Manager<'_>, path: &str) -> Place {
         self.gateway.place(path, Some(manager.listener_name()))
     }
+}
+
+/// Whether `filter` runs on one of `routes`. If no route is known, whether it runs by default.
+fn runs_on_any(filter: &Filter<'_>, routes: &[Route<'_>]) -> bool {
+    if routes.is_empty() {
+        return !filter.needs_route();
+    }
+    routes.iter().any(|route| route.runs(filter))
+}
+
+fn is_grpc_path(path: &PathMatch) -> bool {
+    match path {
+        PathMatch::Prefix(path) | PathMatch::Exact(path) => names_grpc_service(path),
+        PathMatch::Regex(regex) => names_grpc_service(&regex.pattern().replace('\\', "")),
+    }
+}
+
+fn is_grpc_route(route: &Route<'_>) -> bool {
+    let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];
+    fields.iter().filter_map(|field| route.node.text(field)).any(names_grpc_service)
 }
 
 /// Whether a path ends like `/package.v1.Service/Method`, or starts like `/package.Service`.

@@ -7,7 +7,7 @@
 use super::{Filter, Route};
 use crate::node::Node;
 
-const CLEARS: &str = "clear_route_cache";
+const CLEAR_ROUTE_CACHE: &str = "clear_route_cache";
 
 /// A part of a request by which Envoy chooses its route or its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,16 +120,20 @@ impl<'a> Filter<'a> {
     /// Whether it makes Envoy choose the route again, at least for some requests.
     pub(crate) fn clears_route(&self) -> bool {
         let Some(config) = self.config() else { return false };
-        config.is_true(CLEARS)
+        config.is_true(CLEAR_ROUTE_CACHE)
             || config.text("route_cache_action") == Some("CLEAR")
-            || config.entries("providers").iter().any(|(_, provider)| provider.is_true(CLEARS))
+            || config
+                .entries("providers")
+                .iter()
+                .any(|(_, provider)| provider.is_true(CLEAR_ROUTE_CACHE))
     }
 
     /// Whether it changes `input` with this `config`, and leaves the request on its old route.
     pub(crate) fn changes_silently(&self, config: &Node<'_>, input: &Input) -> Changes {
         if self.kind == "JwtAuthentication" {
             let providers = config.entries("providers");
-            let mut silent = providers.iter().filter(|(_, provider)| !provider.is_true(CLEARS));
+            let mut silent =
+                providers.iter().filter(|(_, provider)| !provider.is_true(CLEAR_ROUTE_CACHE));
             return silent.any(|(_, provider)| by_jwt_provider(provider, input)).into();
         }
         if self.clears_route() {
@@ -146,7 +150,7 @@ impl<'a> Filter<'a> {
                 let own = self.config();
                 // Lua clears the route unless `clear_route_cache` is false. A true value has
                 // returned above, so if the field exists, it is false.
-                let keeps_route = own.is_some_and(|own| own.get(CLEARS).is_some());
+                let keeps_route = own.is_some_and(|own| own.get(CLEAR_ROUTE_CACHE).is_some());
                 by_script(config, keeps_route, input).into()
             }
             _ => by_metadata_filter(config, input).into(),
@@ -244,7 +248,8 @@ fn by_script(config: &Node<'_>, keeps_route: bool, input: &Input) -> bool {
     let code = config.value().to_string().replace(is_noise, "").to_ascii_lowercase();
     let calls = |start: &str| code.contains(&start.to_ascii_lowercase());
     let changes_headers = [":add(", ":replace(", ":remove("].into_iter().any(calls);
-    if !calls("envoy_on_request") || calls("clearRouteCache") || (changes_headers && !keeps_route) {
+    let clears_route = calls("clearRouteCache") || (changes_headers && !keeps_route);
+    if !calls("envoy_on_request") || clears_route {
         return false;
     }
 
@@ -263,21 +268,28 @@ fn by_script(config: &Node<'_>, keeps_route: bool, input: &Input) -> bool {
 /// `Config`.
 fn by_metadata_filter(config: &Node<'_>, input: &Input) -> bool {
     let writes = |settings: &Node<'_>| input.is_metadata(settings.text("metadata_namespace"));
-    let by_rule = |rule: &Node<'_>| {
-        let actions = ["on_header_present", "on_header_missing", "on_present", "on_missing"];
-        (rule.is_true("remove") && input.is_header(rule.text("header")))
-            || actions.iter().filter_map(|field| rule.get(field)).any(|action| {
-                let namespace = action.text("metadata_namespace");
-                input.is_metadata(namespace.or(Some("envoy.filters.http.header_to_metadata")))
-            })
-    };
-    let sets_state = |setting: &Node<'_>| {
-        let Input::State(key) = input else { return false };
-        setting.text("object_key") == Some(key)
-    };
-
     writes(config)
         || config.items("metadata").iter().any(writes)
-        || config.items("request_rules").iter().any(by_rule)
-        || config.items("on_request_headers").iter().any(sets_state)
+        || config.items("request_rules").iter().any(|rule| by_header_to_metadata(rule, input))
+        || config.items("on_request_headers").iter().any(|setting| by_filter_state(setting, input))
+}
+
+/// A `rule` of `header_to_metadata` writes metadata, and can remove the header that it reads.
+fn by_header_to_metadata(rule: &Node<'_>, input: &Input) -> bool {
+    const DEFAULT_NAMESPACE: &str = "envoy.filters.http.header_to_metadata";
+
+    if rule.is_true("remove") && input.is_header(rule.text("header")) {
+        return true;
+    }
+
+    let actions = ["on_header_present", "on_header_missing", "on_present", "on_missing"];
+    actions.iter().filter_map(|field| rule.get(field)).any(|action| {
+        let namespace = action.text("metadata_namespace").unwrap_or(DEFAULT_NAMESPACE);
+        input.is_metadata(Some(namespace))
+    })
+}
+
+fn by_filter_state(setting: &Node<'_>, input: &Input) -> bool {
+    let Input::State(key) = input else { return false };
+    setting.text("object_key") == Some(key)
 }

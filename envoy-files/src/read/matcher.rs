@@ -104,13 +104,9 @@ impl<'a> Matcher<'a> {
             }
         }
 
-        let (paths, ignores_case) = if matches.get("case_sensitive").is_none() {
-            (Paths::of(&matches), false)
-        } else {
-            match matches.boolean("case_sensitive") {
-                Some(is_sensitive) => (Paths::of(&matches), !is_sensitive),
-                None => (Paths::Unknown, false),
-            }
+        let (paths, ignores_case) = match boolean_or(&matches, "case_sensitive", true) {
+            Some(is_sensitive) => (Paths::of(&matches), !is_sensitive),
+            None => (Paths::Unknown, false),
         };
         Some(Self { paths, ignores_case, methods, has_conditions })
     }
@@ -204,7 +200,7 @@ impl<'a> Matcher<'a> {
     /// A route can only take all of them if it matches the rule's own spelling. If the rule ignores
     /// case, a route with other capitals takes some.
     fn by_path(&self, path: Option<&PathMatch>, rule_ignores_case: bool) -> Overlap {
-        let (rule, is_prefix) = match (path, self.paths) {
+        let (rule_path, is_prefix) = match (path, self.paths) {
             (_, Paths::Prefix("" | "/")) => return Overlap::All,
             (Some(PathMatch::Prefix(text)), _) => (text.as_str(), true),
             (Some(PathMatch::Exact(text)), _) => (text.as_str(), false),
@@ -217,11 +213,11 @@ impl<'a> Matcher<'a> {
             (None, _) => return Overlap::Some,
         };
         if matches!(self.paths, Paths::Regex(_) | Paths::Template(_)) {
-            return self.by_pattern(rule, is_prefix, rule_ignores_case);
+            return self.by_pattern(rule_path, is_prefix, rule_ignores_case);
         }
 
-        let as_route_compares = self.by_text(rule, is_prefix, self.ignores_case);
-        let as_rule_compares = self.by_text(rule, is_prefix, rule_ignores_case);
+        let as_route_compares = self.by_text(rule_path, is_prefix, self.ignores_case);
+        let as_rule_compares = self.by_text(rule_path, is_prefix, rule_ignores_case);
         // Only the route's own comparison can give `All`.
         as_route_compares.max(as_rule_compares.min(Overlap::Some))
     }
@@ -256,7 +252,8 @@ impl<'a> Matcher<'a> {
     /// `%` on. So only the route's text before these can show that `pattern` cannot match.
     fn by_regex_of_rule(&self, pattern: &str) -> Overlap {
         let start = self.start().split(['.', ';', '%', '?']).next().unwrap_or_default();
-        let (is_prefix, ignores_case) = (true, true);
+        let is_prefix = true;
+        let ignores_case = true;
         let can_match = examples::can_match(
             &format!("^(?:{pattern})$"),
             start.trim_end_matches('/'),
@@ -274,19 +271,20 @@ impl<'a> Matcher<'a> {
             return overlap(fixed_start(template));
         }
 
-        let own = self.start().split('/').chain(std::iter::repeat(""));
-        let segments = template.trim_end_matches('/').split('/').zip(own);
-        let filled =
-            segments.map(|(segment, own)| if segment.contains('{') { own } else { segment });
-        let nearest = filled.collect::<Vec<_>>().join("/");
+        let mut route_segments = self.start().split('/');
+        let mut filled = Vec::new();
+        for segment in template.trim_end_matches('/').split('/') {
+            let route_segment = route_segments.next().unwrap_or_default();
+            filled.push(if segment.contains('{') { route_segment } else { segment });
+        }
+        let nearest = filled.join("/");
 
         // A rule's template also matches with these endings.
         let ends = ["", "/", ".json", ".json/", ".xml", ".xml/"];
         let spellings = ends.map(|end| overlap(PathMatch::Exact(format!("{nearest}{end}"))));
-        Overlap::new(
-            overlap(fixed_start(template)) == Overlap::All,
-            spellings.iter().any(|overlap| *overlap != Overlap::None),
-        )
+        let takes_all = overlap(fixed_start(template)) == Overlap::All;
+        let takes_some = spellings.iter().any(|overlap| *overlap != Overlap::None);
+        Overlap::new(takes_all, takes_some)
     }
 }
 
@@ -320,30 +318,40 @@ impl<'a> MethodTest<'a> {
             return None;
         }
 
-        let flag = |field: &str| header.at(field).map_or(Some(false), |_| header.boolean(field));
-        let is_inverted = flag("invert_match")?;
-        let ignores_case = flag("string_match.ignore_case")?;
+        let is_inverted = boolean_or(header, "invert_match", false)?;
+        let ignores_case = boolean_or(header, "string_match.ignore_case", false)?;
+        let pattern = header_pattern(header, ignores_case)?;
 
-        let text = |new: &str, old: &str| {
-            let text = header.text(&format!("string_match.{new}")).or_else(|| header.text(old));
-            text.filter(|value| !value.is_empty() && !has_placeholder(value))
-        };
-        let case = if ignores_case { "i" } else { "" };
-        let literally = |name: &str, before: &str, after: &str| {
-            let text = literal(text(name, &format!("{name}_match"))?);
-            Some(format!("{before}(?{case}:{text}){after}"))
-        };
-
-        let pattern = literally("exact", "", "")
-            .or_else(|| literally("prefix", "", ".*"))
-            .or_else(|| literally("suffix", ".*", ""))
-            .or_else(|| literally("contains", ".*", ".*"))
-            .or_else(|| text("safe_regex.regex", "safe_regex_match.regex").map(str::to_owned))?;
-
-        let exact = text("exact", "exact_match");
+        let exact = header_operand(header, "exact", "exact_match");
         let only = if is_inverted || ignores_case { None } else { exact };
         Some(Self { regex: Regex::new(&format!("^(?:{pattern})$")).ok()?, is_inverted, only })
     }
+}
+
+/// The boolean in `field`, or `default` if the field is missing. `None` if it is unreadable.
+fn boolean_or(node: &Node<'_>, field: &str, default: bool) -> Option<bool> {
+    if node.at(field).is_none() { Some(default) } else { node.boolean(field) }
+}
+
+/// A regular expression for the values that Envoy's `HeaderMatcher` accepts.
+fn header_pattern(header: &Node<'_>, ignores_case: bool) -> Option<String> {
+    let flag = if ignores_case { "i" } else { "" };
+    for (field, before, after) in
+        [("exact", "", ""), ("prefix", "", ".*"), ("suffix", ".*", ""), ("contains", ".*", ".*")]
+    {
+        if let Some(text) = header_operand(header, field, &format!("{field}_match")) {
+            return Some(format!("{before}(?{flag}:{}){after}", literal(text)));
+        }
+    }
+    header_operand(header, "safe_regex.regex", "safe_regex_match.regex").map(str::to_owned)
+}
+
+/// The text with which a `HeaderMatcher` compares: `field` of its `string_match`, or else its own
+/// `deprecated_field`. `None` if the text is empty or has a placeholder.
+fn header_operand<'a>(header: &Node<'a>, field: &str, deprecated_field: &str) -> Option<&'a str> {
+    let text =
+        header.text(&format!("string_match.{field}")).or_else(|| header.text(deprecated_field));
+    text.filter(|value| !value.is_empty() && !has_placeholder(value))
 }
 
 /// The pattern of a template such as `/orders/{id}/files/{name=**}`.

@@ -19,15 +19,12 @@ impl<'a> Gateway<'a> {
         // The xDS files that were passed with a bootstrap are attached to its root, under `FILES`.
         let files = [vec![root.clone()], root.items(FILES)].concat();
         let resources: Vec<_> = files.iter().flat_map(|file| file.items("resources")).collect();
-        let named = |kind: &str| {
-            resources.iter().filter(|resource| resource.kind() == Some(kind)).cloned().collect()
-        };
-        let all =
-            |list: &str, kind: &str| -> Vec<Node<'a>> { [root.items(list), named(kind)].concat() };
+        let of_kind = |kind: &str| resources_of_kind(&resources, kind);
+        let all = |static_list: &str, kind: &str| [root.items(static_list), of_kind(kind)].concat();
 
         let bootstrap = root.get("static_resources").or(root.get("dynamic_resources"));
         let bootstrap = bootstrap.map(|_| root.clone());
-        let extensions: Vec<_> = named("TypedExtensionConfig");
+        let extensions = of_kind("TypedExtensionConfig");
 
         Self {
             document,
@@ -47,42 +44,57 @@ impl<'a> Gateway<'a> {
 
     fn of_dump(document: &'a str, yaml: &'a Yaml, root: &Node<'a>) -> Self {
         let sections = root.items("configs");
-        let section = |kind: &str| sections.iter().find(|section| section.kind() == Some(kind));
-        // The resources in the section of this `kind`. Each pair names a list there, and the field
-        // of its entries that has the resource.
-        let all = |kind: &str, lists: &[(&str, &str)]| -> Vec<Node<'a>> {
-            let entries = |(list, field): &(&str, &str)| -> Vec<_> {
-                let entries = section(kind).map(|dump| dump.items(list)).unwrap_or_default();
-                entries.iter().filter_map(|entry| entry.at(field)).collect()
-            };
-            lists.iter().flat_map(entries).collect()
-        };
+        let listeners = Section::find(&sections, "ListenersConfigDump");
+        let clusters = Section::find(&sections, "ClustersConfigDump");
+        let routes = Section::find(&sections, "RoutesConfigDump");
 
-        let listeners = "ListenersConfigDump";
-        let clusters = "ClustersConfigDump";
-        let extensions = all("EcdsConfigDump", &[("ecds_filters", "ecds_filter")]);
-        let draining = all(listeners, &[("dynamic_listeners", "draining_state.listener")]);
-        let active =
-            [("static_listeners", "listener"), ("dynamic_listeners", "active_state.listener")];
+        let extensions =
+            Section::find(&sections, "EcdsConfigDump").resources("ecds_filters", "ecds_filter");
+        let draining = listeners.resources("dynamic_listeners", "draining_state.listener");
+        let mut active = listeners.resources("static_listeners", "listener");
+        active.extend(listeners.resources("dynamic_listeners", "active_state.listener"));
+        let mut all_clusters = clusters.resources("static_clusters", "cluster");
+        all_clusters.extend(clusters.resources("dynamic_active_clusters", "cluster"));
 
         Self {
             document,
             yaml,
-            bootstrap: section("BootstrapConfigDump").and_then(|dump| dump.get("bootstrap")),
-            are_complete: section(listeners).is_some() && section(clusters).is_some(),
+            bootstrap: Section::find(&sections, "BootstrapConfigDump")
+                .node
+                .and_then(|dump| dump.get("bootstrap")),
+            are_complete: listeners.node.is_some() && clusters.node.is_some(),
             is_dump: true,
-            rejected_updates: all(listeners, &[("dynamic_listeners", "error_state")]),
+            rejected_updates: listeners.resources("dynamic_listeners", "error_state"),
             draining_listeners: draining.len(),
             draining: managers(&draining, &extensions),
-            managers: managers(&all(listeners, &active), &extensions),
-            clusters: all(
-                clusters,
-                &[("static_clusters", "cluster"), ("dynamic_active_clusters", "cluster")],
-            ),
-            route_configs: all("RoutesConfigDump", &[("dynamic_route_configs", "route_config")]),
+            managers: managers(&active, &extensions),
+            clusters: all_clusters,
+            route_configs: routes.resources("dynamic_route_configs", "route_config"),
             extensions,
         }
     }
+}
+
+/// An item of a dump's `configs`.
+struct Section<'a> {
+    /// `None` if the dump lacks this section.
+    node: Option<Node<'a>>,
+}
+
+impl<'a> Section<'a> {
+    fn find(sections: &[Node<'a>], kind: &str) -> Self {
+        Self { node: sections.iter().find(|section| section.kind() == Some(kind)).cloned() }
+    }
+
+    /// The resource in `field` of each entry of `list`.
+    fn resources(&self, list: &str, field: &str) -> Vec<Node<'a>> {
+        let Some(node) = &self.node else { return Vec::new() };
+        node.items(list).iter().filter_map(|entry| entry.at(field)).collect()
+    }
+}
+
+fn resources_of_kind<'a>(resources: &[Node<'a>], kind: &str) -> Vec<Node<'a>> {
+    resources.iter().filter(|resource| resource.kind() == Some(kind)).cloned().collect()
 }
 
 fn managers<'a>(listeners: &[Node<'a>], extensions: &[Node<'a>]) -> Vec<Manager<'a>> {

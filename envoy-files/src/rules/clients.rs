@@ -107,17 +107,8 @@ pub(super) fn check_shared_names(
     place: &dyn Fn(&str) -> Place,
     found: &mut Findings,
 ) {
-    let is_from_request = |client: &&ClientRule| !matches!(client.name, ClientName::Fixed(_));
-    let shares = |other: &&Rule| {
-        let has_other_source = |client: &ClientRule| {
-            rule.clients()
-                .filter(is_from_request)
-                .any(|own| own.realm == client.realm && own.name != client.name)
-        };
-        !other.key.is_session && other.clients().filter(is_from_request).any(has_other_source)
-    };
-
-    if let Some(other) = earlier.iter().find(shares) {
+    let mut with_keys = earlier.iter().filter(|other| !other.key.is_session);
+    if let Some(other) = with_keys.find(|other| mixes_sources(rule, other)) {
         let what = format!(
             "the rules `{}` and `{}` take their clients' names from different sources",
             other.name, rule.name
@@ -128,4 +119,17 @@ pub(super) fn check_shared_names(
         );
         found.add(Lint::ClientNamesShared, place(".client"), what, instead);
     }
+}
+
+/// Whether the two rules read the names of one realm from different parts of a request.
+fn mixes_sources(rule: &Rule, other: &Rule) -> bool {
+    let is_from_request = |client: &&ClientRule| !matches!(client.name, ClientName::Fixed(_));
+    for theirs in other.clients().filter(is_from_request) {
+        for own in rule.clients().filter(is_from_request) {
+            if own.realm == theirs.realm && own.name != theirs.name {
+                return true;
+            }
+        }
+    }
+    false
 }

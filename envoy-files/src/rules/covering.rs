@@ -4,27 +4,46 @@ use latchkey_core::config::{Host, Match, PathMatch, Target};
 
 /// Whether `outer` matches every request that `inner` matches.
 pub(crate) fn covers(outer: &Match, inner: &Match) -> bool {
-    // A rule without hosts takes any host. A rule without paths gets its requests from routes that
-    // name it, so no other rule covers it.
-    let is_covered = |path| outer.paths.iter().any(|by| covers_path(by, path, outer.ignore_case));
-    let hosts = outer.hosts.is_empty()
-        || (!inner.hosts.is_empty()
-            && inner.hosts.iter().all(|host| outer.hosts.iter().any(|by| covers_host(by, host))));
-    inner.methods.iter().all(|method| outer.methods.contains(method))
-        && hosts
+    let covers_methods = inner.methods.iter().all(|method| outer.methods.contains(method));
+    covers_methods
+        && covers_hosts(outer, inner)
         && covers_condition(outer, inner)
-        && (outer.ignore_case || !inner.ignore_case)
-        && !inner.paths.is_empty()
-        && inner.paths.iter().all(is_covered)
+        && covers_paths(outer, inner)
+}
+
+fn covers_hosts(outer: &Match, inner: &Match) -> bool {
+    // A rule without hosts takes any host.
+    if outer.hosts.is_empty() {
+        return true;
+    }
+    if inner.hosts.is_empty() {
+        return false;
+    }
+    inner.hosts.iter().all(|host| outer.hosts.iter().any(|by| covers_host(by, host)))
+}
+
+fn covers_paths(outer: &Match, inner: &Match) -> bool {
+    // A rule without paths gets its requests from routes that name it, so no other rule covers it.
+    if inner.paths.is_empty() {
+        return false;
+    }
+    if inner.ignore_case && !outer.ignore_case {
+        return false;
+    }
+    inner
+        .paths
+        .iter()
+        .all(|path| outer.paths.iter().any(|by| covers_path(by, path, outer.ignore_case)))
 }
 
 /// Whether `inner.when` is at least as strict as `outer.when`: it tests each part of a request that
 /// `outer` tests, and allows no further value for it.
 fn covers_condition(outer: &Match, inner: &Match) -> bool {
-    outer.when.iter().flat_map(|when| &when.parts).all(|(part, allowed)| {
-        let mut asked = inner.when.iter().flat_map(|when| &when.parts);
-        asked.any(|(own, choices)| {
-            own == part && choices.iter().all(|choice| allowed.contains(choice))
+    let Some(outer) = &outer.when else { return true };
+    outer.parts.iter().all(|(part, allowed)| {
+        let Some(inner) = &inner.when else { return false };
+        inner.parts.iter().any(|(inner_part, choices)| {
+            inner_part == part && choices.iter().all(|choice| allowed.contains(choice))
         })
     })
 }

@@ -56,7 +56,6 @@ pub(super) fn check(
 /// The path of a field in one item of an array, such as `events.0.id`, if the rest of that array is
 /// no part of the key. Batches that differ only in their other items would then share a key.
 fn one_item(rule: &Rule) -> Option<String> {
-    let first_index = |path: &[String]| path.iter().position(|step| step.parse::<usize>().is_ok());
     // `key.forms` has the lists of request parts from which a key can be made, in the order in
     // which they are tried. Suppose that the first has the whole body and `items.1.id`, as for
     // Adyen. It takes every batch with a second item, so a later list may safely read `items.0.id`
@@ -65,14 +64,22 @@ fn one_item(rule: &Rule) -> Option<String> {
     let mut paths = Vec::from_iter(rule.key.body.as_deref());
     for form in &rule.key.forms {
         for path in form.iter().filter_map(Part::path) {
-            let Some(step) = first_index(path) else { continue };
-            if !form.contains(&Part::Body) && !longer_batches.contains(&&path[..step]) {
+            let Some(step) = first_array_index(path) else { continue };
+            let array = &path[..step];
+            let covers_other_items = form.contains(&Part::Body) || longer_batches.contains(&array);
+            let reads_second_item = path[step] == "1";
+            if !covers_other_items {
                 paths.push(path);
-            } else if path[step] == "1" {
-                longer_batches.push(&path[..step]);
+            } else if reads_second_item {
+                longer_batches.push(array);
             }
         }
     }
 
-    paths.into_iter().find(|path| first_index(path).is_some()).map(|path| path.join("."))
+    paths.into_iter().find(|path| first_array_index(path).is_some()).map(|path| path.join("."))
+}
+
+/// The position of the first step that is an index into an array: 1 for `events.0.id`.
+fn first_array_index(path: &[String]) -> Option<usize> {
+    path.iter().position(|step| step.parse::<usize>().is_ok())
 }

@@ -11,14 +11,12 @@ use crate::edit::{Step, double_quoted, string_at};
 use crate::input::{Document, InputError};
 use crate::yaml::Yaml;
 
-/// One of these is in every entry of a ConfigMap that is meant for Envoy's listeners or clusters.
-const ENVOY_WORDS: [&str; 5] = [
-    "static_resources",
-    "staticResources",
-    "dynamic_resources",
-    "dynamicResources",
-    "type.googleapis.com/envoy.config.",
-];
+/// The top-level fields of a bootstrap, in both spellings.
+const BOOTSTRAP_FIELDS: [&str; 4] =
+    ["static_resources", "staticResources", "dynamic_resources", "dynamicResources"];
+
+/// How the types of listeners and clusters begin in a file for discovery.
+const RESOURCE_TYPE: &str = "type.googleapis.com/envoy.config.";
 
 /// A configuration of Envoy within a file.
 #[derive(Clone)]
@@ -96,16 +94,10 @@ impl Contents {
         let range = outer.start + place.range.start..outer.start + place.range.end;
         // A block after `|` is edited in place, from the line after the `|`. Any other string is
         // replaced as a whole.
-        let header = if place.is_literal { file.text[range.clone()].find('\n') } else { None };
-
-        let (mut part, yaml) = if let Some(length) = header {
-            let start = range.start + length + 1;
-            let range =
-                start..start + file.text[start..range.end].trim_end_matches(['\r', '\n']).len();
-            let lines = file.text[range.clone()].lines().filter(|line| !line.trim().is_empty());
-            let indentation =
-                lines.map(|line| line.len() - line.trim_start_matches(' ').len()).min();
-            let part = Part::new(file, range, Wrapping::Block(indentation.unwrap_or_default()));
+        let (mut part, yaml) = if place.is_literal
+            && let Some(header_length) = file.text[range.clone()].find('\n')
+        {
+            let part = Part::block(file, range.start + header_length + 1..range.end);
             let yaml = part.read()?;
             (part, yaml)
         } else {
@@ -128,6 +120,15 @@ impl Contents {
 impl Part {
     pub(super) fn whole(file: &Document, kind: Kind) -> Self {
         Self { kind, ..Self::new(file, 0..file.text.len(), Wrapping::None) }
+    }
+
+    /// The part in the lines of a block after `|`, without the line breaks at its end.
+    fn block(file: &Document, lines: Range<usize>) -> Self {
+        let start = lines.start;
+        let text = file.text[lines].trim_end_matches(['\r', '\n']);
+        let filled = text.lines().filter(|line| !line.trim().is_empty());
+        let indentation = filled.map(|line| line.len() - line.trim_start_matches(' ').len()).min();
+        Self::new(file, start..start + text.len(), Wrapping::Block(indentation.unwrap_or_default()))
     }
 
     /// The part at `range`. Its `kind` is a placeholder, which the caller sets once it is known.
@@ -175,11 +176,6 @@ fn each_filled_line(text: &str, change: impl Fn(&str) -> String) -> String {
 /// The documents that have a value. YAML allows `---` and `...` at the start of a line only as
 /// markers.
 fn documents(text: &str) -> Vec<Range<usize>> {
-    let is_marker = |line: &str, marker: &str| {
-        let rest = line.strip_prefix(marker);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace))
-    };
-
     let mut ranges = Vec::new();
     let mut start = 0;
     let mut end = 0;
@@ -188,24 +184,25 @@ fn documents(text: &str) -> Vec<Range<usize>> {
     let mut has_marker = false;
     for line in text.split_inclusive(['\r', '\n']) {
         let content = line.trim_start_matches('\u{feff}');
-        let starts = is_marker(content, "---");
-        let ends = is_marker(content, "...");
+        let is_start_marker = is_marker(content, "---");
+        let is_end_marker = is_marker(content, "...");
 
-        if starts && (has_value || has_marker) {
+        if is_start_marker && (has_value || has_marker) {
             if has_value {
                 ranges.push(start..end);
             }
             start = end;
             has_value = false;
         }
-        has_marker |= starts;
+        has_marker |= is_start_marker;
 
         // Skip the marker, `---` or `...`.
-        let rest = if starts || ends { &content[3..] } else { content }.trim();
+        let rest = if is_start_marker || is_end_marker { &content[3..] } else { content };
+        let rest = rest.trim();
         has_value |= !rest.is_empty() && !rest.starts_with(['#', '%']);
         end += line.len();
 
-        if ends {
+        if is_end_marker {
             if has_value {
                 ranges.push(start..end);
             }
@@ -219,6 +216,11 @@ fn documents(text: &str) -> Vec<Range<usize>> {
         ranges.push(start..end);
     }
     ranges
+}
+
+fn is_marker(line: &str, marker: &str) -> bool {
+    let Some(rest) = line.strip_prefix(marker) else { return false };
+    rest.is_empty() || rest.starts_with(char::is_whitespace)
 }
 
 /// The entries that may be Envoy's, of a ConfigMap or of those in a `List`.
@@ -248,13 +250,13 @@ fn entries(document: &Value) -> Vec<(Vec<Step>, &str)> {
 }
 
 fn may_be_envoys(entry: &str) -> bool {
+    let mentions_envoy =
+        BOOTSTRAP_FIELDS.iter().any(|field| entry.contains(field)) || entry.contains(RESOURCE_TYPE);
     // A script or a note can mention these words too, but does not start a line with them.
-    let starts_field = |line: &str| {
-        let line = line.trim_start_matches([' ', '\t', '{', '"', '\'']);
-        // The first four words are fields. The last is a type, which never starts a line.
-        ENVOY_WORDS[..4].iter().chain(&["resources"]).any(|word| line.starts_with(word))
-    };
+    mentions_envoy && (entry.starts_with('{') || entry.lines().any(starts_with_envoy_field))
+}
 
-    ENVOY_WORDS.iter().any(|word| entry.contains(word))
-        && (entry.starts_with('{') || entry.lines().any(starts_field))
+fn starts_with_envoy_field(line: &str) -> bool {
+    let line = line.trim_start_matches([' ', '\t', '{', '"', '\'']);
+    line.starts_with("resources") || BOOTSTRAP_FIELDS.iter().any(|field| line.starts_with(field))
 }

@@ -45,32 +45,38 @@ impl Kind {
 /// The error for a text that the YAML parser has rejected for this `reason`. If a line of an
 /// unrendered template is the likely cause, the error says that instead.
 pub(super) fn unparsable(document: &Document, reason: String) -> InputError {
-    let is_template = |line: &str| {
-        // Quotes and comments hide a placeholder from the parser.
-        let code = line.split('#').next().unwrap_or_default();
-        // Quotes alternate, so every second piece is outside of them.
-        let mut unquoted = code.split(['"', '\'']).step_by(2);
-        unquoted.any(|piece| {
-            has_placeholder(piece) || STATEMENTS.iter().any(|sign| piece.contains(sign))
-        })
-    };
-
-    // `${PORT}` is valid YAML in most places, so it is the cause only if the parser names its line.
-    let is_cause = |(index, line): &(usize, &str)| {
-        let is_named = reason.contains(&format!("line {},", index + 1));
-        is_template(line) && (is_named || !line.contains('$') || line.contains("{{"))
-    };
-    let Some((index, _)) = document.text.lines().enumerate().find(is_cause) else {
+    let Some(number) = template_line(&document.text, &reason) else {
         return InputError::whole(&document.name, reason);
     };
 
     let reason = "this is a template, and not yet YAML. Render it first, for example with `helm \
                   template` or `envsubst`, and pass the result. Then copy the changes of `--diff` \
                   into your template";
-    InputError {
-        line: Some(index as u64 + 1),
-        ..InputError::whole(&document.name, reason.to_owned())
+    InputError { line: Some(number as u64), ..InputError::whole(&document.name, reason.to_owned()) }
+}
+
+/// The number of the first line whose template syntax can explain the parser's `reason`.
+fn template_line(text: &str, reason: &str) -> Option<usize> {
+    for (index, line) in text.lines().enumerate() {
+        let number = index + 1;
+        // `${PORT}` is valid YAML in most places, so it is the cause only if the parser names
+        // its line.
+        let may_be_valid = line.contains('$') && !line.contains("{{");
+        let is_named = reason.contains(&format!("line {number},"));
+        if has_template_syntax(line) && (is_named || !may_be_valid) {
+            return Some(number);
+        }
     }
+    None
+}
+
+/// Quotes and comments do not count, because they hide a placeholder from the parser.
+fn has_template_syntax(line: &str) -> bool {
+    let code = line.split('#').next().unwrap_or_default();
+    // Quotes alternate, so every second piece is outside of them.
+    let mut unquoted = code.split(['"', '\'']).step_by(2);
+    unquoted
+        .any(|piece| has_placeholder(piece) || STATEMENTS.iter().any(|sign| piece.contains(sign)))
 }
 
 /// The error for a file that only has these documents, of which none is Envoy's.

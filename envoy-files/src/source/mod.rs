@@ -28,11 +28,19 @@ use crate::yaml::{FILES, Yaml};
 pub(crate) struct Source {
     /// The file that the user has named, and then those with resources.
     pub(crate) files: Vec<Document>,
-    /// Each with the index of its file. The bootstrap comes first.
-    parts: Vec<(usize, Part)>,
+    /// The bootstrap comes first.
+    parts: Vec<FilePart>,
     pub(crate) yaml: Yaml,
     /// Only if it was read from a running Envoy.
     pub(crate) statistics: Option<Statistics>,
+}
+
+/// A part, and the file that has it.
+#[derive(Clone)]
+struct FilePart {
+    /// An index into `Source::files`.
+    file: usize,
+    part: Part,
 }
 
 impl Source {
@@ -44,7 +52,7 @@ impl Source {
 
     /// Takes the whole document for a bootstrap, without checking that it is Envoy's.
     pub(crate) fn whole(envoy: &Document) -> Result<Self, InputError> {
-        let parts = vec![(0, Part::whole(envoy, Kind::Bootstrap))];
+        let parts = vec![FilePart { file: 0, part: Part::whole(envoy, Kind::Bootstrap) }];
         Ok(Self { files: vec![envoy.clone()], parts, yaml: envoy.yaml()?, statistics: None })
     }
 
@@ -55,20 +63,22 @@ impl Source {
             if parts.is_empty() {
                 return Err(kind::foreign(file, &others));
             }
-            found.extend(parts.into_iter().map(|(part, yaml)| ((index, part), yaml)));
+            found.extend(
+                parts.into_iter().map(|(part, yaml)| (FilePart { file: index, part }, yaml)),
+            );
         }
 
         // Sort the files for discovery last. If the second part then is a bootstrap or a dump, the
         // input has two Envoys.
-        found.sort_by_key(|((_, part), _)| part.kind == Kind::Resources);
-        let (mut parts, yamls): (Vec<_>, Vec<_>) = without_unused(found).into_iter().unzip();
-        if let [(_, first), (_, second), ..] = &mut parts[..]
-            && second.kind != Kind::Resources
+        found.sort_by_key(|(FilePart { part, .. }, _)| part.kind == Kind::Resources);
+        let (parts, yamls): (Vec<FilePart>, Vec<Yaml>) = without_unused(found).into_iter().unzip();
+        if let [first, second, ..] = &parts[..]
+            && second.part.kind != Kind::Resources
         {
-            return Err(several(first, second));
+            return Err(several(&first.part, &second.part));
         }
 
-        let names = parts.iter().map(|(_, part)| part.document.name.clone());
+        let names = parts.iter().map(|FilePart { part, .. }| part.document.name.clone());
         let yaml = Yaml::join(names.zip(yamls));
         Ok(Self { files, parts, yaml, statistics: None })
     }
@@ -78,15 +88,17 @@ impl Source {
         &self.files[0]
     }
 
+    fn bootstrap(&self) -> &Part {
+        &self.parts[0].part
+    }
+
     pub(crate) fn kind(&self) -> Kind {
-        let (_, bootstrap) = &self.parts[0];
-        bootstrap.kind
+        self.bootstrap().kind
     }
 
     /// Whether the bootstrap is an entry of a ConfigMap.
     pub(crate) fn is_in_config_map(&self) -> bool {
-        let (_, bootstrap) = &self.parts[0];
-        bootstrap.key.is_some()
+        self.bootstrap().key.is_some()
     }
 
     /// Whether a file for discovery has a resource of this type.
@@ -127,7 +139,7 @@ impl Source {
         }
 
         let mut texts = Vec::new();
-        for ((_, part), changes) in self.parts.iter().zip(of_parts) {
+        for (FilePart { part, .. }, changes) in self.parts.iter().zip(of_parts) {
             let document = &part.document;
             let is_same = changes.is_empty();
             texts.push(if is_same {
@@ -143,8 +155,9 @@ impl Source {
     /// value.
     pub(crate) fn spellings(&self, wanted: &Self) -> Vec<Spelling> {
         let mut all = Vec::new();
-        for (index, ((_, own), (_, wanted))) in self.parts.iter().zip(&wanted.parts).enumerate() {
-            for mut spelling in edit::spellings(&own.document.text, &wanted.document.text) {
+        for (index, (own, wanted)) in self.parts.iter().zip(&wanted.parts).enumerate() {
+            for mut spelling in edit::spellings(&own.part.document.text, &wanted.part.document.text)
+            {
                 // Part 0 is the root of the joined value, and part 1 is at `files[0]`.
                 if let Some(file) = index.checked_sub(1) {
                     spelling.steps.splice(..0, [Step::Field(FILES.to_owned()), Step::Item(file)]);
@@ -158,7 +171,7 @@ impl Source {
     /// The configuration with those of the spellings that change no value.
     pub(crate) fn respelled(&self, spellings: Vec<Spelling>) -> Result<Self, InputError> {
         let mut texts: Vec<String> =
-            self.parts.iter().map(|(_, part)| part.document.text.clone()).collect();
+            self.parts.iter().map(|FilePart { part, .. }| part.document.text.clone()).collect();
         for Spelling { steps, text } in spellings {
             let (index, steps) = match &steps[..] {
                 [Step::Field(name), Step::Item(file), rest @ ..] if name == FILES => {
@@ -177,16 +190,16 @@ impl Source {
     /// Writes one new text for each part back into its file, and parses the files again.
     fn with_texts(&self, texts: &[String]) -> Result<Self, InputError> {
         let mut changed: Vec<_> = self.parts.iter().zip(texts).collect();
-        changed.retain(|((_, part), text)| part.document.text != **text);
+        changed.retain(|(FilePart { part, .. }, text)| part.document.text != **text);
         if changed.is_empty() {
             return Ok(self.clone());
         }
         // From the end of each file, so that the earlier ranges stay right.
-        changed.sort_by_key(|((_, part), _)| std::cmp::Reverse(part.range.start));
+        changed.sort_by_key(|(FilePart { part, .. }, _)| std::cmp::Reverse(part.range.start));
 
         let mut files = self.files.clone();
-        for ((index, part), text) in changed {
-            files[*index].text.replace_range(part.range.clone(), &part.wrap(text));
+        for (FilePart { file, part }, text) in changed {
+            files[*file].text.replace_range(part.range.clone(), &part.wrap(text));
         }
         Self::of_files(files)
     }
@@ -195,16 +208,20 @@ impl Source {
 /// The index of the part that a path leads into, and the path within that part. The bootstrap is
 /// part 0, so `files[0].resources` gives `(1, "resources")`.
 fn part_of(path: &str) -> (usize, &str) {
-    let within = || {
-        let (index, rest) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;
-        Some((index.parse::<usize>().ok()?.saturating_add(1), rest.trim_start_matches('.')))
-    };
-    within().unwrap_or((0, path))
+    if let Some(rest) = path.strip_prefix(FILES)
+        && let Some(rest) = rest.strip_prefix('[')
+        && let Some((index, within)) = rest.split_once(']')
+        && let Ok(index) = index.parse::<usize>()
+    {
+        return (index.saturating_add(1), within.trim_start_matches('.'));
+    }
+    (0, path)
 }
 
 /// Leaves out the entries of a ConfigMap that Envoy does not load, such as `lds-old.yaml`.
-fn without_unused(mut found: Vec<((usize, Part), Yaml)>) -> Vec<((usize, Part), Yaml)> {
-    if found.len() == 1 || found.first().is_none_or(|((_, part), _)| part.kind != Kind::Bootstrap) {
+fn without_unused(mut found: Vec<(FilePart, Yaml)>) -> Vec<(FilePart, Yaml)> {
+    let has_bootstrap = found.first().is_some_and(|(first, _)| first.part.kind == Kind::Bootstrap);
+    if found.len() == 1 || !has_bootstrap {
         return found;
     }
 
@@ -214,7 +231,7 @@ fn without_unused(mut found: Vec<((usize, Part), Yaml)>) -> Vec<((usize, Part), 
         let paths = [format!("/{key}\""), format!("\"{key}\"")];
         texts.iter().any(|text| paths.iter().any(|path| text.contains(path)))
     };
-    found.retain(|((_, part), _)| {
+    found.retain(|(FilePart { part, .. }, _)| {
         part.kind != Kind::Resources || part.key.as_ref().is_none_or(is_loaded)
     });
     found
